@@ -20,6 +20,8 @@ pub enum Request {
     Operate(Change),
     /// Asks whether to change to this many droplets.
     Scale(usize),
+    /// Asks whether to replace this clone.
+    Replace(DropletId),
     Logs {
         droplet: Option<DropletId>,
         filter: Option<String>,

@@ -163,3 +163,42 @@ async fn a_stop_reports_what_was_waiting() {
     here.0.stop(Duration::from_secs(5)).await;
     assert_eq!(here.dropped(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmed_replacement_runs_both_steps_and_refuses_a_second_one_meanwhile() {
+    let (world, _cloud, machine) = scaling_up().await;
+    sleep(UNTIL_QUIET).await;
+    let before = droplets(&world);
+
+    for id in [before[1], before[2]] {
+        let replace =
+            Command::Replace { cluster: 0, droplet: DropletId(id), may_remove_first: false };
+        machine.0.commands.send(replace).await.unwrap();
+    }
+    sleep(UNTIL_BOOTING).await;
+    assert!(machine.state().is_operating());
+    sleep(UNTIL_QUIET).await;
+
+    let after = droplets(&world);
+    assert_eq!((after.len(), &after[..2]), (3, &[before[0], before[2]][..]));
+    let events: Vec<String> = machine.state().events.iter().map(|it| it.kind.text()).collect();
+    for text in ["web001 is still running", "web001 was replaced by web003"] {
+        assert!(events.iter().any(|event| event.contains(text)), "{text}: {events:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_addition_waits_for_the_running_step_of_a_replacement() {
+    let (world, _cloud, machine) = scaling_up().await;
+    sleep(UNTIL_QUIET).await;
+    let droplet = DropletId(droplets(&world)[1]);
+    let replace = Command::Replace { cluster: 0, droplet, may_remove_first: false };
+    machine.0.commands.send(replace).await.unwrap();
+    sleep(UNTIL_BOOTING * 2).await;
+
+    machine.resize(5, Change::Up(1)).await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(started(&machine.state(), OperationKind::UP), 2);
+    sleep(UNTIL_QUIET * 2).await;
+    assert_eq!((droplets(&world).len(), droplets(&world).contains(&droplet.0)), (4, false));
+}

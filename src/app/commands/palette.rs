@@ -17,7 +17,7 @@ use crate::util::text::capitalize;
 
 /// The commands that work in the interface, with their arguments that do. A new flag is refused
 /// until it is listed, and never ignored.
-const USABLE: [(&str, &[&str]); 17] = [
+const USABLE: [(&str, &[&str]); 18] = [
     ("status", &["watch"]),
     ("top", &["watch"]),
     ("logs", &["name", "on", "grep", "follow"]),
@@ -31,6 +31,7 @@ const USABLE: [(&str, &[&str]); 17] = [
     ("attach", &["name", "all"]),
     ("power-on", &["name"]),
     ("reboot", &["name", "power_cycle"]),
+    ("replace", &["name"]),
     // Not `size`: the interface has only read the sizes that are in use.
     ("deploy", &["snapshot", "extra", "retire_base", "strict", "undo", "renew"]),
     ("limits", &["min", "max", "until", "end"]),
@@ -202,6 +203,7 @@ fn resolve(command: &CliCommand, context: &Context) -> Parsed<Request> {
 
     let change = match command {
         C::Scale(args) => return scale(args.droplets, context, observation),
+        C::Replace(args) => return find_droplet(&args.name, observation).map(Request::Replace),
         C::Down(args) => Change::Down(Selection::Droplets(vec![find(&args.name)?])),
         C::Attach(args) if args.all => Change::AttachAll,
         C::Attach(args) => Change::Attach(find(&args.name)?),

@@ -95,6 +95,10 @@ impl Command {
             New::Resize { cluster, resize: Some(resize) } => {
                 Self::describing(New::Run { cluster, operation: resize.operation() })
             }
+            New::Replace { cluster, .. } => {
+                let problem = "Replacing is not available here. Nothing was changed".to_owned();
+                Self::ReportConfiguration { cluster, problem }
+            }
             New::Focus { cluster } => Self::Focus { cluster },
             New::Show { droplets, groups } => Self::Show { droplets, groups },
             New::Range { cluster, range } => Self::Range { cluster, range },

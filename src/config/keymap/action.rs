@@ -7,6 +7,8 @@ use super::table::BINDINGS;
 pub(crate) enum KeyAction {
     /// Runs an operation, on the selected droplet if it is about one.
     Operate(KeyOperation),
+    /// Replaces the selected clone, which takes two operations.
+    Replace,
     ToggleAuto,
     /// Pauses or resumes autoscaling on every machine, in the dialog about it.
     PauseAuto,
@@ -87,7 +89,10 @@ pub(crate) enum KeyAction {
 impl KeyAction {
     /// Returns true for actions that change the cloud, and therefore open a confirmation first.
     pub fn needs_confirmation(self) -> bool {
-        matches!(self, Self::Operate(_) | Self::ToggleAuto | Self::Limits | Self::RollBack)
+        matches!(
+            self,
+            Self::Operate(_) | Self::Replace | Self::ToggleAuto | Self::Limits | Self::RollBack
+        )
     }
 
     /// Returns true for actions that mean nothing in a group that is only watched.

@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn later_default_keys_give_way_to_the_key_that_confirms() {
-        for key in ["t", "v", "V", "D", "A", "P"] {
+        for key in ["t", "v", "V", "D", "A", "P", "C"] {
             let keymap = keymap(&[new_keys("yes", &[key])]);
             assert_eq!(press(&keymap, KeyContext::Dialog, true, key), Some(KeyAction::Accept));
             let on_page = press(&keymap, KeyContext::Page, true, key);
@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn the_keys_of_newer_pages_give_way_to_configured_ones() {
-        for key in ["T", "E", "O", "B", "p", "X", "0", "i", "<", ">"] {
+        for key in ["T", "E", "O", "B", "p", "X", "0", "i", "<", ">", "C"] {
             let keymap = keymap(&[new_keys("refresh", &[key])]);
             assert_eq!(press(&keymap, KeyContext::Page, true, key), Some(KeyAction::Refresh));
         }

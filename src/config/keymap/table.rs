@@ -148,6 +148,7 @@ pub(super) const BINDINGS: &[Binding] = &[
         SCALING,
         "Reboot the droplet by cutting its power",
     ),
+    bind("replace", KeyAction::Replace, &[ch('C')], SCALING, "Replace the clone by a new one"),
     bind("auto", KeyAction::ToggleAuto, &[ch('a')], SCALING, "Start, stop or pause autoscaling"),
     bind(
         "limits",

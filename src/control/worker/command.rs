@@ -18,6 +18,13 @@ pub enum Command {
     /// Changes the number of droplets as soon as possible. It replaces a resize that has not
     /// started, and `None` withdraws that one.
     Resize { cluster: usize, resize: Option<Resize> },
+    /// Replaces a clone. The user has confirmed it.
+    Replace {
+        cluster: usize,
+        droplet: DropletId,
+        /// Whether the confirmed plan removes it before the new clone is there.
+        may_remove_first: bool,
+    },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
     /// Says what is on the screen while the account or one of its groups has the focus. Only this

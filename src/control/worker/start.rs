@@ -205,6 +205,7 @@ fn spawn_cluster_task(
         inspected: None,
         queued: None,
         resize: ResizeQueue::default(),
+        replacement: None,
         has_requested_release: false,
     };
     tokio::spawn(run_cluster(Arc::clone(shared), index, inbox));
@@ -354,6 +355,7 @@ fn recipients<'a>(
         | Command::Auto { cluster, .. }
         | Command::Run { cluster, .. }
         | Command::Resize { cluster, .. }
+        | Command::Replace { cluster, .. }
         | Command::Range { cluster, .. }
         | Command::Inspect { cluster, .. }
         | Command::Configure { cluster, .. }

@@ -11,7 +11,9 @@ use super::{AccountState, Evaluation, Event, Retry};
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
-use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
+use crate::control::scaling::{
+    Change, Deployment, Operation, OperationState, Plan, PlanOptions, ReplacementPlan,
+};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord,
@@ -172,6 +174,18 @@ impl ClusterState {
         let own_nonce = self.operation.as_ref().map(|operation| &operation.nonce);
         let options = PlanOptions { own: own_nonce, force: true };
         Some(change.plan(observation, spec, policy, options))
+    }
+
+    /// Like [`Self::plan_change`], for the replacement of a clone.
+    pub(crate) fn plan_replacement(
+        &self,
+        id: DropletId,
+    ) -> Option<Result<ReplacementPlan, String>> {
+        let Situation { observation, spec, policy } = self.situation()?;
+        let own_nonce = self.operation.as_ref().map(|operation| &operation.nonce);
+        let options = PlanOptions { own: own_nonce, force: true };
+        let plan = ReplacementPlan::new(id, observation, spec, policy, options);
+        Some(plan.map_err(|why| why.explain(observation)))
     }
 
     /// Returns what comes next for a goal, once the cluster has been read.

@@ -10,7 +10,7 @@ use crate::model::cluster::{DropletId, Role};
 use crate::tui::command::open_ssh;
 use crate::tui::overlays::{
     Confirm, Help, LimitsDialog, Question, ResizeDialog, SnapshotList, choose_copy, choose_export,
-    confirm, palette, roll_back, toggle_auto,
+    confirm, confirm_replacement, palette, roll_back, toggle_auto,
 };
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Settings, Task, View};
@@ -44,6 +44,7 @@ impl App {
                 vec![Effect::overlay(ResizeDialog::one_fewer(clone, &context))]
             }
             KeyAction::Operate(operation) => confirm(operation, selected),
+            KeyAction::Replace => vec![confirm_replacement(selected)],
             KeyAction::ToggleAuto => toggle_auto(&context),
             KeyAction::Limits => vec![Effect::overlay(LimitsDialog::new(&context))],
             KeyAction::RollBack => roll_back(&context),

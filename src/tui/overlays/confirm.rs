@@ -13,7 +13,7 @@ use ratatui::widgets::Padding;
 use super::ResizeDialog;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, Selection,
+    Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, ReplacementPlan, Selection,
 };
 use crate::control::worker::{ClusterState, Command, ConnectionState};
 use crate::io::cloud::ApiRequest;
@@ -40,6 +40,8 @@ pub(super) const FRAME_COLUMNS: u16 = 4;
 /// The rows of the border, the padding and the buttons.
 pub(super) const FRAME_ROWS: usize = 5;
 
+const STILL_READING: &str = "The cluster is still being read. Try again in a moment";
+
 /// What the user is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
@@ -47,6 +49,8 @@ pub enum Question {
     Operate(Change),
     /// Run it although it interrupts jobs? This follows the first question.
     InterruptJobs(Change),
+    /// Replace this clone?
+    Replace(DropletId),
     /// Quit, although something stops with the program?
     Quit,
 }
@@ -122,6 +126,14 @@ pub fn confirm(operation: KeyOperation, droplet: Option<DropletId>) -> Vec<Effec
     }]
 }
 
+/// Asks whether to replace the selected clone.
+pub fn confirm_replacement(droplet: Option<DropletId>) -> Effect {
+    match droplet {
+        Some(id) => Effect::overlay(Confirm::new(Question::Replace(id))),
+        None => Effect::Toast(Level::Info, "Select a clone first".to_owned()),
+    }
+}
+
 /// Opens the dialog that asks about this change.
 pub(super) fn confirm_change(change: Change) -> Effect {
     match ResizeDialog::of_change(&change) {
@@ -157,7 +169,7 @@ impl Confirm {
         let mut dialog = match &self.question {
             Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
-
+            Question::Replace(id) => explain_replacement(context, *id),
             Question::Quit => return quit(context),
         };
 
@@ -324,18 +336,61 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     // A release is queued behind the running operation. Pauses and limits do not have to wait.
     let kind = change.kind().id();
     let is_allowed_meanwhile = kind.is_of_release() || kind.is_of_pause() || kind == Kind::Limit;
-    if context.cluster.is_operating() && !is_allowed_meanwhile {
-        let time =
-            RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
-        return Err(format!(
-            "An operation is running{}. As soon as it has finished, you can confirm here.",
-            time.unwrap_or_default()
-        ));
+    if !is_allowed_meanwhile {
+        check_idle(context)?;
     }
 
     match context.cluster.plan_change(change) {
         Some(plan) => plan.map_err(|refusal| context.complete(&context.cluster.explain(&refusal))),
-        None => Err("The cluster is still being read. Try again in a moment".to_owned()),
+        None => Err(STILL_READING.to_owned()),
+    }
+}
+
+fn check_idle(context: &Context) -> Result<(), String> {
+    if !context.cluster.is_operating() {
+        return Ok(());
+    }
+    let time =
+        RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
+    Err(format!(
+        "An operation is running{}. As soon as it has finished, you can confirm here.",
+        time.unwrap_or_default()
+    ))
+}
+
+fn plan_replacement(context: &Context, id: DropletId) -> Result<ReplacementPlan, String> {
+    check_idle(context)?;
+    let plan = context.cluster.plan_replacement(id).ok_or(STILL_READING)?;
+    plan.map_err(|why| context.complete(&why))
+}
+
+fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
+    let plan = match plan_replacement(context, id) {
+        Ok(plan) => plan,
+        Err(why) => {
+            let text = context.sentence(&why);
+            return Dialog { title: "Replace".to_owned(), text, ..Dialog::default() };
+        }
+    };
+
+    let summary = plan.summary();
+    let replace = Command::Replace {
+        cluster: context.settings.cluster,
+        droplet: id,
+        may_remove_first: plan.removes_first(),
+    };
+    Dialog {
+        title: "Replace?".to_owned(),
+        text: context.complete(&summary.text),
+        remarks: String::new(),
+        warnings: warnings(context, summary.warnings),
+        requests: summary.requests.iter().map(describe_request).collect(),
+        button: Some("replace"),
+        effect: ConfirmedEffect {
+            tasks: vec![Task::Send(replace)],
+            next: None,
+            droplets: Some(plan.addition.droplets),
+        },
     }
 }
 

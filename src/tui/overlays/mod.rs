@@ -16,7 +16,7 @@ mod resize;
 
 pub use auto::{auto_hint, toggle_auto};
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};
-pub use confirm::{Confirm, Question, confirm};
+pub use confirm::{Confirm, Question, confirm, confirm_replacement};
 pub use event::EventDetails;
 pub use filter::{Filter, edit_request};
 pub use help::Help;

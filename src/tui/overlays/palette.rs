@@ -3,7 +3,7 @@
 
 use super::auto::{AutoDialog, stops_without_asking};
 use super::choices::sortable;
-use super::confirm::confirm_change;
+use super::confirm::{confirm_change, confirm_replacement};
 use super::list::Typed;
 use super::{List, ListEntry, ResizeDialog};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
@@ -91,6 +91,10 @@ fn request_entry(request: Request, line: &str, context: &Context) -> Option<List
         Request::Scale(count) => {
             let label = format!("Scale to {}", plural(count, "droplet"));
             Some(question_entry(label, move || Effect::overlay(ResizeDialog::serving(count))))
+        }
+        Request::Replace(id) => {
+            let label = format!("Replace {}", context.member(id)?.droplet.name);
+            Some(question_entry(label, move || confirm_replacement(Some(id))))
         }
         Request::Operate(change) => {
             Some(question_entry(describe(&change, context), move || confirm_change(change.clone())))

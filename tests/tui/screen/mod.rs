@@ -34,6 +34,7 @@ mod reboot;
 mod recording;
 mod release;
 mod resize;
+mod series;
 mod tabs;
 mod why;
 

@@ -3,6 +3,7 @@
 
 mod fast_path;
 mod operations;
+mod replacement;
 mod resize;
 mod schedule;
 mod snapshot;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use fast_path::FastPath;
 use futures::future::OptionFuture;
 use operations::mark_crashed;
+use replacement::RunningReplacement;
 pub(super) use resize::ResizeQueue;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
@@ -54,6 +56,7 @@ pub(super) struct Inbox {
     /// A confirmed operation that waits for another one.
     pub queued: Option<Operation>,
     pub resize: ResizeQueue,
+    pub replacement: Option<RunningReplacement>,
     /// Whether a person has started or rolled back a release here. Then it continues without
     /// autoscaling, too.
     pub has_requested_release: bool,
@@ -178,12 +181,16 @@ impl<'a> ClusterTask<'a> {
             if mem::take(&mut self.needs_publish) {
                 self.shared.update(self.index, |published| published.clone_from(&self.state));
             }
-            if self.operation.is_none() && self.beside.is_empty() && self.new_setup.is_some() {
+            let is_idle = self.operation.is_none()
+                && self.beside.is_empty()
+                && self.inbox.replacement.is_none();
+            if is_idle && self.new_setup.is_some() {
                 return self.new_setup;
             }
 
             let operation_end = OptionFuture::from(self.operation.as_mut());
             let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
+            let replacement_news = self.inbox.replacement.as_mut().map(|it| it.news.recv());
             let detail_due = self.details.due();
             tokio::select! {
                 // The progress of an operation must come before its end.
@@ -199,6 +206,9 @@ impl<'a> ClusterTask<'a> {
                 }
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = operation_end => self.handle_operation_end(result),
+                Some(news) = OptionFuture::from(replacement_news) => {
+                    self.handle_replacement_news(news);
+                }
                 Some(result) = self.beside.join_next() => self.handle_end_beside(result),
                 Some(job) = self.jobs.join_next() => match job {
                     Ok(job) => self.handle_job(job),
@@ -223,6 +233,9 @@ impl<'a> ClusterTask<'a> {
             Command::Run { operation, .. } => self.run_requested(operation),
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
             Command::Resize { resize: None, .. } => self.withdraw_resize(),
+            Command::Replace { droplet, may_remove_first, .. } => {
+                self.start_replacement(droplet, may_remove_first);
+            }
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;
                 self.schedule();

@@ -161,7 +161,9 @@ impl ClusterTask<'_> {
     pub(super) fn is_locked_by_others(&self) -> bool {
         let Some(observation) = &self.state.observation else { return false };
         let Some(lock) = observation.lock() else { return false };
-        self.state.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
+        // The steps of a replacement are shown like our operations, but run beside this task.
+        self.inbox.replacement.is_some()
+            || self.state.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
     }
 
     /// Starts a release that has waited for the operation of another machine.

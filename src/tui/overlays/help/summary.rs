@@ -30,7 +30,7 @@ const SECTIONS: [Section; 6] = [
         "The selected droplet",
         &[
             (&[KeyAction::Ssh], "Shell"),
-            (&[KeyAction::Operate(KeyOperation::Reboot)], "Reboot"),
+            (&[KeyAction::Operate(KeyOperation::Reboot), KeyAction::Replace], "Reboot, replace"),
             (
                 &[
                     KeyAction::Operate(KeyOperation::Detach),

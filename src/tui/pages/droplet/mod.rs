@@ -206,6 +206,9 @@ impl View for DropletPage {
                 hints.push((KeyAction::Operate(operation), change.kind().button));
             }
         }
+        if matches!(context.cluster.plan_replacement(self.id), Some(Ok(_))) {
+            hints.push((KeyAction::Replace, "replace"));
+        }
         hints.extend([
             (KeyAction::Copy, "copy"),
             (KeyAction::ShorterRange, ""),

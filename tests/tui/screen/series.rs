@@ -1,0 +1,101 @@
+//! Replacing a clone, the hold of a series, and the warning about a busy cluster.
+
+use std::sync::Arc;
+
+use crossterm::event::KeyCode;
+use dropscale::cluster::{Metric, Reading};
+use dropscale::control::worker::Command;
+use dropscale::policy::decide;
+use dropscale::tui::fixtures::Fixture;
+use dropscale::tui::task::Task;
+
+use super::{Screen, clone};
+
+fn replace(may_remove_first: bool) -> [Task; 1] {
+    [Task::Send(Command::Replace { cluster: 0, droplet: clone(2), may_remove_first })]
+}
+
+/// Three droplets at this CPU usage, with the last one selected.
+fn screen(fixture: Fixture, percent: f64) -> Screen {
+    let mut screen = Screen::new(fixture);
+    screen.update_observation(|observation| {
+        observation.history.clear();
+        for member in &mut observation.members {
+            member.readings.insert(Metric::Cpu, Reading { value: percent, at: observation.at });
+        }
+    });
+    screen.keys("G");
+    screen
+}
+
+#[test]
+fn the_key_and_the_palette_ask_before_they_replace_a_clone() {
+    let mut screen = screen(Fixture::new(3), 20.0);
+    assert_eq!(screen.keys("C"), []);
+    screen.expect("web002 is only removed once the new clone works");
+    assert_eq!(screen.keys("y"), replace(false));
+
+    screen.keys("g:replace web002");
+    screen.press(KeyCode::Enter);
+    assert_eq!(screen.keys("y"), replace(false));
+}
+
+#[test]
+fn without_room_the_dialog_says_that_it_removes_first() {
+    let mut screen = screen(Fixture::new(3).max(3), 20.0);
+    screen.keys("C");
+    screen.expect("web002 is removed first");
+    assert_eq!(screen.keys("y"), replace(true));
+}
+
+#[test]
+fn some_replacements_cannot_be_confirmed() {
+    for (fixture, percent, keys, reason) in [
+        (Fixture::new(3), 20.0, "gCy", "it is the base droplet"),
+        (Fixture::new(3).max(3), 75.0, "Cy", "The load needs web002"),
+        (Fixture::new(3).read_only(), 20.0, "Cy", "--read-only"),
+    ] {
+        let mut screen = screen(fixture, percent);
+        assert_eq!(screen.keys(keys), []);
+        screen.expect(reason);
+    }
+}
+
+#[test]
+fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
+    for (key, percent, warning) in [
+        ("b", 62.0, "Responses may get slow"),
+        ("b", 75.0, "Requests may fail"),
+        ("d", 62.0, "Responses may get slow"),
+        ("d", 75.0, "overloaded"),
+        ("D", 62.0, "The load needs web002"),
+    ] {
+        let mut screen = screen(Fixture::new(3), percent);
+        screen.keys(key);
+        screen.expect(warning);
+        assert_eq!(screen.keys("y").len(), 1, "{key} {percent}");
+    }
+
+    for key in ["b", "d"] {
+        let mut screen = screen(Fixture::new(3), 55.0);
+        screen.keys(key);
+        screen.expect_absent("may get slow");
+    }
+}
+
+#[test]
+fn why_says_that_a_series_keeps_the_droplets() {
+    let mut screen = Screen::new(Fixture::new(3).load(0.05));
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let until = observation.at.as_second() + 200;
+        let tag = format!("dropscale-series:{}:{until}:aa:bastion", cluster.spec.clone_prefix);
+        observation.members[0].droplet.tags.push(tag);
+        cluster.decision = Some(Arc::new(decide(observation, &cluster.spec, &cluster.policy)));
+    });
+    screen.keys("w");
+    screen.expect("Keeping 3");
+    screen.expect("Nothing scales down during a series");
+    screen.expect("not during a series");
+}
