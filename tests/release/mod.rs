@@ -8,6 +8,7 @@ pub mod large;
 mod rejection;
 mod renewal;
 mod requests;
+mod retention;
 mod rollback;
 mod rolling;
 mod survival;

@@ -4,6 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
+
 use super::{Deployment, ReleaseStart, is_replaceable};
 use crate::model::cluster::{
     ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState,
@@ -63,14 +65,9 @@ impl SnapshotUses {
             SnapshotProof::of(image).filter(|proof| proofs.get(&image.id) == Some(proof))
         };
 
-        // Only snapshots from `deploy` that were not rejected count for `keep_snapshots`.
         let history = self.with_earlier_records(observation, spec);
-        let retained: BTreeSet<u64> = related
-            .iter()
-            .filter(|image| proof_of(image).is_some() && history.rejection(image.id).is_none())
-            .take(retention.keep.unwrap_or(0))
-            .map(|image| image.id)
-            .collect();
+        let from_deploy = related.iter().copied().filter(|image| proof_of(image).is_some());
+        let retained = retained(from_deploy, retention.keep.unwrap_or(0), &history);
         let needed = self.needed_images(observation, spec);
         let names: BTreeSet<&String> =
             self.pool_images.iter().chain(&retention.configured).chain([&spec.snapshot]).collect();
@@ -273,6 +270,52 @@ impl SnapshotUses {
         }
         images
     }
+}
+
+/// Returns the snapshots that have one of the places of `keep_snapshots`. Rejected ones have none,
+/// and of those that were never tried, only the newest has one.
+fn retained<'a>(
+    newest_first: impl Iterator<Item = &'a Image>,
+    places: usize,
+    history: &Observation,
+) -> BTreeSet<u64> {
+    let mut retained = BTreeSet::new();
+    let mut has_untried = false;
+    for image in newest_first {
+        if retained.len() == places {
+            break;
+        }
+        let is_untried = was_never_tried(image, history);
+        if history.rejection(image.id).is_some() || (is_untried && has_untried) {
+            continue;
+        }
+        has_untried |= is_untried;
+        retained.insert(image.id);
+    }
+    retained
+}
+
+/// Returns true if every release since a snapshot was taken has a record, and none names it.
+fn was_never_tried(image: &Image, history: &Observation) -> bool {
+    let Some(created_at) = image.created_at else { return false };
+    let Some(complete_since) = records_complete_since(history) else { return false };
+    let is_named = history.release_records.iter().any(|record| record.version.image == image.id);
+    created_at.as_second() > complete_since.as_second() && !is_named
+}
+
+/// Returns the time from which no record is missing. Records expire, people can delete them, and
+/// the first versions of dropscale wrote none. Each of these leaves a gap in their numbers.
+fn records_complete_since(history: &Observation) -> Option<Timestamp> {
+    let mut since = None;
+    let mut expected_number = history.release.as_ref()?.number;
+    for record in history.release_records.iter().rev() {
+        if record.number < expected_number {
+            break;
+        }
+        since = Some(record.at);
+        expected_number = record.id.saturating_sub(1);
+    }
+    since
 }
 
 /// Changes an observation as if its trial had succeeded.

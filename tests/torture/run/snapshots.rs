@@ -46,6 +46,7 @@ impl RandomRun {
         let mut rng = Rng::with_seed(self.plan.seed ^ 0x5a);
         for _ in 0..if self.plan.has_releases() { 6 } else { 0 } {
             let id = self.take_snapshot_for_release(&mut rng);
+            lock(&self.checker).snapshots.older_than_records.insert(id);
             self.world.with(|world| {
                 let image = world.images().iter().find(|image| image.id == id).unwrap();
                 let mut checksum = fnv::FnvHasher::default();

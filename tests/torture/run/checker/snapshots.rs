@@ -18,6 +18,10 @@ pub struct KnownSnapshots {
     seed: u64,
     /// Those that were ever rejected or rolled back, and may go however new they are.
     pub rejected: BTreeSet<u64>,
+    /// Those that a clone has run.
+    served: BTreeSet<u64>,
+    /// Those that were taken before the first release, about which no record can tell.
+    pub older_than_records: BTreeSet<u64>,
     /// What confirmed plans have named for deletion, by the snapshot that they release.
     named: BTreeMap<u64, BTreeSet<u64>>,
     /// Those that `deploy` took.
@@ -36,10 +40,23 @@ impl KnownSnapshots {
     pub fn confirm_plan(&mut self, released: u64, named: Vec<u64>) {
         self.named.entry(released).or_default().extend(named);
     }
+
+    /// Returns true if a snapshot has never served, and neither has a newer one.
+    fn is_older_untried(&self, id: u64) -> bool {
+        let is_untried =
+            |id: &u64| !self.served.contains(id) && !self.older_than_records.contains(id);
+        is_untried(&id) && self.taken.range(id + 1..).any(is_untried)
+    }
 }
 
 impl Checker {
     pub fn remember_snapshots(&mut self, call: &Call, world: &World) {
+        if call.method == "GET" {
+            return;
+        }
+        let ours = world.droplets().filter(|droplet| self.ours.contains(&droplet.id));
+        self.snapshots.served.extend(ours.map(|clone| clone.image));
+
         if deleted_snapshot(call).is_some() {
             self.snapshots.names =
                 world.images().iter().map(|image| (image.id, image.name.clone())).collect();
@@ -67,13 +84,12 @@ impl Checker {
             .any(|(image, named)| is_released(*image) && named.contains(&id));
         let keep = kept_by(call.caller, self.snapshots.seed);
         let newer = self.snapshots.taken.range(id + 1..).count();
+        let has_place =
+            !self.snapshots.rejected.contains(&id) && !self.snapshots.is_older_untried(id);
         let why = [
             (!is_named, "no confirmed plan named"),
             (!self.snapshots.taken.contains(&id), "deploy did not take"),
-            (
-                keep.is_none_or(|keep| newer < keep && !self.snapshots.rejected.contains(&id)),
-                "is to be kept",
-            ),
+            (keep.is_none_or(|keep| newer < keep && has_place), "is to be kept"),
             (name == CONFIGURED, "the configuration names"),
             (
                 self.snapshots.claimed.get(&id).is_some_and(|at_ms| is_known(*at_ms)),
