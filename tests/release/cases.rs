@@ -27,6 +27,8 @@ pub enum Case {
     TenTimesSlower,
     NotFound,
     Good,
+    /// Each new droplet fails every request in its first minute, and then works.
+    BadFirstMinute,
     /// The errors of all droplets wander between 0 and 8%, by at most this much in a sample.
     Wandering(f64),
     Outage,
@@ -37,12 +39,14 @@ pub enum Case {
     Doubling,
 }
 
-pub const CASES: [Case; 11] = [
+pub const CASES: [Case; 13] = [
+    Case::Errors(1.0),
     Case::Errors(0.05),
     Case::Incident(0.15),
     Case::TenTimesSlower,
     Case::NotFound,
     Case::Good,
+    Case::BadFirstMinute,
     Case::Wandering(0.01),
     Case::Wandering(0.04),
     Case::Outage,
@@ -79,25 +83,25 @@ impl Model {
         count
     }
 
-    /// The share of the last sample's requests that went to the new version.
-    fn share(&self, world: &World) -> f64 {
+    /// The share of the last sample's requests that went to droplets of the new version, after they
+    /// had served for this long.
+    fn share(&self, world: &World, after_s: f64) -> f64 {
         let (mut new, mut all) = (0.0, 0.0);
         for (id, member) in
             world.balancers().last().unwrap().members.iter().filter(|(_, member)| member.healthy)
         {
-            let part = (world.now_ms().saturating_sub(member.passing_since_ms.unwrap_or(0)) as f64
-                / 1000.0
-                / STEP_S)
-                .min(1.0);
-            all += part;
-            new += if world.droplet(*id).unwrap().image == self.image { part } else { 0.0 };
+            let served_s = (world.now_ms() - member.passing_since_ms.unwrap_or(0)) as f64 / 1000.0;
+            all += (served_s / STEP_S).min(1.0);
+            if world.droplet(*id).unwrap().image == self.image {
+                new += ((served_s - after_s) / STEP_S).clamp(0.0, 1.0);
+            }
         }
         new / all
     }
 
     fn sample(&mut self, world: &World) -> Traffic {
         let (share, after_s) =
-            (self.share(world), (world.now_ms() / 1000 - EPOCH) as f64 - self.event_s);
+            (self.share(world, 0.0), (world.now_ms() / 1000 - EPOCH) as f64 - self.event_s);
         let started = (after_s / STEP_S).clamp(0.0, 1.0);
         let (mut load, mut refused, mut scanned, mut slow) = (1.0, 0.01, 0.0, 0.0);
         let mut failing = self.background;
@@ -106,6 +110,7 @@ impl Model {
             Case::TenTimesSlower => slow = share,
             Case::NotFound => refused += share * 0.98,
             Case::Good => {}
+            Case::BadFirstMinute => failing += share - self.share(world, 60.0),
             Case::Wandering(step) => {
                 self.background =
                     0.08 - (0.08 - (failing + step * (self.rng.f64() * 2.0 - 1.0)).abs()).abs();
@@ -138,27 +143,55 @@ impl Model {
 /// Returns true if the release ends as it should: a good version is accepted, one with errors is
 /// rejected before an old droplet has left, and other bad ones before half of them have.
 pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
+    let Ending { verdict, replaced, .. } = run(case, droplets, seed);
+    match case {
+        Case::Errors(_) => matches!(verdict, Verdict::Fails(_)) && replaced == 0,
+        Case::Incident(0.0) => matches!(verdict, Verdict::Works { before: Some(0.01..), .. }),
+        Case::TenTimesSlower | Case::NotFound | Case::Incident(_) => {
+            matches!(verdict, Verdict::Fails(_)) && replaced * 2 < droplets as usize
+        }
+        _ => matches!(verdict, Verdict::Works { .. }),
+    }
+}
+
+/// Returns for how long a canary that fails every request gets any.
+pub fn broken_canary_stays_s(droplets: u32, seed: u64) -> u64 {
+    run(Case::Errors(1.0), droplets, seed).served_s
+}
+
+struct Ending {
+    verdict: Verdict,
+    /// How many old droplets were removed.
+    replaced: usize,
+    /// For how long the new version got requests. Only counted if it fails all of them.
+    served_s: u64,
+}
+
+fn run(case: Case, droplets: u32, seed: u64) -> Ending {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build()
         .unwrap();
-    match (case, runtime.block_on(release(case, droplets, seed))) {
-        (Case::Errors(_), (verdict, replaced)) => {
-            matches!(verdict, Verdict::Fails(_)) && replaced == 0
+    runtime.block_on(release(case, droplets, seed))
+}
+
+/// Adds up the time in which an image gets requests.
+async fn count_service(world: SharedWorld, image: u64, served_s: Arc<AtomicU64>) {
+    const INTERVAL_S: u64 = 5;
+    loop {
+        tokio::time::sleep(Duration::from_secs(INTERVAL_S)).await;
+        let is_served = world.with(|world| {
+            let mut members = world.balancers().last().unwrap().members.iter();
+            members.any(|(id, member)| member.healthy && world.droplet(*id).unwrap().image == image)
+        });
+        if is_served {
+            served_s.fetch_add(INTERVAL_S, Ordering::Relaxed);
         }
-        (Case::Incident(0.0), (verdict, _)) => {
-            matches!(verdict, Verdict::Works { before: Some(0.01..), .. })
-        }
-        (Case::TenTimesSlower | Case::NotFound | Case::Incident(_), (verdict, replaced)) => {
-            matches!(verdict, Verdict::Fails(_)) && replaced * 2 < droplets as usize
-        }
-        (_, (verdict, _)) => matches!(verdict, Verdict::Works { .. }),
     }
 }
 
-/// Returns the verdict, and how many old droplets were removed.
-async fn release(case: Case, droplets: u32, seed: u64) -> (Verdict, usize) {
+async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
     let text = format!(
         "description = 'verdict'\nlimits = {{ hour = 0, minute = 0 }}\ncluster.clones = \
          {}\nload_balancer.tag = 'web'\naccount.droplet_limit = 50\nboot.time = \
@@ -185,6 +218,10 @@ async fn release(case: Case, droplets: u32, seed: u64) -> (Verdict, usize) {
     };
     world.with(|world| world.measure_traffic(move |world| model.sample(world)));
     tokio::time::sleep(Duration::from_secs(start_s.into())).await;
+    let served_s = Arc::new(AtomicU64::new(0));
+    if case == Case::Errors(1.0) {
+        tokio::spawn(count_service(world.clone(), image, Arc::clone(&served_s)));
+    }
     let (spec, policy, count) = (
         Arc::new(scenario.cluster_spec()),
         Policy { max: 50, ..Policy::default() },
@@ -209,5 +246,6 @@ async fn release(case: Case, droplets: u32, seed: u64) -> (Verdict, usize) {
         .unwrap();
     let replaced =
         before.members.iter().filter(|old| after.member(old.droplet.id).is_none()).count();
-    (after.release_records[0].verdict.clone().unwrap(), replaced)
+    let verdict = after.release_records[0].verdict.clone().unwrap();
+    Ending { verdict, replaced, served_s: served_s.load(Ordering::Relaxed) }
 }

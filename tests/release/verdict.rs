@@ -1,10 +1,12 @@
 //! What a release says about a version, and errors outside of releases.
 
+use std::sync::Arc;
+
 use dropscale::scaling::Deployment;
-use dropscale::simulator::{Traffic, World};
+use dropscale::simulator::{Flaw, Traffic, World};
 use tokio::time::sleep;
 
-use super::cases::{CASES, is_right};
+use super::cases::{CASES, broken_canary_stays_s, is_right};
 use super::driver::{MINUTE, OLD, cluster};
 use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;
@@ -34,6 +36,63 @@ fn bad_versions_are_rejected_and_good_ones_accepted() {
         sample(5, pairs(CASES, [(2, 1), (2, 2), (4, 3), (4, 4), (20, 5)]))
     {
         assert!(is_right(case, droplets, seed), "{case:?}, {droplets} droplets, seed {seed}");
+    }
+}
+
+#[test]
+fn a_broken_canary_stays_for_about_four_minutes() {
+    let mean_s = (0..6).map(|seed| broken_canary_stays_s(4, seed)).sum::<u64>() / 6;
+    assert!((120..=285).contains(&mean_s), "{mean_s}");
+}
+
+/// Returns true if a canary is rejected for these shares of errors in all responses: in the sample
+/// before it serves, and in its first two. There are no others.
+async fn is_rejected_for(errors: [f64; 3], old_droplets: u32, requests_per_second: f64) -> bool {
+    let mut bench =
+        Bench::new(&format!("cluster.clones = {}\nboot.time = '100s'", old_droplets - 1));
+    Arc::make_mut(&mut bench.spec).timing.metrics_step = MINUTE * 2;
+    bench.configure().max = 10;
+    bench.world.with(|world| world.add_snapshot("a", Flaw::None));
+    answer(&bench, requests_per_second, |_, _| 0.0);
+    sleep(MINUTE * 30).await;
+
+    let mut samples_with_canary = 0;
+    let meter = move |world: &World| {
+        let serving = world.balancers()[0].members.values().filter(|member| member.healthy);
+        if serving.count() > old_droplets as usize {
+            samples_with_canary += 1;
+        }
+        let has_canary = world.droplets().count() > old_droplets as usize;
+        let share = if has_canary { errors.get(samples_with_canary) } else { None };
+        let responses_per_second = requests_per_second * (1.0 - share.unwrap_or(&0.0));
+        Traffic { requests_per_second, responses_per_second, p95_s: 0.05, ..Traffic::default() }
+    };
+    bench.world.with(|world| world.measure_traffic(meter));
+    bench.deploy("a").await.result.is_err()
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_complete_sample_rejects_a_canary_whose_whole_share_fails() {
+    for (errors, old_droplets) in
+        [([0.0, 0.25, 0.25], 3), ([0.0, 0.05, 0.27], 3), ([0.0, 0.1, 0.18], 4)]
+    {
+        assert!(is_rejected_for(errors, old_droplets, 200.0).await, "{errors:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn weaker_evidence_than_that_waits_for_more_samples() {
+    for (why, errors, old_droplets, requests_per_second) in [
+        ("two old droplets", [0.0, 0.33, 0.33], 2, 200.0),
+        ("few requests", [0.0, 0.25, 0.25], 3, 1.5),
+        ("errors began before it", [0.02, 0.2, 0.2], 4, 200.0),
+        ("errors began after it", [0.0, 0.0, 0.2], 4, 200.0),
+        ("less than its share", [0.0, 0.1, 0.1], 4, 200.0),
+        ("more than its share", [0.0, 0.1, 0.4], 4, 200.0),
+        ("more than its share at first", [0.0, 0.24, 0.17], 5, 200.0),
+        ("an outage of half a sample", [0.0, 0.23, 0.27], 3, 200.0),
+    ] {
+        assert!(!is_rejected_for(errors, old_droplets, requests_per_second).await, "{why}");
     }
 }
 

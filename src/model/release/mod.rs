@@ -3,14 +3,15 @@
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state
 //! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones
-//! against a `baseline`, or holds a `suspicion`. `pace` holds steps back that the load does not
-//! allow, `rollback` hurries after a failure, and `effort` estimates the time. `blockage` finds the
-//! way out where it cannot go on, and `progress` has the words.
+//! against a `baseline`, holds a `suspicion`, or rejects a `broken` canary early. `pace` holds steps
+//! back that the load does not allow, `rollback` hurries after a failure, and `effort` estimates the
+//! time. `blockage` finds the way out where it cannot go on, and `progress` has the words.
 
 mod baseline;
 pub(crate) mod batches;
 mod blame;
 mod blockage;
+mod broken;
 mod effort;
 mod pace;
 mod progress;

@@ -199,8 +199,8 @@ impl Rollout<'_> {
             && self.require_metrics().is_ok()
     }
 
-    /// Three bad samples in a row speak against a version. If they are only worse together, it is
-    /// in doubt, but not for ever.
+    /// A broken canary speaks against a version, and so do three bad samples in a row. If they are
+    /// only worse together, it is in doubt, but not for ever.
     pub(super) fn evidence(&self) -> Evidence {
         if !self.is_judged() {
             return Evidence::Fine;
@@ -208,6 +208,10 @@ impl Rollout<'_> {
         let Some(trial) = &self.observation.trial else { return Evidence::Fine };
 
         let baseline = Baseline::new(trial, self);
+        if let Some(failure) = self.broken_canary(trial, &baseline) {
+            return Evidence::Against(failure);
+        }
+
         let limits = &self.policy.release;
         let responses = self.without_overload(&trial.since);
         let suspicion = Suspicion::find(&responses, &baseline, limits.min_requests.unwrap_or(1.0));

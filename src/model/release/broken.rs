@@ -1,0 +1,71 @@
+//! Recognises a canary that fails every request, as soon as it has served for one whole sample. The
+//! load balancer only counts the errors of all droplets together, so they have to begin with the
+//! canary, and have the size of its share of the traffic.
+
+use super::Rollout;
+use super::baseline::Baseline;
+use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed};
+
+/// With fewer old droplets, a short outage of all of them looks too much like a broken canary.
+const LEAST_OLD_DROPLETS: usize = 3;
+
+/// By how much, relative to the canary's share, errors can differ from it and still match it.
+const MATCH: f64 = 0.15;
+const EXACT_MATCH: f64 = 0.02;
+
+/// An outage of all droplets for half a step leaves at least this share of errors in two samples
+/// together. With three old droplets, so does a canary that joins early in a step.
+const SHORT_OUTAGE: f64 = 0.45;
+
+impl Rollout<'_> {
+    /// Returns the errors of a canary that has failed every request of its first two samples. It
+    /// served only during a part of the first one.
+    pub(super) fn broken_canary(
+        &self,
+        trial: &Trial,
+        baseline: &Baseline<'_>,
+    ) -> Option<ReleaseFailure> {
+        let [first, complete] = &trial.since[..] else { return None };
+        let previous = trial.between.last().or(trial.before.last())?;
+        let old_droplets = self.observation.serving().filter(|member| member.replaces.is_none());
+        if !self.is_trial() || old_droplets.count() < LEAST_OLD_DROPLETS {
+            return None;
+        }
+
+        let are_consecutive =
+            elapsed(previous.at, complete.at) <= self.spec.timing.metrics_step * 2;
+        let began_with_canary = baseline.compare(&[*previous]).is_none()
+            && baseline.is_clearly_worse(first)
+            && baseline.is_clearly_worse(complete);
+        if !are_consecutive || !began_with_canary {
+            return None;
+        }
+        let failure = baseline.compare(&[*complete])?;
+        let ReleaseFailure::Errors { before, .. } = failure else { return None };
+
+        let first_share = newly_failing(first, before);
+        let complete_share = newly_failing(complete, before);
+        let requests = first_share * first.all + complete_share * complete.all;
+        let has_enough_requests = requests >= self.policy.release.min_requests.unwrap_or(1.0);
+        if has_enough_requests && are_errors_of_canary(first_share, complete_share, baseline.share)
+        {
+            return Some(failure);
+        }
+        None
+    }
+}
+
+/// Returns the share of the requests that fail, among those that would have succeeded before.
+fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
+    (sample.error_share() - errors_before) / (1.0 - errors_before)
+}
+
+fn are_errors_of_canary(first_share: f64, complete_share: f64, canary_share: f64) -> bool {
+    let deviation = |share: f64| share / canary_share - 1.0;
+    if first_share + complete_share >= SHORT_OUTAGE {
+        // An outage hardly ever divides so evenly between two samples.
+        return deviation(first_share).abs() <= EXACT_MATCH
+            && deviation(complete_share).abs() <= EXACT_MATCH;
+    }
+    deviation(first_share) <= MATCH && deviation(complete_share).abs() <= MATCH
+}
