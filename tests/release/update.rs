@@ -69,6 +69,38 @@ async fn the_base_droplet_returns_when_its_snapshot_is_accepted_and_not_before()
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_advice_puts_an_untried_update_into_service_and_attach_warns() {
+    for flag in [" --retire-base", ""] {
+        let bench = cluster(1, "");
+        bench.update_base("next", Flaw::None).await;
+        let attach = Change::Attach(bench.look().await.base.unwrap());
+        bench.reports("unless it holds an untried update, put it back").await;
+        check(&bench.plan_of(attach.clone()).await, "If you have updated it");
+
+        bench.start(&format!("next --fresh{flag}")).await;
+        let findings = bench.findings().await;
+        assert!(!findings.contains("attach"), "{findings}");
+        check(&bench.plan_of(attach).await, "web-base runs next, which has not passed its canary");
+
+        bench.deploy("next").await.succeeds();
+        assert_eq!(bench.findings().await.contains("attach web-base"), flag.is_empty());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_droplet_without_the_update_can_be_attached_during_a_release() {
+    for line in ["built", "web-snapshot --renew"] {
+        let bench = cluster(1, "");
+        let base = bench.look().await.base.unwrap();
+        bench.run(Change::Detach(base)).await;
+        bench.start(line).await;
+        bench.reports("`dropscale attach web-base`").await;
+        let plan = bench.plan_of(Change::Attach(base)).await;
+        assert!(!plan.contains("has not passed"), "{plan}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_flag_can_be_added_when_the_release_is_continued() {
     let bench = cluster(1, "");
     bench.update_base("next", Flaw::None).await;

@@ -29,6 +29,7 @@ impl Diagnosis {
             NoticeKind::Diagnosis(_) | NoticeKind::Trial => Topic::LoadBalancer,
             NoticeKind::UntriedSnapshot => Topic::Snapshot,
             NoticeKind::PartialCounts => Topic::Targets,
+            NoticeKind::WaitingBase => Topic::Droplet,
         };
         Self {
             droplets: notice.droplet.into_iter().collect(),

@@ -8,7 +8,7 @@ use crate::model::cluster::{
     Membership, Metric, Observation, OperationTag, Role, Stage, StuckDrain, elapsed,
 };
 use crate::model::policy::Policy;
-use crate::model::release::deploy_command;
+use crate::model::release::{WaitingBase, deploy_command};
 use crate::util::advice;
 
 pub(super) fn check_droplet(
@@ -57,7 +57,11 @@ fn check_settled(
     let droplet = &member.droplet;
     let mut kinds = Vec::new();
     kinds.extend(foreign_operation_tag(droplet));
-    kinds.extend(check_serving(member, observation, spec));
+    // A notice says why such a base droplet is out, and when it returns.
+    let is_waiting = member.stage().is_detached() && WaitingBase::of(member, observation).is_some();
+    if !is_waiting {
+        kinds.extend(check_serving(member, observation, spec));
+    }
     kinds.extend(check_metrics(member, observation, spec));
     kinds.extend(check_disk(member, policy));
     if member.role == Role::Guest {

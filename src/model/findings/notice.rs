@@ -4,7 +4,7 @@
 use super::Level;
 use crate::model::cluster::{DropletId, Metric, Observation, Problem, Role, Scope, short_list};
 use crate::model::policy::{Cause, Decision, Diagnosis, Policy, Report};
-use crate::model::release::deploy_command;
+use crate::model::release::{WaitingBase, deploy_command};
 use crate::util::text::capitalize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,6 +17,8 @@ pub(crate) enum NoticeKind {
     UntriedSnapshot,
     /// The policy scales by metrics that leave out the encrypted requests.
     PartialCounts,
+    /// The base droplet waits outside the load balancer while its update is released.
+    WaitingBase,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +65,7 @@ impl Notice {
     pub fn of_setup(observation: &Observation, policy: &Policy) -> Vec<Self> {
         let mut notices = Vec::from_iter(Self::untried_snapshot(observation));
         notices.extend(Self::partial_counts(observation, policy));
+        notices.extend(Self::waiting_base(observation));
         notices
     }
 
@@ -118,6 +121,19 @@ impl Notice {
             ),
             consequence: "The cluster may be too small for the visitors who use HTTPS.".to_owned(),
             solution: "scale by `cpu` instead, or give the load balancer a certificate".to_owned(),
+        })
+    }
+
+    pub fn waiting_base(observation: &Observation) -> Option<Self> {
+        let base = WaitingBase::find(observation)?;
+        let droplet = &base.member.droplet;
+        Some(Self {
+            kind: NoticeKind::WaitingBase,
+            level: Level::Info,
+            droplet: Some(droplet.id),
+            what: format!("{} waits outside the load balancer with {}", droplet.name, base.version),
+            consequence: "It gets no requests.".to_owned(),
+            solution: base.advice().to_owned(),
         })
     }
 

@@ -409,6 +409,11 @@ impl FindingGroup<'_> {
             FindingKind::NeverActive => {
                 self.or_replace(&format!("check {them} at https://cloud.digitalocean.com/droplets"))
             }
+            // It may be the base droplet, whose update nothing shows until its release starts.
+            FindingKind::Detached if !self.first().is_removable => {
+                let holds = self.number("it holds", "they hold");
+                self.with_command(&format!("unless {holds} an untried update, put {them} back"))
+            }
             FindingKind::Detached => {
                 self.or_remove(&self.with_command(&format!("put {them} back")))
             }

@@ -23,6 +23,7 @@ mod snapshots;
 mod step;
 mod suspicion;
 pub(crate) mod verdict;
+mod waiting_base;
 
 pub(crate) use blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
 pub use blockage::Blockage;
@@ -43,3 +44,4 @@ pub(crate) use snapshots::{SnapshotUses, UnneededSnapshot, has_ended_well, unuse
 pub(crate) use step::next_step;
 pub use step::{NextStep, StepAction, Waiting};
 pub(crate) use verdict::{JUDGED_STEPS, differences, remark_on_times};
+pub(crate) use waiting_base::WaitingBase;

@@ -112,6 +112,22 @@ fn after_release(state: ReleaseState, verdict: &str) -> Screen {
 }
 
 #[test]
+fn a_base_droplet_with_the_untried_update_is_said_to_return_after_the_verdict() {
+    let mut screen = after_release(ReleaseState::Trial, "");
+    screen.update_observation(|seen| {
+        seen.releasing = Some(1);
+        seen.release_records[0].returns_base = true;
+        seen.members[0].attached = false;
+    });
+    screen.resize(200, 50);
+    screen.keys("w");
+    screen.expect("returns after the verdict");
+    screen.keys(":attach web-base");
+    screen.press(KeyCode::Enter);
+    screen.expect("has not passed its canary");
+}
+
+#[test]
 fn a_rejected_snapshot_is_called_so_and_not_preselected() {
     let mut screen = after_release(ReleaseState::Rejected, "start");
     screen.keys("N");

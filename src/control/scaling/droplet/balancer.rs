@@ -21,6 +21,7 @@ use crate::model::cluster::{
     Observation, Timing, elapsed, format_duration,
 };
 use crate::model::policy::{NotRemovable, Refusal};
+use crate::model::release::WaitingBase;
 
 /// After this many responses without any health, the load balancer is assumed not to report it.
 const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
@@ -89,6 +90,11 @@ pub async fn resume(
         && observation.may_run_rejected(member)
     {
         return Ok(Some("it stays outside the load balancer".to_owned()));
+    }
+    if let Some(member) = observation.member(droplet.id)
+        && let Some(base) = WaitingBase::of(member, observation)
+    {
+        return Ok(Some(base.advice().to_owned()));
     }
     let attach = observation.command_for("attach", droplet);
     Ok(Some(format!("to put it behind the load balancer, run `{attach}`")))

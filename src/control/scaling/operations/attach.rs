@@ -10,10 +10,11 @@ use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
-    Membership, PROTECT_TAG, Problem, RETIRED_TAG, UNPREPARED_TAG, plural, short_list,
+    Membership, PROTECT_TAG, Problem, RETIRED_TAG, Role, UNPREPARED_TAG, plural, short_list,
 };
 use crate::model::findings::attach_command;
 use crate::model::policy::{NotChanged, Refusal};
+use crate::model::release::WaitingBase;
 
 /// Plans to put this droplet back.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -45,10 +46,17 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
     context.check_unlocked()?;
 
-    let text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
+    let mut text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
+    let waiting = WaitingBase::of(member, observation);
+    if member.role == Role::Base && waiting.is_none() {
+        // Until its release starts, nothing shows that the base droplet has been updated.
+        text.push_str(" If you have updated it, visitors get that version without a canary.");
+    }
+
     let mut plan =
         context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
     plan.warnings.extend(observation.warn_of_version(member));
+    plan.warnings.extend(waiting.and_then(|base| base.warning()));
     Ok(plan)
 }
 

@@ -15,7 +15,7 @@ use crate::control::scaling::Change;
 use crate::io::live::{Gauge, LiveSample};
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{DropletId, Member, Metric};
-use crate::model::findings::Level;
+use crate::model::findings::{Level, Notice};
 use crate::tui::export::Records;
 use crate::tui::live::Live;
 use crate::tui::overlays::confirm;
@@ -106,10 +106,21 @@ impl DropletPage {
         // Findings only describe the present.
         if context.past().is_none() {
             let findings = context.cluster.findings.iter();
-            for finding in findings.filter(|finding| finding.droplet == Some(self.id)) {
-                let (symbol, style) = context.theme().level(finding.level());
+            let mut problems: Vec<(Level, String)> = findings
+                .filter(|finding| finding.droplet == Some(self.id))
+                .map(|finding| (finding.level(), finding.text()))
+                .collect();
+            if let Some(observation) = &context.cluster.observation
+                && let Some(notice) = Notice::waiting_base(observation)
+                && notice.droplet == Some(self.id)
+            {
+                problems.push((notice.level, notice.text()));
+            }
+
+            for (level, text) in problems {
+                let (symbol, style) = context.theme().level(level);
                 let symbol = Span::styled(format!("{symbol} "), style);
-                lines.push(Line::from(vec![symbol, context.complete(&finding.text()).into()]));
+                lines.push(Line::from(vec![symbol, context.complete(&text).into()]));
             }
         }
         lines.iter().flat_map(|line| wrap(line, width)).collect()

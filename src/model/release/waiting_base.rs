@@ -1,0 +1,70 @@
+//! The base droplet that was taken out for an update, while the release of that update runs.
+
+use crate::model::cluster::{Member, Observation, ReleaseKind, ReleaseState, Role};
+
+pub(crate) struct WaitingBase<'a> {
+    pub member: &'a Member,
+    /// The name of the snapshot that has its update.
+    pub version: String,
+    /// Whether the canary has yet to pass.
+    pub is_untried: bool,
+    /// Whether the release puts it back.
+    pub returns: bool,
+}
+
+impl<'a> WaitingBase<'a> {
+    /// Finds a detached base droplet that should not be attached by hand: its version is untried,
+    /// or the release is about to do that.
+    pub fn find(observation: &'a Observation) -> Option<Self> {
+        let base = observation.base_member().filter(|base| base.stage().is_detached())?;
+        Self::of(base, observation)
+    }
+
+    /// Like [`Self::find`], for a droplet that is known to be outside the load balancer.
+    pub fn of(member: &'a Member, observation: &Observation) -> Option<Self> {
+        if member.role != Role::Base {
+            return None;
+        }
+        let started = observation.releasing?;
+        let release = observation.release.as_ref().filter(|release| release.number >= started)?;
+        let record = observation.release_record()?;
+
+        let image = release.target().image;
+        let is_judged =
+            record.kind == ReleaseKind::Release && release.state != ReleaseState::Rejected;
+        if !is_judged || observation.base_image() != Some(image) {
+            return None;
+        }
+        let is_untried = image != release.in_use.image;
+        if !is_untried && !record.returns_base {
+            return None;
+        }
+
+        let version = observation.image_name(image);
+        Some(Self { member, version, is_untried, returns: record.returns_base })
+    }
+
+    pub fn advice(&self) -> &'static str {
+        if !self.returns {
+            "leave it out until the verdict"
+        } else if self.is_untried {
+            "it returns after the verdict, if the version works"
+        } else {
+            "it returns when the clones have been replaced"
+        }
+    }
+
+    /// Returns the warning for a person who attaches it anyway.
+    pub fn warning(&self) -> Option<String> {
+        if !self.is_untried {
+            return None;
+        }
+        Some(format!(
+            "{} runs {}, which has not passed its canary yet, so visitors would get an untried \
+             version. Without `attach`, {}",
+            self.member.droplet.name,
+            self.version,
+            if self.returns { self.advice() } else { "it stays out" }
+        ))
+    }
+}
