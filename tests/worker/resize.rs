@@ -22,8 +22,12 @@ struct Machine(Handle);
 
 impl Machine {
     async fn start(cloud: &Arc<SimulatedCloud>) -> Self {
+        Self::with_maximum(MAX, cloud).await
+    }
+
+    async fn with_maximum(max: usize, cloud: &Arc<SimulatedCloud>) -> Self {
         let mut cluster = cluster(false);
-        Arc::make_mut(&mut cluster.policy).max = MAX;
+        Arc::make_mut(&mut cluster.policy).max = max;
         let setup = Setup::new(vec![cluster], nonces());
         let mut handle =
             start(Arc::clone(cloud), Arc::new(Processes), SharedSettings::none(), setup);
@@ -78,6 +82,21 @@ async fn more_clones_join_the_running_operation_up_to_the_maximum() {
     sleep(UNTIL_QUIET).await;
     assert_eq!(serving(&here.state()), MAX);
     assert_eq!(started(&here.state(), OperationKind::UP), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn starting_clones_count_towards_the_limit_of_the_load_balancer() {
+    let (world, cloud) = world();
+    let here = Machine::with_maximum(20, &cloud).await;
+    here.resize(8, Change::Up(7)).await;
+    sleep(UNTIL_BOOTING).await;
+    here.resize(13, Change::Up(5)).await;
+    sleep(UNTIL_QUIET).await;
+
+    assert_eq!(serving(&here.state()), 10);
+    let creations =
+        world.with(|world| world.all_actions().filter(|action| action.kind == "create").count());
+    assert!(creations <= 10, "{creations} droplets were created");
 }
 
 #[tokio::test(start_paused = true)]

@@ -107,7 +107,7 @@ impl<'a> ExpectedCluster<'a> {
         for member in std::mem::take(&mut self.observation.members) {
             match member.stage() {
                 Stage::Creating | Stage::Joining => self.add_starting(member),
-                Stage::Leaving | Stage::Abandoned => self.leaving.push(member.droplet.name),
+                Stage::Leaving | Stage::Abandoned => self.add_leaving(member),
                 Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => {
                     self.observation.members.push(member);
                 }
@@ -134,8 +134,16 @@ impl<'a> ExpectedCluster<'a> {
         if let Some(index) =
             members.iter().position(|member| Some(member.droplet.id) == clone.droplet)
         {
-            self.leaving.push(members.remove(index).droplet.name);
+            let member = members.remove(index);
+            self.add_leaving(member);
         }
+    }
+
+    fn add_leaving(&mut self, clone: Member) {
+        if let Some(balancer) = &mut self.observation.load_balancer {
+            balancer.members.retain(|id| *id != clone.droplet.id);
+        }
+        self.leaving.push(clone.droplet.name);
     }
 
     fn add_unlisted(&mut self, clone: &CloneProgress) {
@@ -166,6 +174,11 @@ impl<'a> ExpectedCluster<'a> {
             self.observation.members.iter().any(|member| member.health == Health::Healthy);
         clone.health = if is_health_known { Health::Healthy } else { Health::Unknown };
 
+        if let Some(balancer) = &mut self.observation.load_balancer
+            && !balancer.has(clone.droplet.id)
+        {
+            balancer.members.push(clone.droplet.id);
+        }
         self.starting.push(clone.droplet.id);
         self.observation.members.push(clone);
     }

@@ -2,7 +2,9 @@
 //! allows.
 
 use super::{Policy, Refusal};
-use crate::model::cluster::{ClusterSpec, MAX_MEMBERS_BY_ID, Membership, Observation, Price};
+use crate::model::cluster::{
+    ClusterSpec, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation, Price,
+};
 
 impl Policy {
     /// Returns how many droplets the maximum and the spending limit allow to add, and why not more.
@@ -42,7 +44,7 @@ impl Policy {
         if let Some(balancer) = &observation.load_balancer
             && balancer.membership == Membership::ById
         {
-            let count = balancer.members.len();
+            let count = balancer.members.len() + count_arriving(balancer, observation);
             let in_balancer = MAX_MEMBERS_BY_ID.saturating_sub(count);
             if in_balancer < room {
                 room = in_balancer;
@@ -67,6 +69,15 @@ impl Policy {
         }
         (room, Refusal::AtMaximum { max: self.max, off: observation.count_off() })
     }
+}
+
+/// Counts the droplets that an operation is going to put behind the load balancer.
+fn count_arriving(balancer: &LoadBalancer, observation: &Observation) -> usize {
+    let is_arriving = |member: &&Member| {
+        let is_expected = member.is_pending() || member.is_rolling();
+        is_expected && !member.is_draining() && !balancer.has(member.droplet.id)
+    };
+    observation.members.iter().filter(is_arriving).count()
 }
 
 /// Returns how many droplets can be added for this many dollars a month in total: none while a

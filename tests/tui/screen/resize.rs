@@ -127,6 +127,20 @@ fn during_an_operation_it_counts_what_is_starting_or_leaving() {
 }
 
 #[test]
+fn starting_clones_count_towards_the_limit_of_the_load_balancer() {
+    let mut screen = Screen::new(Fixture::new(8).max(20).scaling_up());
+    screen.update_observation(|seen| {
+        let attached = seen.members.iter().filter(|member| member.attached);
+        let balancer = seen.load_balancer.as_mut().unwrap();
+        balancer.membership = dropscale::cluster::Membership::ById;
+        balancer.members = attached.map(|member| member.droplet.id).collect();
+    });
+    screen.keys("uu");
+    screen.expect("stops at 10");
+    assert_eq!(screen.keys("y"), [resize(10, Change::Up(1))]);
+}
+
+#[test]
 fn a_waiting_change_can_be_changed_or_withdrawn() {
     let withdrawal = || Task::Send(Command::Resize { cluster: 0, resize: None });
     let cases = [
