@@ -153,6 +153,23 @@ async fn a_removal_that_no_longer_fits_has_to_be_confirmed_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_addition_that_would_miss_its_number_has_to_be_confirmed_again() {
+    let (world, cloud, other) = scaling_up().await;
+    sleep(UNTIL_QUIET).await;
+    let here = Machine::start(&cloud).await;
+    other.resize(2, remove(droplets(&world)[1])).await;
+    sleep(UNTIL_QUIET).await;
+
+    here.resize(5, Change::Up(2)).await;
+    sleep(UNTIL_QUIET).await;
+    assert_eq!((droplets(&world).len(), here.dropped()), (2, 1));
+
+    here.resize(5, Change::Up(3)).await;
+    sleep(UNTIL_QUIET).await;
+    assert_eq!((droplets(&world).len(), here.dropped()), (5, 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_addition_counts_what_a_faster_machine_has_added_and_keeps_the_number() {
     for added_elsewhere in [1, 2] {
         let (world, cloud) = world();

@@ -45,7 +45,7 @@ pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
 pub(crate) use replacement::{NotReplaced, ReplacementOrder, ReplacementPlan, after_addition};
 pub use resize::Resize;
 pub(crate) use resize::WaitingResize;
-pub(crate) use result::{OperationEnd, OperationError};
+pub(crate) use result::{OperationEnd, OperationError, Outdated};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
 pub(crate) use run::lease::Lease;

@@ -3,10 +3,10 @@
 
 use tokio::sync::watch;
 
-use super::result::OperationError;
+use super::result::{OperationError, Outdated};
 use super::run::Run;
 use super::{Change, Operation, Plan, PlanOptions, Selection};
-use crate::model::cluster::{Observation, TemporaryLimits, plural};
+use crate::model::cluster::{Observation, TemporaryLimits};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resize {
@@ -30,18 +30,19 @@ impl Resize {
         matches!(self.change, Change::Up(_))
     }
 
-    /// Returns what is left to do in this cluster, which is never more than was confirmed.
-    fn remaining_change(&self, observation: &Observation) -> Result<Change, OperationError> {
+    /// Returns what is left to do in this cluster. That leads to the confirmed number, and is never
+    /// more than the confirmed change.
+    fn remaining_change(&self, observation: &Observation) -> Result<Change, Outdated> {
         let size = observation.count_planned();
-        let droplets = plural(size, "droplet");
         match &self.change {
-            Change::Up(confirmed) if size < self.count => {
-                Ok(Change::Up((self.count - size).min(*confirmed)))
+            Change::Up(_) if size >= self.count => Err(Outdated::Reached { size }),
+            Change::Up(confirmed) if size + confirmed >= self.count => {
+                Ok(Change::Up(self.count - size))
             }
             Change::Down(Selection::Droplets(ids)) if size == self.count + ids.len() => {
                 Ok(self.change.clone())
             }
-            _ => Err(OperationError::Outdated(format!("the cluster has {droplets} by now"))),
+            _ => Err(Outdated::Missed { size }),
         }
     }
 }
@@ -94,7 +95,7 @@ impl Run {
         resize: &Resize,
         observation: &Observation,
     ) -> Result<Plan, OperationError> {
-        let change = resize.remaining_change(observation)?;
+        let change = resize.remaining_change(observation).map_err(OperationError::Outdated)?;
         let policy = self.policy.in_force(observation);
         let options = PlanOptions { force: true, ..self.plan_options() };
         let plan = change.plan(observation, &self.spec, &policy, options)?;
@@ -117,7 +118,7 @@ impl Run {
         let Some(resize) = &self.operation.resize else { return Ok(plan) };
         let plan = self.plan_resize(resize, observation)?;
         if !self.waiting.take(resize) {
-            return Err(OperationError::Outdated("it was changed or withdrawn".to_owned()));
+            return Err(OperationError::Outdated(Outdated::Withdrawn));
         }
         Ok(plan)
     }

@@ -2,7 +2,7 @@
 
 use super::{OperationState, Outcome};
 use crate::io::cloud::CloudError;
-use crate::model::cluster::FailureClass;
+use crate::model::cluster::{FailureClass, plural};
 use crate::model::policy::Refusal;
 
 /// Tells the user how to finish an operation that was interrupted.
@@ -19,8 +19,8 @@ pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service unti
 pub(crate) enum OperationError {
     /// On purpose. Nothing of it remains.
     Refused(Refusal),
-    /// What was confirmed or decided no longer applies, for this reason. Nothing was changed.
-    Outdated(String),
+    /// What was confirmed or decided no longer applies. Nothing was changed.
+    Outdated(Outdated),
     Failed {
         /// The kind of failure, for the backoff.
         class: FailureClass,
@@ -29,6 +29,25 @@ pub(crate) enum OperationError {
         /// The error of the request that has failed, if that was the cause.
         cause: Option<Box<CloudError>>,
     },
+}
+
+/// Why a confirmed number of droplets, or a decision, no longer applies.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Outdated {
+    /// Others have added the droplets.
+    #[error("the cluster has {} by now", plural(*size, "droplet"))]
+    Reached { size: usize },
+    /// The confirmed change would lead to another number.
+    #[error(
+        "the cluster has {} by now, so nothing was changed. Ask for the number again",
+        plural(*size, "droplet")
+    )]
+    Missed { size: usize },
+    #[error("it was changed or withdrawn")]
+    Withdrawn,
+    /// A series has started, which this text describes.
+    #[error("{0}")]
+    HeldBySeries(String),
 }
 
 impl OperationError {
@@ -71,7 +90,8 @@ impl OperationError {
     pub fn text(&self) -> String {
         match self {
             Self::Refused(refusal) => refusal.to_string(),
-            Self::Outdated(text) | Self::Failed { text, .. } => text.clone(),
+            Self::Outdated(why) => why.to_string(),
+            Self::Failed { text, .. } => text.clone(),
         }
     }
 }
@@ -194,8 +214,9 @@ impl OperationEnd {
         matches!(self.errors[..], [OperationError::Refused(Refusal::InFlight { .. })])
     }
 
-    pub fn is_outdated(&self) -> bool {
-        matches!(self.errors[..], [OperationError::Outdated(_)])
+    /// Returns why it did not start, if the confirmed number of droplets no longer applied.
+    pub fn outdated(&self) -> Option<&Outdated> {
+        if let [OperationError::Outdated(why)] = &self.errors[..] { Some(why) } else { None }
     }
 }
 

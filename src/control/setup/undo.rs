@@ -192,8 +192,8 @@ impl From<OperationError> for UndoError {
     fn from(stop: OperationError) -> Self {
         match stop {
             OperationError::Refused(refusal) => Self::Refused(refusal),
-            OperationError::Outdated(text) | OperationError::Failed { text, .. } => {
-                Self::Failed(text)
+            OperationError::Outdated(_) | OperationError::Failed { .. } => {
+                Self::Failed(stop.text())
             }
         }
     }

@@ -1,7 +1,6 @@
-//! Asks again when a confirmed removal was not started.
+//! Asks again when a confirmed number of droplets was not started.
 
 use super::App;
-use crate::control::scaling::OperationKind;
 use crate::control::worker::{AppState, Command, EventKind};
 use crate::tui::overlays::ResizeDialog;
 use crate::tui::view::Task;
@@ -23,7 +22,7 @@ impl App {
         let context = self.context();
         let was_dropped = context.cluster.events.iter().any(|event| {
             let is_new = last_known.is_none_or(|id| event.id > id);
-            is_new && event.kind == EventKind::OperationDropped(OperationKind::DOWN)
+            is_new && event.kind == EventKind::OperationDropped(confirmed.change.kind())
         });
         if was_dropped
             && self.overlay.is_none()

@@ -2,6 +2,7 @@
 
 use dropscale::cluster::{Presence, TemporaryLimits};
 use dropscale::config::parse_str;
+use dropscale::scaling::OperationKind;
 use jiff::SignedDuration;
 
 use super::*;
@@ -164,17 +165,35 @@ fn quitting_says_what_was_not_started() {
     screen.expect("Removing 1 droplet from web has not started");
 }
 
+/// Reports that a change was not started in a cluster that has this many droplets by now.
+fn drop_change(screen: &mut Screen, kind: &'static OperationKind, droplets: usize) {
+    screen.update(|state| {
+        state.clusters[0].observation = cluster(droplets).build().clusters.remove(0).observation;
+        let events = Arc::make_mut(&mut state.clusters[0].events);
+        let kind = EventKind::OperationDropped(kind);
+        let id = events.last().unwrap().id + 1;
+        events.push(dropscale::worker::Event { id, at: fixtures::now(), kind, count: 1 });
+    });
+}
+
+#[test]
+fn an_addition_that_was_dropped_is_asked_again_and_never_deletes() {
+    let mut screen = Screen::new(cluster(5));
+    assert_eq!(screen.keys("u8y"), [resize(8, Change::Up(3))]);
+    drop_change(&mut screen, OperationKind::UP, 2);
+    screen.expect("Scaling up to 8 droplets was not started: the cluster has changed");
+    screen.expect("2 →  8");
+    assert_eq!(screen.keys("y"), [], "the question is new, so it must be read first");
+
+    screen.keys("1");
+    screen.expect_absent("Deletes");
+}
+
 #[test]
 fn a_removal_that_was_dropped_is_asked_again() {
     let mut screen = Screen::new(cluster(4));
     assert_eq!(screen.keys("dy"), [down_to(3, &[clone(3)])]);
-    screen.update(|state| {
-        state.clusters[0].observation = cluster(5).build().clusters[0].observation.clone();
-        let events = Arc::make_mut(&mut state.clusters[0].events);
-        let kind = EventKind::OperationDropped(dropscale::scaling::OperationKind::DOWN);
-        let id = events.last().unwrap().id + 1;
-        events.push(dropscale::worker::Event { id, at: fixtures::now(), kind, count: 1 });
-    });
+    drop_change(&mut screen, OperationKind::DOWN, 5);
     screen.expect("Scaling down to 3 droplets was not started: the cluster has changed");
     screen.expect("Deletes   web003, web004");
     assert_eq!(screen.keys("y"), [], "the question is new, so it must be read first");

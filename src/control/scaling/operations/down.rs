@@ -21,7 +21,7 @@ use crate::control::scaling::droplet::{Form, TaggedClone};
 use crate::control::scaling::plan::{
     CostChange, PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock,
 };
-use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, Outdated, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, Plan, Selection};
 use crate::io::cloud::{ApiRequest, DynCloud};
@@ -307,7 +307,8 @@ impl Run {
             && decision.reason.can_be_low_load()
             && let Some(hold) = observation.series_hold(&self.spec)
         {
-            return Err(OperationError::Outdated(hold.describe(observation.at)));
+            let why = Outdated::HeldBySeries(hold.describe(observation.at));
+            return Err(OperationError::Outdated(why));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::mem;
 use super::ClusterTask;
 use crate::control::next::allows_next;
 use crate::control::scaling::{
-    Change, Operation, OperationEnd, OperationKind, Resize, Selection, WaitingResize,
+    Change, Operation, OperationEnd, OperationKind, Outdated, Resize, Selection, WaitingResize,
 };
 use crate::control::worker::EventKind;
 use crate::model::cluster::{Observation, TemporaryLimits};
@@ -116,19 +116,11 @@ impl ClusterTask<'_> {
             Attempt::Recovering if allows_next(&end.state) => {
                 self.inbox.resize.attempt = Attempt::Recovered;
             }
-            Attempt::Locking if end.is_outdated() => self.end_outdated_resize(),
+            // Others have added the droplets, and the person still wants to keep those.
+            Attempt::Locking if matches!(end.outdated(), Some(Outdated::Reached { .. })) => {
+                self.inbox.resize.waiting.replace(None);
+            }
             Attempt::Recovering | Attempt::Locking => self.drop_resize(),
-        }
-    }
-
-    /// A removal has to be confirmed again. An addition is only outdated if others have added the
-    /// droplets, and the person still wants to keep those.
-    fn end_outdated_resize(&mut self) {
-        let waiting = &self.inbox.resize.waiting;
-        if waiting.get().is_some_and(|resize| resize.is_addition()) {
-            waiting.replace(None);
-        } else {
-            self.drop_resize();
         }
     }
 

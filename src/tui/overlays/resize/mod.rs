@@ -92,24 +92,34 @@ impl ResizeDialog {
         Self::new(Wanted::Serving(count), Vec::new())
     }
 
-    /// Asks again for a removal that was not started, if there still are too many droplets.
+    /// Asks again for a change that was not started, unless the cluster has passed its number.
     pub fn again(dropped: &Resize, context: &Context) -> Option<Self> {
-        let Change::Down(Selection::Droplets(ids)) = &dropped.change else { return None };
         let start = Start::of(context.cluster)?;
-        if start.count <= dropped.count || start.waiting.is_some() {
+        if start.waiting.is_some() {
             return None;
         }
 
-        let chosen: Vec<DropletId> = ids.iter().copied().filter(|id| start.has(*id)).collect();
-        let has_changed = chosen.len() < ids.len() || start.count != dropped.count + ids.len();
-        let cause = if has_changed { ": the cluster has changed" } else { "" };
+        let mut dialog = Self::new(Wanted::Exactly(dropped.count), Vec::new());
+        let has_changed = match &dropped.change {
+            Change::Up(clones) if start.count < dropped.count => {
+                dialog.choice.may_delete = false;
+                dialog.choice.keeps = dropped.keep.is_some();
+                start.count + clones != dropped.count
+            }
+            Change::Down(Selection::Droplets(ids)) if start.count > dropped.count => {
+                dialog.choice.chosen = ids.iter().copied().filter(|id| start.has(*id)).collect();
+                dialog.choice.chosen.len() < ids.len() || start.count != dropped.count + ids.len()
+            }
+            _ => return None,
+        };
+
+        let activity = dropped.change.kind().activity;
         let droplets = plural(dropped.count, "droplet");
-        Some(Self {
-            reason: Some(format!("Scaling down to {droplets} was not started{cause}")),
-            // The first plan counts as a change, since the user does not expect a question.
-            known: Some(Consent::Nothing),
-            ..Self::new(Wanted::Exactly(dropped.count), chosen)
-        })
+        let cause = if has_changed { ": the cluster has changed" } else { "" };
+        dialog.reason = Some(format!("{activity} to {droplets} was not started{cause}"));
+        // The first plan counts as a change, since the user does not expect a question.
+        dialog.known = Some(Consent::Nothing);
+        Some(dialog)
     }
 
     /// Plans on the current state, and notices if that has changed the plan.
