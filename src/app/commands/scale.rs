@@ -215,19 +215,56 @@ pub async fn set_count(
         read_cpu(&mut controller);
     }
     let evaluation = controller.evaluate().await?;
-    let observation = &evaluation.observation;
     check_limits(args.droplets, &evaluation)?;
 
     let change = match args.droplets {
         DropletCount::More(count) => Change::Up(count),
         DropletCount::Fewer(count) => Change::Down(Selection::Count(count)),
-        DropletCount::Exactly(wanted) => match change_to_count(observation, session.spec(), wanted)
-        {
-            Some(change) => change,
-            None => return report_no_change(wanted, observation, console),
-        },
+        DropletCount::Exactly(wanted) => {
+            return scale_to(wanted, args.yes, evaluation, controller, session, console).await;
+        }
     };
     scale(&change, args.yes, &evaluation, controller, session, console).await
+}
+
+/// Makes the change after which this many droplets serve. It never ends with another number than
+/// the confirmed one, even if others scale meanwhile.
+async fn scale_to(
+    wanted: usize,
+    yes: bool,
+    mut evaluation: Evaluation,
+    mut controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    loop {
+        let size = evaluation.observation.count_planned();
+        let Some(change) = change_to_count(&evaluation.observation, session.spec(), wanted) else {
+            return report_no_change(wanted, &evaluation.observation, console);
+        };
+        if change.kind().id() == Kind::Up {
+            evaluation = controller.count_other_droplets(&evaluation).await;
+        }
+        let Some(plan) = ask(&change, yes, &evaluation, session, console)? else {
+            return Ok(Exit::Done);
+        };
+
+        // A question can stay open for a long time.
+        if !yes {
+            let current = controller.evaluate().await?;
+            if current.observation.count_planned() != size {
+                console.warn("the cluster has changed meanwhile");
+                check_limits(DropletCount::Exactly(wanted), &current)?;
+                evaluation = current;
+                continue;
+            }
+        }
+
+        let count = (size + plan.new_names().len()).saturating_sub(plan.existing().len());
+        let operation =
+            Operation { required_count: Some(count), ..Operation::requested(plan.change.clone()) };
+        return run_planned(operation, &plan, &evaluation, controller, session, console).await;
+    }
 }
 
 /// The warning about overload needs the CPU usage, even if the policy does not.
@@ -359,9 +396,20 @@ pub async fn execute(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
+    let operation = Operation::requested(plan.change.clone());
+    run_planned(operation, plan, evaluation, controller, session, console).await
+}
+
+async fn run_planned(
+    operation: Operation,
+    plan: &Plan,
+    evaluation: &Evaluation,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
-    let operation =
-        Operation { shortfall: shortfall.clone(), ..Operation::requested(plan.change.clone()) };
+    let operation = Operation { shortfall: shortfall.clone(), ..operation };
     let mut operator = Operator::new(controller, session, console)?;
     steps::begin(plan, &evaluation.observation, session.spec(), console);
     let mut state = operator.scale(operation, evaluation).await?;

@@ -123,6 +123,7 @@ pub(crate) fn due_operation(
         why: Some(decision.explain(Some(observation))),
         shortfall: None,
         resize: None,
+        required_count: None,
         approved_snapshots: Vec::new(),
     })
 }

@@ -20,6 +20,8 @@ pub struct Operation {
     pub(crate) approved_snapshots: Vec<SnapshotProof>,
     /// The confirmed number of droplets that it was started for.
     pub(crate) resize: Option<Box<Resize>>,
+    /// The size that the cluster must have afterwards, if a command has asked for one.
+    pub(crate) required_count: Option<usize>,
 }
 
 impl Operation {
@@ -31,6 +33,7 @@ impl Operation {
             why: None,
             shortfall: None,
             resize: None,
+            required_count: None,
             approved_snapshots: Vec::new(),
         }
     }

@@ -115,6 +115,11 @@ impl Run {
         plan: Plan,
         observation: &Observation,
     ) -> Result<Plan, OperationError> {
+        if let Some(count) = self.operation.required_count {
+            let resize = Resize { count, change: self.operation.change.clone(), keep: None };
+            return self.plan_resize(&resize, observation);
+        }
+
         let Some(resize) = &self.operation.resize else { return Ok(plan) };
         let plan = self.plan_resize(resize, observation)?;
         if !self.waiting.take(resize) {

@@ -150,6 +150,20 @@ fn a_frozen_terminal_does_not_hold_up_an_operation() {
 }
 
 #[test]
+fn scale_asks_again_if_the_cluster_has_changed_during_its_question() {
+    let site = Site::new(2, "");
+    let mut terminal = site.watch("scale 4", 120);
+    terminal.expect("[y/N]");
+    site.run("down --yes", 0);
+
+    terminal.keys("y\n");
+    terminal.expect("Add clones web002, web003");
+    assert_eq!(site.api.droplets().len(), 2);
+    terminal.keys("y\n");
+    assert_eq!((terminal.wait_for_end(), site.api.members().len()), (0, 4));
+}
+
+#[test]
 fn a_slow_api_is_named() {
     let site = Site::new(1, "");
     site.api.world.with(|world| world.inject(|_| ApiFault::Hangs));
