@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{CloneProgress, OperationKind, OperationState, Outcome, Phase, PhaseState};
+use super::{CloneProgress, Kind, OperationKind, OperationState, Outcome, Phase, PhaseState};
 use crate::model::cluster::{DropletStatus, Lock, Member, OperationTag, Stage, Timing};
 use crate::model::policy::ScalingAction;
 
@@ -20,6 +20,8 @@ pub(crate) enum StepState {
     Pending,
     Running,
     Done,
+    /// The operation has ended before this step did.
+    Unfinished,
     Failed,
 }
 
@@ -33,26 +35,35 @@ impl OperationKind {
 impl OperationState {
     pub(crate) fn steps_of(&self, clone: &CloneProgress) -> Vec<DropletStep> {
         let planned = self.planned_phases(clone);
-        let failed = failed_phase(clone, planned);
         let current = clone.current().map(|phase| phase.phase);
+        let reached = planned.iter().rposition(|phase| has_entered(&clone.phases, *phase));
+        let failed = self.failed_phase(clone, planned);
+        let unfinished = self.unfinished_phase(clone);
+        let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
+        let has_ended_well = is_done && reached.is_some() && unfinished.is_none();
 
-        // A recovery starts in the middle, so what comes before has been done by others.
-        let reached = planned.iter().rposition(|phase| has_entered(clone, *phase));
         let mut steps = Vec::new();
         for (position, phase) in planned.iter().enumerate() {
             let Some((completed, running)) = phase.words() else { continue };
-            let is_before_end = reached.is_some_and(|reached| position <= reached);
+            let was_entered = has_entered(&clone.phases, *phase);
             let is_after_failure = failed.is_some_and(|failed| position > failed);
+            let is_passed = has_ended_well || reached.is_some_and(|reached| position < reached);
 
-            steps.push(if failed == Some(position) {
-                DropletStep { state: StepState::Failed, word: running }
+            let (state, word) = if failed == Some(position) {
+                (StepState::Failed, running)
             } else if current == Some(*phase) {
-                DropletStep { state: StepState::Running, word: running }
-            } else if is_before_end && !is_after_failure {
-                DropletStep { state: StepState::Done, word: completed }
+                (StepState::Running, running)
+            } else if unfinished == Some(*phase) {
+                (StepState::Unfinished, running)
+            } else if was_entered && !is_after_failure {
+                (StepState::Done, completed)
+            } else if is_passed && !is_after_failure {
+                // This droplet does not need the step, or an earlier operation has made it.
+                continue;
             } else {
-                DropletStep { state: StepState::Pending, word: completed }
-            });
+                (StepState::Pending, completed)
+            };
+            steps.push(DropletStep { state, word });
         }
 
         // A phase outside of the plan cleans up after a failed step.
@@ -63,6 +74,36 @@ impl OperationState {
             steps.push(DropletStep { state: StepState::Running, word: self.describe(phase) });
         }
         steps
+    }
+
+    /// Returns the position of the planned phase in which the work on a droplet has ended badly.
+    fn failed_phase(&self, clone: &CloneProgress, planned: &[Phase]) -> Option<usize> {
+        let is_unplanned =
+            |state: &PhaseState| state.phase.words().is_some() && !planned.contains(&state.phase);
+        let mut undone_from = clone.phases.iter().position(is_unplanned);
+        // After a failed reboot, the droplet joins again as a part of the clean-up.
+        if matches!(self.kind.id(), Kind::Reboot | Kind::PowerCycle) {
+            undone_from = clone.phases.windows(2).position(|pair| {
+                pair[0].phase == Phase::Cleanup && pair[1].phase.words().is_some()
+            });
+        }
+
+        let has_failed = matches!(clone.outcome, Some(Outcome::Failed(_) | Outcome::Refused(_)));
+        let attempted = match undone_from {
+            Some(position) => &clone.phases[..position],
+            None if has_failed => &clone.phases[..],
+            None => return None,
+        };
+        planned.iter().rposition(|phase| has_entered(attempted, *phase))
+    }
+
+    /// Returns the phase in which a droplet was when the operation was interrupted, or left it to
+    /// DigitalOcean.
+    fn unfinished_phase(&self, clone: &CloneProgress) -> Option<Phase> {
+        let has_ended_early = self.outcome.as_ref().is_some_and(|outcome| !outcome.is_done());
+        let was_interrupted = has_ended_early && clone.outcome.is_none();
+        let is_left_to_cloud = self.kind.is_scaling && clone.is_left_to_cloud();
+        if was_interrupted || is_left_to_cloud { Some(clone.phases.last()?.phase) } else { None }
     }
 
     /// A release and a recovery have no fixed phases, so the first one tells what they do.
@@ -80,20 +121,8 @@ impl OperationState {
     }
 }
 
-fn has_entered(clone: &CloneProgress, phase: Phase) -> bool {
-    phase.words().is_some() && clone.phases.iter().any(|state| state.phase == phase)
-}
-
-/// Returns the position of the planned phase in which the work on a droplet has ended badly.
-fn failed_phase(clone: &CloneProgress, planned: &[Phase]) -> Option<usize> {
-    let mut entered =
-        clone.phases.iter().map(|state| state.phase).filter(|phase| phase.words().is_some());
-    let is_undoing = entered.any(|phase| !planned.contains(&phase));
-    let has_failed = matches!(clone.outcome, Some(Outcome::Failed(_) | Outcome::Refused(_)));
-    if !is_undoing && !has_failed {
-        return None;
-    }
-    planned.iter().rposition(|phase| has_entered(clone, *phase))
+fn has_entered(phases: &[PhaseState], phase: Phase) -> bool {
+    phase.words().is_some() && phases.iter().any(|state| state.phase == phase)
 }
 
 /// Reconstructs an operation of another machine from its lock and the state of its droplets.
@@ -173,4 +202,76 @@ fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) 
     let droplet = Some(member.droplet.id);
     let name = Some(member.droplet.name.clone());
     CloneProgress { droplet, name, phases, outcome: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use Phase::{Attach, Boot, Cleanup, Create, Delete, Detach, Drain, Health};
+
+    use super::*;
+    use crate::model::cluster::Nonce;
+
+    /// Returns the row of a droplet after an operation. Without an outcome, that was interrupted.
+    fn row(kind: &'static OperationKind, phases: &[Phase], outcome: Option<Outcome>) -> String {
+        let at = Timestamp::UNIX_EPOCH;
+        let mut clone = CloneProgress { outcome: outcome.clone(), ..CloneProgress::default() };
+        for phase in phases {
+            clone.enter(*phase, at);
+        }
+        clone.end_phase(at);
+        let state = OperationState {
+            nonce: Nonce::new(1),
+            kind,
+            reason: String::new(),
+            started_at: at,
+            clones: Vec::new(),
+            outcome: outcome.or(Some(Outcome::Failed(String::new()))),
+            ended_at: Some(at),
+        };
+
+        let describe = |step: DropletStep| {
+            let symbol = match step.state {
+                StepState::Pending => '○',
+                StepState::Running => '●',
+                StepState::Done => '✓',
+                StepState::Unfinished => '!',
+                StepState::Failed => '✗',
+            };
+            format!("{symbol} {}", step.word)
+        };
+        state.steps_of(&clone).into_iter().map(describe).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn only_a_phase_that_was_completed_has_a_tick() {
+        let done = || Some(Outcome::Done(String::new()));
+        let failed = || Some(Outcome::Failed(String::new()));
+        let (up, reboot) = (OperationKind::UP, OperationKind::REBOOT);
+
+        let booting = "✓ created ! booting ○ joined ○ healthy";
+        assert_eq!(row(up, &[Create, Boot], None), booting);
+        assert_eq!(row(up, &[Create, Boot], done()), booting);
+        assert_eq!(
+            row(up, &[Create, Boot, Attach, Health, Cleanup], None),
+            "✓ created ✓ booted ✓ joined ✓ healthy"
+        );
+        assert_eq!(
+            row(up, &[Create, Boot, Detach, Delete], None),
+            "✓ created ✗ booting ○ joined ○ healthy"
+        );
+        assert_eq!(
+            row(up, &[Create, Boot, Health, Cleanup], done()),
+            "✓ created ✓ booted ✓ healthy"
+        );
+
+        assert_eq!(row(reboot, &[Boot], done()), "✓ booted");
+        assert_eq!(
+            row(reboot, &[Detach, Drain, Boot, Cleanup, Attach, Cleanup], failed()),
+            "✓ detached ✓ drained ✗ booting ○ joined ○ healthy"
+        );
+        assert_eq!(
+            row(reboot, &[Detach, Drain, Boot, Attach, Health, Cleanup], failed()),
+            "✓ detached ✓ drained ✓ booted ✓ joined ✗ checking health"
+        );
+    }
 }

@@ -216,6 +216,7 @@ fn step_span(theme: &Theme, DropletStep { state, word }: DropletStep) -> Span<'s
     match state {
         StepState::Running => format!("  ● {word}").bold(),
         StepState::Done => Span::styled(format!("  ✓ {word}"), theme.ok),
+        StepState::Unfinished => Span::styled(format!("  ! {word}"), theme.warning),
         StepState::Failed => Span::styled(format!("  ✗ {word}"), theme.error),
         StepState::Pending => Span::styled(format!("  ○ {word}"), theme.label),
     }

@@ -211,6 +211,7 @@ impl Layout {
                 StepState::Done => (Ink::Good, "✓"),
                 StepState::Running if self.style.ascii => (Ink::Strong, ">"),
                 StepState::Running => (Ink::Strong, "●"),
+                StepState::Unfinished => (Ink::Warning, "!"),
                 StepState::Failed => (Ink::Bad, "✗"),
                 StepState::Pending => (Ink::Faint, "○"),
             };

@@ -15,7 +15,7 @@ use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
 };
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Plan};
+use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
@@ -221,6 +221,7 @@ async fn reboot_in_service(
     observation: &Observation,
 ) -> DropletResult {
     if let Err(stop) = take_out_and_reboot(work, droplet, method, observation).await {
+        work.enter(Phase::Cleanup);
         return match rebooting::bring_back(work, droplet, Comeback::Unchanged).await {
             Ok(_) if stop.is_refusal() => Err(stop),
             Ok(back) => Err(stop.and(&back.text())),
