@@ -6,9 +6,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::scale::{is_done, outcome};
-use super::steps::{record_recovery, repeat_remarks, reporter};
+use super::steps::{repeat_remarks, reporter};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::app::program::signals::{ABANDONED, Signals};
 use crate::control::next::{BlockReason, Goal, allows_next};
@@ -138,9 +139,6 @@ impl<'a> Operator<'a> {
         let mut operations =
             self.pursue(&Goal::Request(operation), Some(observation), stopped).await?;
 
-        if let [recovery, _requested] = &operations[..] {
-            record_recovery(recovery, self.console);
-        }
         // The requested operation is the last one, unless the driver only got as far as a recovery.
         match operations.pop() {
             Some(state) if !state.kind.id().is_recovery() => Ok(state),

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use super::scale::outcome;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::screen::{Board, Row, StepEnd};
 use crate::app::program::signals::is_stopping;
@@ -94,15 +93,37 @@ struct Shown {
     done: BTreeSet<String>,
     /// The step that `done` is about.
     label: &'static str,
+    /// Whether the running operation has a step of its own, before that of the command.
+    is_repairing: bool,
 }
 
 impl Shown {
     fn update(&mut self, board: &mut Board, state: &OperationState) {
+        if !self.is_repairing {
+            board.resume();
+        }
+        if !self.is_repairing && is_unrelated_recovery(board, state) {
+            self.is_repairing = true;
+            board.interpose(REPAIR, "an earlier operation".to_owned());
+        }
         show_rows(board, state);
+        if self.is_repairing {
+            self.is_repairing = state.outcome.is_none();
+            end_repair(board, state);
+            return;
+        }
+
         let Some(step) = board.running() else { return };
         if self.label != step.label {
             self.label = step.label;
             self.done.clear();
+        }
+
+        let names = state.names();
+        step.droplets.extend(names.iter().map(|name| (*name).to_owned()));
+        // The plan is made again under the lock, where other names may be free.
+        if state.kind.id() == Kind::Up && !names.is_empty() {
+            step.text = short_list(&names, |name| *name);
         }
 
         if let Some((count, _)) = &mut step.count
@@ -155,13 +176,23 @@ fn is_complete(state: &OperationState, clone: &CloneProgress) -> bool {
     is_done && state.steps_of(clone).iter().all(|step| step.state == StepState::Done)
 }
 
-/// Adds the recovery of an earlier operation to the record, before the running step.
-pub fn record_recovery(recovery: &OperationState, console: Console) {
-    if !console.has_board() || recovery.was_refused_at_start() {
-        return;
+/// Returns true for a recovery of other droplets than those of the running step.
+fn is_unrelated_recovery(board: &mut Board, state: &OperationState) -> bool {
+    let Some(step) = board.running() else { return false };
+    if !state.kind.id().is_recovery() || step.label == REPAIR {
+        return false;
     }
-    let end = end_of(recovery.outcome.as_ref());
-    console.board(|board| board.insert_ended(REPAIR, outcome(recovery).to_owned(), end));
+    let names = state.names();
+    !names.is_empty() && !names.iter().any(|name| step.droplets.contains(*name))
+}
+
+/// Ends the step of a recovery that has ended. After a failure, nothing else starts.
+fn end_repair(board: &mut Board, recovery: &OperationState) {
+    let Some(outcome) = &recovery.outcome else { return };
+    board.conclude_step(end_of(Some(outcome)), outcome.text().to_owned());
+    if outcome.is_done() {
+        board.resume();
+    }
 }
 
 fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseState) -> String {

@@ -117,6 +117,17 @@ fn a_failure_and_an_interruption_show_how_far_each_droplet_has_come() {
 }
 
 #[test]
+fn the_droplets_of_an_earlier_operation_have_their_own_step() {
+    let site = Site::unconfigured(scenario(1, 0.4));
+    site.configure(&format!("{NAMES}{}", TIMING.replace("drain = 0", "drain = 600")));
+    site.interrupted_screen("down --yes", "● draining");
+
+    let screen = site.interrupted_screen("up --yes", "● draining");
+    assert!(screen.contains("! Repair") && screen.contains("! draining"), "{screen}");
+    assert!(!screen.contains(" Add  "), "{screen}");
+}
+
+#[test]
 fn forty_droplets_fit_the_screen_without_colours_and_in_ascii() {
     let mut account = booting_for_ever(1);
     account.account.droplet_limit = 50;

@@ -1,5 +1,6 @@
 //! The steps of a command, of which one runs at a time.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crate::control::scaling::DropletStep;
@@ -12,6 +13,8 @@ pub struct Board {
     pub(super) steps: Vec<Step>,
     /// The labels of the steps that are still to come.
     pub(super) upcoming: Vec<&'static str>,
+    /// The step that waits for the running one.
+    pub(super) deferred: Option<Step>,
     pub gauges: Vec<Gauge>,
 }
 
@@ -24,6 +27,8 @@ pub struct Step {
     pub status: Option<String>,
     /// How many droplets are done, and how many there are.
     pub count: Option<(usize, usize)>,
+    /// The names of the droplets that it has worked on.
+    pub droplets: BTreeSet<String>,
     pub rows: Vec<Row>,
     pub expected: Option<Duration>,
     pub(super) started_at: Instant,
@@ -57,7 +62,7 @@ pub struct Gauge {
 
 impl Board {
     pub(super) fn new(now: Instant) -> Self {
-        Self { now, steps: Vec::new(), upcoming: Vec::new(), gauges: Vec::new() }
+        Self { now, steps: Vec::new(), upcoming: Vec::new(), deferred: None, gauges: Vec::new() }
     }
 
     pub fn announce(&mut self, labels: Vec<&'static str>) {
@@ -73,15 +78,27 @@ impl Board {
         self.steps.push(Step::new(label, text, expected, self.now));
     }
 
-    /// Adds a step that has just ended, before the running one.
-    pub fn insert_ended(&mut self, label: &'static str, text: String, end: StepEnd) {
-        let position = self.steps.len() - usize::from(self.running().is_some());
-        let now = self.now;
-        let mut step = Step { end: Some((end, now)), ..Step::new(label, text, None, now) };
-        if let Some(running) = self.running() {
-            step.started_at = std::mem::replace(&mut running.started_at, now);
+    /// Begins a step that has to come before the running one, which waits for [`Self::resume`].
+    pub fn interpose(&mut self, label: &'static str, text: String) {
+        if self.running().is_some() {
+            self.deferred = self.steps.pop();
         }
-        self.steps.insert(position, step);
+        self.steps.push(Step::new(label, text, None, self.now));
+    }
+
+    /// Continues the step that has waited, if there is one.
+    pub fn resume(&mut self) {
+        if let Some(step) = self.deferred.take() {
+            self.end_step(StepEnd::Incomplete);
+            self.steps.push(step);
+        }
+    }
+
+    /// Removes the running step, because it has never started.
+    pub fn withdraw_step(&mut self) {
+        if self.running().is_some() {
+            self.steps.pop();
+        }
     }
 
     pub fn running(&mut self) -> Option<&mut Step> {
@@ -121,8 +138,17 @@ impl Board {
 
 impl Step {
     fn new(label: &'static str, text: String, expected: Option<Duration>, now: Instant) -> Self {
-        let rows = Vec::new();
-        Self { label, text, status: None, count: None, rows, expected, started_at: now, end: None }
+        Self {
+            label,
+            text,
+            status: None,
+            count: None,
+            droplets: BTreeSet::new(),
+            rows: Vec::new(),
+            expected,
+            started_at: now,
+            end: None,
+        }
     }
 
     pub(super) fn duration(&self, now: Instant) -> Duration {

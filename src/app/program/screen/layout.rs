@@ -91,7 +91,8 @@ impl Layout {
     /// Returns the board while it changes. The first line is empty, for the cursor.
     pub(super) fn frame(&self, board: &Board, wait: Option<&Wait>) -> Vec<String> {
         let mut footer = Vec::new();
-        for label in &board.upcoming {
+        let deferred = board.deferred.iter().map(|step| &step.label);
+        for label in deferred.chain(&board.upcoming) {
             footer.push(self.line().add(Some(Ink::Faint), &format!("  ○ {label}")).text);
         }
         if !board.gauges.is_empty() {
