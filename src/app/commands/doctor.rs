@@ -154,9 +154,8 @@ async fn repair(
         board.begin(steps::REPAIR, "interrupted operations and expired tags".to_owned(), None);
     });
     let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
-    console.close_board(
-        operations.last().map_or(StepEnd::Done, |last| steps::end_of(last.outcome.as_ref())),
-    );
+    let ends = operations.iter().map(|operation| steps::end_of(operation.outcome.as_ref()));
+    console.close_board(ends.max().unwrap_or(StepEnd::Done));
 
     let after_repair = operator.controller.evaluate().await?;
     let remaining = check(session, &after_repair, Checks::start(console)).await;

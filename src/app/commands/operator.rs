@@ -38,6 +38,8 @@ pub struct Operator<'a> {
     observation: Option<Arc<Observation>>,
     /// Whether the last operation has failed because of the token.
     was_denied: bool,
+    /// Whether the last operation has kept a clone that it would usually have removed.
+    has_kept_clone: bool,
     prints_phases: bool,
     session: &'a Session,
     console: Console,
@@ -57,6 +59,7 @@ impl<'a> Operator<'a> {
             created: watch::Sender::new(None),
             observation: None,
             was_denied: false,
+            has_kept_clone: false,
             prints_phases: true,
             session,
             console,
@@ -87,6 +90,10 @@ impl<'a> Operator<'a> {
         } else if state.left_finishing().next().is_some() {
             self.finish_removal(&mut state).await?;
         }
+
+        if self.has_kept_clone && is_done(&state) && state.kind.id() == Kind::Up {
+            self.console.board(|board| board.end_step(StepEnd::Incomplete));
+        }
         Ok(state)
     }
 
@@ -102,9 +109,8 @@ impl<'a> Operator<'a> {
 
         let advice = "You can press Ctrl-C: autoscaling or the next command will continue";
         let has_continued_here = self.finish(state, clones, advice, STOPPED_CREATION).await?;
-        if !has_continued_here {
-            let text = "another dropscale has finished the addition";
-            state.outcome = Some(Outcome::Done(text.to_owned()));
+        if !has_continued_here && let Some(observation) = &self.observation {
+            state.outcome = Some(sum_up_addition(state, observation));
         }
         Ok(())
     }
@@ -220,6 +226,7 @@ impl<'a> Operator<'a> {
         let ended = self.signals.guard(Box::pin(work(&mut driver)), &stop, console).await;
         self.observation = driver.observation.take();
         self.was_denied = driver.denial.is_some();
+        self.has_kept_clone = driver.has_kept_clone;
         drop(driver);
 
         session.flush_journal(console);
@@ -329,6 +336,16 @@ fn exists(clone: &CloneProgress, observation: &Observation) -> bool {
     let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
     let was_deleted = is_done && clone.phases.iter().any(|phase| phase.phase == Phase::Delete);
     !was_deleted && clone.droplet.and_then(|id| observation.member(id)).is_some()
+}
+
+/// Sums up an addition that another machine has continued.
+fn sum_up_addition(state: &OperationState, observation: &Observation) -> Outcome {
+    let gone = state.clones.iter().filter(|clone| !exists(clone, observation));
+    let names: Vec<&str> = gone.filter_map(|clone| clone.name.as_deref()).collect();
+    if names.is_empty() {
+        return Outcome::Done("another dropscale has finished the addition".to_owned());
+    }
+    Outcome::Failed(format!("{} meanwhile", describe_removal(&names, &[])))
 }
 
 /// Sums up a removal that several operations have shared, also those of other machines.

@@ -486,7 +486,7 @@ impl Console {
 
     /// Prints a failure, in JSON also to standard output. Returns its exit code.
     pub fn fail(self, failure: &Failure) -> Exit {
-        self.close_board(if signals::is_stopping() {
+        self.close_board(if signals::is_stopping() || failure.exit == Exit::Refused {
             StepEnd::Incomplete
         } else {
             StepEnd::Failed

@@ -206,6 +206,8 @@ pub(crate) struct OperationEnd {
     pub errors: Vec<OperationError>,
     /// Whether its outcome announces the verdict of a release.
     pub has_judged: bool,
+    /// Whether a clone stays that would usually be removed, such as a new one that is unhealthy.
+    pub has_kept_clone: bool,
 }
 
 impl OperationEnd {

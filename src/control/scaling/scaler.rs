@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
+use super::droplet::leave::KEPT;
 use super::result::{
     Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, find_denial,
     summarize,
@@ -171,6 +172,7 @@ impl ClusterScaler {
         }
         OperationEnd {
             has_judged: run.has_judged.load(Ordering::Relaxed),
+            has_kept_clone: results.iter().flatten().any(|done| done.is(KEPT)),
             state: run.end(summarize(&results)),
             denial: find_denial(&results),
             errors: results.into_iter().filter_map(Result::err).collect(),

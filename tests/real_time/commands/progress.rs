@@ -128,6 +128,20 @@ fn the_droplets_of_an_earlier_operation_have_their_own_step() {
 }
 
 #[test]
+fn a_new_clone_that_is_kept_although_it_is_unhealthy_earns_no_tick() {
+    let mut account = scenario(1, 0.4);
+    account.boot.sick = 1.0;
+    let site = Site::of(account, "");
+    site.configure("health = '1s'\n");
+    for id in ["base", "web001"].map(|name| site.api.id(name)) {
+        site.api.world.with(|world| world.set_unhealthy(id, true));
+    }
+
+    let screen = site.final_screen("up --yes", 120);
+    assert!(screen.contains("! Add") && screen.contains("web002 was kept"), "{screen}");
+}
+
+#[test]
 fn forty_droplets_fit_the_screen_without_colours_and_in_ascii() {
     let mut account = booting_for_ever(1);
     account.account.droplet_limit = 50;

@@ -471,8 +471,11 @@ async fn build(
             let snapshot = builder.build_for_jobs(proposal, power_off, &stop).await?;
             return Ok(Built { snapshot, load_balancer: None, is_healthy: true });
         }
-        let Cluster { snapshot, load_balancer, is_healthy } =
-            builder.build(proposal, power_off, &stop).await?;
+        let result = builder.build(proposal, power_off, &stop).await;
+        if matches!(result, Err(SetupError::BalancerFailed(_))) {
+            console.board(steps::show_failed_balancer);
+        }
+        let Cluster { snapshot, load_balancer, is_healthy } = result?;
         Ok::<_, SetupError>(Built { snapshot, load_balancer: Some(load_balancer), is_healthy })
     };
     if !power_off {

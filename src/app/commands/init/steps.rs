@@ -74,6 +74,12 @@ impl SetupPlan {
     }
 }
 
+/// DigitalOcean creates the load balancer during the later steps, so its error comes late.
+pub(super) fn show_failed_balancer(board: &mut Board) {
+    board.withdraw_step();
+    board.fail_step(BALANCER);
+}
+
 struct ShownStep {
     label: &'static str,
     text: String,

@@ -35,7 +35,8 @@ pub struct Step {
     pub(super) end: Option<(StepEnd, Instant)>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How a step has ended, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StepEnd {
     Done,
     /// It was stopped, or has achieved less than it should.
@@ -91,6 +92,17 @@ impl Board {
         if let Some(step) = self.deferred.take() {
             self.end_step(StepEnd::Incomplete);
             self.steps.push(step);
+        }
+    }
+
+    /// Marks a step as failed whose result has only shown after its end.
+    pub fn fail_step(&mut self, label: &str) {
+        for step in &mut self.steps {
+            if step.label == label
+                && let Some((end, _)) = &mut step.end
+            {
+                *end = StepEnd::Failed;
+            }
         }
     }
 

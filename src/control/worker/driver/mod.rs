@@ -82,6 +82,8 @@ pub(crate) struct Driver<'a> {
     pub observation: Option<Arc<Observation>>,
     /// Set if the last operation has failed because of the token.
     pub denial: Option<CloudError>,
+    /// See [`OperationEnd::has_kept_clone`].
+    pub has_kept_clone: bool,
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,
@@ -136,6 +138,7 @@ impl<'a> Driver<'a> {
             stop,
             observation: None,
             denial: None,
+            has_kept_clone: false,
             is_current: false,
             attempts: Attempts::default(),
             own_lock: None,
@@ -315,7 +318,8 @@ impl<'a> Driver<'a> {
 
     /// Keeps what later steps have to know about an operation that has ended.
     fn remember(&mut self, end: OperationEnd, observation: &Observation) {
-        let OperationEnd { state, denial, has_judged, .. } = end;
+        let OperationEnd { state, denial, has_judged, has_kept_clone, .. } = end;
+        self.has_kept_clone = has_kept_clone;
         self.denial = denial;
         if has_judged && let Some(record) = observation.release_record() {
             // The outcome of the operation reports the verdict, so the next read must not.

@@ -20,6 +20,8 @@ use crate::tui::widgets::RunningOperation;
 pub enum Progress {
     Done,
     Running,
+    /// It has ended without a result.
+    Unchecked,
     Failed,
     Pending,
 }
@@ -49,6 +51,7 @@ fn step(theme: &Theme, progress: Progress, name: &str) -> Span<'static> {
     let (symbol, style) = match progress {
         Progress::Done => ("✓", theme.ok),
         Progress::Running => ("●", Style::new().bold()),
+        Progress::Unchecked => ("!", theme.warning),
         Progress::Failed => ("✗", theme.error.bold()),
         Progress::Pending => ("○", theme.label),
     };
@@ -278,7 +281,11 @@ impl Comparison<'_> {
         } else {
             self.new.clones.iter().copied().map(steps_done).max().unwrap_or(SNAPSHOT_TAKEN)
         };
-        let mut steps = first_steps(theme, done, Progress::Running);
+        let mut steps = if matches!(self.record.verdict, Some(Verdict::NotChecked(_))) {
+            first_steps(theme, HEALTHY, Progress::Unchecked)
+        } else {
+            first_steps(theme, done, Progress::Running)
+        };
 
         let outdated = self.count_replaceable(&self.old.clones);
         let replaced = self.count_replaceable(&self.new.clones);
