@@ -244,6 +244,12 @@ fn describe_action(action: &StepAction, observation: &Observation) -> String {
 fn describe_wait(waiting: &Waiting, observation: &Observation) -> String {
     let names = |ids: &[DropletId]| droplet_names(ids, observation);
     match waiting {
+        Waiting::Removal(ids) if !has_droplet_of_release(ids, observation) => {
+            format!("Waiting for another operation to remove {}", names(ids))
+        }
+        Waiting::Start(ids) if !has_droplet_of_release(ids, observation) => {
+            format!("Waiting for another operation to add {}", names(ids))
+        }
         Waiting::Removal(ids) => format!("Removing {}", names(ids)),
         Waiting::Jobs(ids) => format!("Waiting for the jobs on {}", names(ids)),
         Waiting::Pause(left) => format!(
@@ -255,6 +261,11 @@ fn describe_wait(waiting: &Waiting, observation: &Observation) -> String {
         Waiting::Doubt(why) => format!("Watching {} longer: {why}", target_name(observation)),
         Waiting::Verdict => describe_health_checks(observation),
     }
+}
+
+fn has_droplet_of_release(ids: &[DropletId], observation: &Observation) -> bool {
+    let mut members = ids.iter().filter_map(|id| observation.member(*id));
+    members.any(|member| observation.is_moved_by_release(member))
 }
 
 fn describe_health_checks(observation: &Observation) -> String {

@@ -13,7 +13,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    Droplet, Member, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
+    Droplet, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
 };
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
@@ -195,13 +195,8 @@ pub fn describe_release(observation: &Observation) -> Option<String> {
 fn release_activity(operation: &OperationState, observation: &Observation) -> Option<String> {
     observation.releasing?;
     let release = observation.release.as_ref()?;
-    let is_of_release = |member: &Member| {
-        let is_other_version = observation.image_of(member) != Some(release.target().image);
-        let is_replaced =
-            observation.replacements().any(|new| new.replaces == Some(member.droplet.id));
-        member.replaces.is_some() || is_replaced || (member.is_draining() && is_other_version)
-    };
-    if !operation.droplets().filter_map(|id| observation.member(id)).any(is_of_release) {
+    let mut members = operation.droplets().filter_map(|id| observation.member(id));
+    if !members.any(|member| observation.is_moved_by_release(member)) {
         return None;
     }
 

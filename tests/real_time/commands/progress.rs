@@ -77,6 +77,57 @@ fn a_release_ends_with_its_result_and_the_next_step() {
 }
 
 #[test]
+fn a_base_droplet_that_cannot_return_fails_its_step_but_not_the_release() {
+    for (is_off, remedy) in [
+        (true, "run `dropscale power-on base`, and then `dropscale attach base`."),
+        (false, "To see why it fails, run `dropscale run --on base"),
+    ] {
+        let site = Site::new(1, "");
+        site.configure("health = '1s'\n");
+        site.run("detach base --yes", 0);
+        let mut terminal = site.watch("deploy --retire-base --yes", 250);
+        terminal.expect("✓ Snapshot");
+        let base = site.api.id("base");
+        site.api.world.with(|world| {
+            if is_off { _ = world.power_off(base) } else { world.set_unhealthy(base, true) }
+        });
+
+        let screen = Site::record("deploy", terminal);
+        assert!(screen.contains("✓ Replace") && screen.contains("✗ Attach"), "{screen}");
+        let last_lines: Vec<&str> = screen.trim_end().lines().rev().take(2).collect();
+        assert!(last_lines[0] == "[exit code 0]" && last_lines[1].contains(remedy), "{screen}");
+    }
+}
+
+#[test]
+fn a_waiting_release_does_not_list_the_droplets_of_another_operation() {
+    let site = Site::of(booting_for_ever(1), "");
+    let mut addition = site.start("up --yes -o text");
+    poll::until("the new clone", || site.api.droplets().len() == 3);
+
+    let mut terminal = site.watch("deploy a --yes", 120);
+    terminal.expect("another operation is running");
+    terminal.keys("\x03");
+    terminal.expect("The release has not started");
+    assert_eq!(terminal.count("web002"), 0, "{}", terminal.text());
+    assert!(!terminal.text().contains("! Canary"), "{}", terminal.text());
+    assert!(addition.child.try_wait().unwrap().is_none());
+}
+
+#[test]
+fn a_rollback_from_elsewhere_earns_the_release_no_tick() {
+    let site = Site::new(1, "");
+    site.run("pause 1h", 0);
+    let mut terminal = site.watch("deploy a --yes", 120);
+    terminal.expect("Waiting for the pause");
+    let _rollback = site.start("rollback --yes");
+
+    let screen = Site::record("deploy", terminal);
+    assert!(screen.contains("! Canary        stopped by a rollback"), "{screen}");
+    assert!(!screen.contains('✓'), "{screen}");
+}
+
+#[test]
 fn the_record_of_init_has_what_it_has_created() {
     let mut account = scenario(0, 0.4);
     account.cluster.plain = true;

@@ -1,6 +1,7 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that
 //! scales the cluster continues if this one stops.
 
+mod base;
 mod final_logs;
 mod old_snapshots;
 mod result;
@@ -211,12 +212,13 @@ impl DeployCommand<'_> {
         if deployment.lacks_snapshot() {
             let snapshot =
                 self.take_snapshot(&deployment, &observation, controller, &mut signals).await?;
+            console.board(|board| board.end_step(StepEnd::Done));
             deployment.release.other.image = snapshot.id;
         }
         let end = self.roll_out(controller, &deployment, &deleted, &mut steps, &mut signals).await;
         let follow_up = async {
             let aftermath = self.check_aftermath(&end, controller).await;
-            console.close_board(result::step_end(&end));
+            console.close_board(StepEnd::Incomplete);
             self.report_snapshots(&end, &deleted, renews_later).await;
             aftermath
         };
@@ -303,14 +305,14 @@ impl DeployCommand<'_> {
         let mut suspects = SuspectLogs::default();
         let end = tokio::select! {
             biased;
-            never = steps.follow(observed.clone()) => match never {},
+            never = steps.follow(deployment, observed.clone()) => match never {},
             end = release => end,
             never = suspects.follow(observed, session), if self.args.keep_logs => match never {},
         };
         if let Some(observation) = &end.observation {
             suspects.keep_removed(observation, session);
-            steps.show_end(observation);
         }
+        steps.show_end(&end);
         repeat_remarks(controller, console);
         session.flush_journal(console);
         end
@@ -432,9 +434,7 @@ impl DeployCommand<'_> {
             return Aftermath::Unknown;
         }
 
-        let console = self.console;
-        console.board(|board| board.end_step(StepEnd::Done));
-        let _checking = console.announce_wait("Checking that the errors have ended");
+        let _checking = self.console.announce_wait("Checking that the errors have ended");
         controller.read_aftermath(errors, observation).await
     }
 }

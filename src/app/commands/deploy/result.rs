@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::DeployCommand;
+use super::base::MissingBase;
 use crate::app::commands::steps;
 use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
@@ -14,15 +15,6 @@ use crate::model::policy::NotReleased;
 use crate::model::release::{
     Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
 };
-
-/// Returns how the last step of a release has ended. The rollback after a rejection has succeeded.
-pub(super) fn step_end(end: &ReleaseEnd) -> StepEnd {
-    match end.result {
-        Ok(()) | Err(ReleaseError::NotInUse) => StepEnd::Done,
-        Err(ReleaseError::Stopped) => StepEnd::Incomplete,
-        Err(_) => StepEnd::Failed,
-    }
-}
 
 impl DeployCommand<'_> {
     /// Shows how the release has ended, or where it was left.
@@ -159,8 +151,12 @@ impl DeployCommand<'_> {
         let progress =
             ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
         let text = &self.session.command_flags.complete(text);
+        let remedy = self.describe_missing_base(exit, observation);
         document["success"] = json!(exit == Exit::Done);
-        document["msg"] = json!(text);
+        document["msg"] = match &remedy {
+            Some(remedy) => json!(format!("{text}. {remedy}")),
+            None => json!(text),
+        };
         document["release"] = json!(observation.release);
         document["progress"] = json!(progress);
 
@@ -170,14 +166,26 @@ impl DeployCommand<'_> {
             if self.signals.is_some() {
                 lines.extend(self.next_step(exit, observation));
             }
+            lines.extend(remedy);
             let end = if exit == Exit::Done { StepEnd::Done } else { StepEnd::Failed };
             self.console.conclude(end, &lines.join("\n"))?;
             return Ok(exit);
         }
 
-        let line = |text: &str| safe(text, self.console.style) + "\n";
-        self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
+        let lines = [text.clone(), progress.serving()].into_iter().chain(remedy);
+        let output: String = lines.map(|line| safe(&line, self.console.style) + "\n").collect();
+        self.console.show(|| document, || output)?;
         Ok(exit)
+    }
+
+    /// Says what to do about a base droplet that this command's release could not put back.
+    fn describe_missing_base(&self, exit: Exit, observation: &Observation) -> Option<String> {
+        let has_released = exit == Exit::Done && self.signals.is_some();
+        if !has_released {
+            return None;
+        }
+        let missing = MissingBase::find(observation)?;
+        Some(self.session.command_flags.complete(&missing.describe()))
     }
 }
 

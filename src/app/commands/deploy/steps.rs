@@ -7,13 +7,16 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use super::base::MissingBase;
 use crate::app::commands::steps::show_rows;
 use crate::app::program::console::Console;
 use crate::app::program::screen::{Board, Gauge, StepEnd};
 use crate::app::program::session::Session;
 use crate::control::scaling::reconstruct;
+use crate::control::worker::{ReleaseEnd, ReleaseError};
 use crate::model::cluster::{
-    Metric, Observation, ReleaseKind, ReleaseRecord, Responses, Trial, Verdict, last, plural,
+    DropletId, Member, Metric, Observation, ReleaseKind, ReleaseRecord, Responses, Trial, Verdict,
+    last, plural, short_list,
 };
 use crate::model::release::{Deployment, ReleaseStart, Rollout, remark_on_times};
 
@@ -22,6 +25,9 @@ const CANARY: &str = "Canary";
 const REPLACE: &str = "Replace";
 const ROLL_BACK: &str = "Roll back";
 const ATTACH: &str = "Attach";
+
+const BY_ROLLBACK: &str = "stopped by a rollback";
+const BY_RELEASE: &str = "stopped by another release";
 
 /// How many samples a gauge shows.
 const GAUGE_SAMPLES: usize = 10;
@@ -32,12 +38,17 @@ const FEW_ERRORS_PERCENT: f64 = 10.0;
 pub struct ReleaseSteps<'a> {
     session: &'a Session,
     console: Console,
-    /// The id of the release.
+    deployment: Deployment,
+    /// The lowest id that the release can have.
     release: Option<u32>,
     /// The cluster as it is expected right after the start.
     start: Option<Observation>,
+    /// Whether the cluster has had this release.
+    has_started: bool,
     /// How many droplets the running step has to replace.
     to_replace: usize,
+    /// The clones among them.
+    old_clones: Vec<DropletId>,
 }
 
 impl<'a> ReleaseSteps<'a> {
@@ -59,46 +70,104 @@ impl<'a> ReleaseSteps<'a> {
             release = Some(rollout.record.id);
             console.board(|board| board.announce(labels(&rollout)));
         }
-        Self { session, console, release, start: Some(start), to_replace: 0 }
+
+        let mut steps = Self {
+            session,
+            console,
+            deployment: deployment.clone(),
+            release,
+            start: Some(start),
+            has_started: false,
+            to_replace: 0,
+            old_clones: Vec::new(),
+        };
+        steps.has_started = steps.is_ours(before);
+        steps
     }
 
-    /// Shows each observation, beginning with the expected one.
+    /// Shows each observation, beginning with the expected one. By now, `deployment` has its
+    /// snapshot.
     pub async fn follow(
         &mut self,
+        deployment: &Deployment,
         mut observed: watch::Receiver<Option<Arc<Observation>>>,
     ) -> Infallible {
         if let Some(start) = self.start.take() {
-            self.show(&start);
+            self.show_running(&start);
         }
+        self.deployment = deployment.clone();
+
         while observed.changed().await.is_ok() {
             let observation = observed.borrow_and_update().clone();
             if let Some(observation) = observation {
-                self.show(&observation);
+                self.show_result(&observation);
+                if self.is_ours(&observation) {
+                    self.show_running(&observation);
+                }
             }
         }
         pending().await
     }
 
-    /// Shows a verdict that only the last observation has. The rows stay as they were left.
-    pub fn show_end(&self, observation: &Observation) {
-        if let Some(record) = self.record(observation) {
-            self.console.board(|board| show_verdict(board, &record, observation));
+    /// Ends the last step. Its rows stay as they were left.
+    pub fn show_end(&mut self, end: &ReleaseEnd) {
+        if let Some(observation) = &end.observation {
+            self.show_result(observation);
         }
+        self.console.board(|board| {
+            board.resume();
+            if !self.has_started && end.result.is_err() {
+                board.withdraw_step();
+                return;
+            }
+
+            match (&end.result, &end.observation) {
+                (Ok(()) | Err(ReleaseError::NotInUse), Some(observation)) => {
+                    self.end_step(board, observation);
+                }
+                (Err(ReleaseError::Stopped), _) => board.end_step(StepEnd::Incomplete),
+                _ => board.end_step(StepEnd::Failed),
+            }
+        });
     }
 
-    /// Before the start, the cluster still has the record of the release before.
-    fn record(&self, observation: &Observation) -> Option<ReleaseRecord> {
-        let record = observation.release_record()?;
-        self.release.is_none_or(|release| record.id >= release).then_some(record)
+    /// Returns false for the release before this one, and for any that others have asked for.
+    fn is_ours(&self, observation: &Observation) -> bool {
+        let Some(record) = observation.release_record() else { return false };
+        if self.release.is_some_and(|release| record.id < release) {
+            return false;
+        }
+        let rollout = Rollout::running(observation, self.session.spec(), self.session.policy());
+        let is_rollback_of_ours =
+            self.has_started && self.deployment.is_resumed && is_rollback(&record);
+        record.version == *self.deployment.version()
+            || is_rollback_of_ours
+            || rollout.is_some_and(|rollout| self.deployment.is_part_of(&rollout))
     }
 
-    fn show(&mut self, observation: &Observation) {
-        let Some(record) = self.record(observation) else { return };
+    /// Ends the running step if a verdict or another release has done that.
+    fn show_result(&mut self, observation: &Observation) {
+        let Some(record) = observation.release_record() else { return };
+        let is_ours = self.is_ours(observation);
+        self.has_started |= is_ours;
+        let is_later = self.release.is_some_and(|release| record.id > release);
+
+        self.console.board(|board| {
+            board.resume();
+            if is_ours {
+                show_verdict(board, &record, observation);
+            } else if self.has_started && is_later {
+                let text = if is_rollback(&record) { BY_ROLLBACK } else { BY_RELEASE };
+                board.conclude_step(StepEnd::Incomplete, text.to_owned());
+            }
+        });
+    }
+
+    fn show_running(&mut self, observation: &Observation) {
         let policy = self.session.policy().in_force(observation);
         let rollout = Rollout::running(observation, self.session.spec(), &policy);
         let console = self.console;
         console.board(|board| {
-            show_verdict(board, &record, observation);
             board.gauges = observation.trial.as_ref().map(gauges).unwrap_or_default();
             if let Some(rollout) = &rollout {
                 self.show_step(board, rollout);
@@ -119,26 +188,75 @@ impl<'a> ReleaseSteps<'a> {
         }
         if rollout.is_rolling_back() {
             if !board.has_begun(ROLL_BACK) {
+                board.end_step(StepEnd::Incomplete);
                 board.announce(Vec::new());
                 let expected = (remaining > 0).then(|| rollout.time_left());
                 board.begin(ROLL_BACK, format!("to {version}"), expected);
-                self.to_replace = remaining;
+                self.note_old_clones(rollout);
             }
         } else if remaining > 0 && !board.has_begun(REPLACE) {
             let text = format!("{} with {version}", plural(remaining, "droplet"));
             board.begin(REPLACE, text, Some(rollout.time_left()).filter(|left| !left.is_zero()));
-            self.to_replace = remaining;
+            self.note_old_clones(rollout);
         }
 
         let is_replacing = remaining > 0 || rollout.observation.unfinished().next().is_some();
         if rollout.returns_base() && !rollout.is_rolling_back() && !is_replacing {
-            show_return(board, rollout.observation);
+            self.show_return(board, rollout.observation);
         } else if let Some(step) = board.running()
+            && step.label != ATTACH
             && self.to_replace > 1
         {
             step.count = Some((self.to_replace.saturating_sub(remaining), self.to_replace));
         }
     }
+
+    fn note_old_clones(&mut self, rollout: &Rollout<'_>) {
+        self.to_replace = rollout.successors_needed();
+        self.old_clones = rollout.outdated().iter().map(|clone| clone.droplet.id).collect();
+    }
+
+    fn show_return(&self, board: &mut Board, observation: &Observation) {
+        if let Some(base) = observation.base_member()
+            && !board.has_begun(ATTACH)
+        {
+            self.end_step(board, observation);
+            board.begin(ATTACH, base.droplet.name.clone(), None);
+        }
+    }
+
+    /// Ends the running step by what the cluster shows of its work.
+    fn end_step(&self, board: &mut Board, observation: &Observation) {
+        if !self.is_ours(observation) {
+            board.end_step(StepEnd::Incomplete);
+        } else if board.is_running(ATTACH) {
+            match MissingBase::find(observation) {
+                Some(missing) => board.conclude_step(missing.step_end, missing.problem),
+                None => board.end_step(StepEnd::Done),
+            }
+        } else if board.is_running(CANARY) {
+            // Only a verdict completes this step.
+            board.end_step(StepEnd::Incomplete);
+        } else {
+            self.end_replacement(board, observation);
+        }
+    }
+
+    /// A person can protect, detach or power off a clone during the release, and then it stays.
+    fn end_replacement(&self, board: &mut Board, observation: &Observation) {
+        let old_clones = self.old_clones.iter().filter_map(|id| observation.member(*id));
+        let left: Vec<&Member> = old_clones.filter(|clone| !clone.is_draining()).collect();
+        if left.is_empty() {
+            board.end_step(StepEnd::Done);
+            return;
+        }
+        let names = short_list(&left, |clone| clone.droplet.name.clone());
+        board.conclude_step(StepEnd::Incomplete, format!("{names} could not be replaced"));
+    }
+}
+
+fn is_rollback(record: &ReleaseRecord) -> bool {
+    matches!(record.kind, ReleaseKind::Cancel | ReleaseKind::Undo)
 }
 
 fn labels(rollout: &Rollout<'_>) -> Vec<&'static str> {
@@ -175,30 +293,24 @@ fn show_verdict(board: &mut Board, record: &ReleaseRecord, observation: &Observa
         Some(Verdict::NotChecked(_)) if is_canary => {
             board.conclude_step(StepEnd::Incomplete, "healthy, but not checked further".to_owned());
         }
-        None if is_judged_step
-            && matches!(record.kind, ReleaseKind::Cancel | ReleaseKind::Undo) =>
-        {
-            board.conclude_step(StepEnd::Incomplete, "stopped by a rollback".to_owned());
+        None if is_judged_step && is_rollback(record) => {
+            board.conclude_step(StepEnd::Incomplete, BY_ROLLBACK.to_owned());
         }
         _ => {}
     }
 }
 
-fn show_return(board: &mut Board, observation: &Observation) {
-    if let Some(base) = observation.base_member()
-        && !board.has_begun(ATTACH)
-    {
-        board.begin(ATTACH, base.droplet.name.clone(), None);
-    }
-}
-
-/// Shows the droplets that another machine works on. Those of our own operations are reported.
+/// Shows the droplets of the release that another machine works on. Those of our own operations
+/// are reported.
 fn show_droplets(board: &mut Board, observation: &Observation) {
-    if let Some(step) = board.running() {
-        step.rows.clear();
-    }
+    let Some(step) = board.running() else { return };
+    let mut members = observation.members.clone();
+    members.retain(|member| observation.is_moved_by_release(member));
+
+    step.rows.clear();
+    step.droplets = members.iter().map(|member| member.droplet.name.clone()).collect();
     if let Some(lock) = observation.lock() {
-        show_rows(board, &reconstruct(lock, &observation.members));
+        show_rows(board, &reconstruct(lock, &members));
     }
 }
 

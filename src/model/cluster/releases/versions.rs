@@ -19,6 +19,25 @@ impl Observation {
         member.replaces.and_then(|id| self.member(id)).is_some_and(|old| !old.is_draining())
     }
 
+    /// Returns true if it is the running release that adds or removes this droplet, and not scaling.
+    pub(crate) fn is_moved_by_release(&self, member: &Member) -> bool {
+        let Some(release) = &self.release else { return false };
+        if member.replaces.is_some() {
+            return true;
+        }
+
+        let is_replaced = self.replacements().any(|new| new.replaces == Some(member.droplet.id));
+        match release.state {
+            ReleaseState::Trial => false,
+            ReleaseState::Accepted => is_replaced,
+            // A bad clone can leave before it has a successor.
+            ReleaseState::Rejected => {
+                let is_bad = self.image_of(member) == Some(release.other.image);
+                is_replaced || (is_bad && member.is_draining())
+            }
+        }
+    }
+
     /// How many droplets a release may add to the maximum.
     pub fn extra_places(&self) -> usize {
         match &self.release {
