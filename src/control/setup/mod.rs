@@ -27,7 +27,7 @@ pub(crate) use domain::{is_in_zone, parse_domain};
 pub use inventory::{Configured, Inventory};
 pub use proposal::{Candidate, Proposal, ProposalError, Wanted, Wishes, propose};
 pub use snapshot::SNAPSHOT_TIME;
-pub(crate) use snapshot::SnapshotTaker;
+pub(crate) use snapshot::{SnapshotRelease, SnapshotTaker};
 pub(crate) use steps::SNAPSHOT_MONTHLY_PER_GB;
 pub use steps::SetupStep;
 pub(crate) use undo::{TagRemoval, UndoError};

@@ -1,6 +1,7 @@
 //! Takes a snapshot of the base droplet, which can take more than an hour. A droplet that is
 //! powered off for it gets a tag before, so that any later run can power it on again.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -12,6 +13,7 @@ use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Image, SnapshotRequest, elapsed,
     format_duration, power_on_tag,
 };
+use crate::model::release::Deployment;
 
 /// How long DigitalOcean takes for a snapshot.
 pub const SNAPSHOT_TIME: &str = crate::control::scaling::SNAPSHOT_TIME;
@@ -32,17 +34,49 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
     pub cloud: &'a dyn DynCloud,
     pub report: &'a R,
-    /// The cluster that releases the snapshot. Without one, a snapshot that is being taken, or an
-    /// existing one with the same name, is good enough.
-    pub released_by: Option<&'a ClusterSpec>,
+    /// Without a release, a snapshot that is being taken, or an existing one with the same name, is
+    /// good enough.
+    pub release: Option<&'a SnapshotRelease<'a>>,
     /// Whether to report now and then that it goes on. A clock on the screen does that better.
     pub reminds: bool,
+}
+
+/// The release that waits for a snapshot.
+pub(crate) struct SnapshotRelease<'a> {
+    spec: &'a ClusterSpec,
+    deployment: &'a Deployment,
+    /// Whether DigitalOcean may have accepted a request for the snapshot.
+    is_requested: AtomicBool,
+}
+
+impl<'a> SnapshotRelease<'a> {
+    pub fn new(spec: &'a ClusterSpec, deployment: &'a Deployment) -> Self {
+        Self { spec, deployment, is_requested: AtomicBool::new(false) }
+    }
+
+    /// Says why the snapshot is missing, and what to do.
+    pub fn explain(&self, error: &SetupError) -> String {
+        let cause = match error {
+            SetupError::Cloud(error) if error.is_transient() => error.to_string(),
+            SetupError::Cloud(error) => error.explain(),
+            SetupError::Stopped => "stopped".to_owned(),
+            _ => {
+                return "DigitalOcean could not take the snapshot. Run the command again"
+                    .to_owned();
+            }
+        };
+        if self.is_requested.load(Ordering::Relaxed) {
+            format!("{cause}. {}", self.deployment.advise_waiting())
+        } else {
+            format!("{cause}. No snapshot was taken, and nothing was released")
+        }
+    }
 }
 
 impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     /// Takes a snapshot of the droplet as it is now.
     pub async fn take(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
-        let may_reuse = self.released_by.is_none();
+        let may_reuse = self.release.is_none();
         self.wait_for_writes(droplet).await;
 
         let mut busy_since = self.cloud.clock().now();
@@ -77,7 +111,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
 
     /// A snapshot only has what is on the disk, so it would lack an update that was just installed.
     async fn wait_for_writes(&self, droplet: &Droplet) {
-        let Some(spec) = self.released_by else { return };
+        let Some(SnapshotRelease { spec, .. }) = self.release else { return };
         if droplet.status == DropletStatus::Off {
             return;
         }
@@ -95,7 +129,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     /// that tag, it is never deleted.
     async fn announce(&self, droplet: DropletId, name: &str) -> Option<String> {
         let request = SnapshotRequest::new(droplet, self.cloud.clock().now(), name);
-        let tag = request.tag(&self.released_by?.clone_prefix);
+        let tag = request.tag(&self.release?.spec.clone_prefix);
         if let Err(error) = self.cloud.create_tag(&tag).await {
             tracing::info!(%error, "cannot record the request for a snapshot");
         }
@@ -132,6 +166,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         busy_since: Timestamp,
     ) -> Result<Option<ActionId>, CloudError> {
         let announcement = self.announce(droplet, name).await;
+        self.set_requested(true);
         let error = match self.cloud.take_snapshot(droplet, name).await {
             Ok(action) => return Ok(Some(action)),
             Err(error) => error,
@@ -142,6 +177,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
             let action = search(self.cloud, self.report, &error, find).await?;
             return Ok(Some(action));
         }
+        self.set_requested(false);
         self.retract(announcement).await;
 
         // A droplet can be off before its shutdown has ended, and refuses other actions until then.
@@ -149,6 +185,12 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
             return Ok(None);
         }
         Err(error)
+    }
+
+    fn set_requested(&self, is_requested: bool) {
+        if let Some(release) = self.release {
+            release.is_requested.store(is_requested, Ordering::Relaxed);
+        }
     }
 
     async fn find_new_action(
@@ -171,7 +213,11 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     ) -> Result<Image, SetupError> {
         let mut text = format!("Taking a snapshot of {}. This takes {SNAPSHOT_TIME}", droplet.name);
         if self.reminds {
-            text += ". If it is interrupted, run the same command again";
+            let command = match self.release {
+                Some(release) => format!("`{}` once it exists", release.deployment.command()),
+                None => "the same command again".to_owned(),
+            };
+            text = format!("{text}. If it is interrupted, run {command}");
         }
         (self.report)(&text);
         self.wait_for_snapshot(droplet.id, action).await?;
@@ -238,27 +284,13 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     }
 }
 
-impl SetupError {
-    /// Says why the snapshot of a release is missing, and what to do.
-    pub(crate) fn explain_for_release(&self, command: &str) -> String {
-        let later =
-            format!("Nothing was released. If the snapshot appears, `{command}` releases it");
-        match self {
-            Self::Cloud(error) if !error.is_transient() => error.explain(),
-            Self::Cloud(error) => format!("{error}. {later}"),
-            Self::Stopped => format!("stopped. {later}"),
-            _ => "DigitalOcean could not take the snapshot. Run the command again".to_owned(),
-        }
-    }
-}
-
 impl ClusterBuilder<'_> {
     /// Takes a snapshot of a droplet, or waits for the one that is being taken.
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
         let taker = SnapshotTaker {
             cloud: self.cloud,
             report: self.report,
-            released_by: None,
+            release: None,
             reminds: self.reminds,
         };
         taker.take(droplet, name).await

@@ -106,7 +106,11 @@ pub(crate) fn command_to_retire_base(
 impl Rollout<'_> {
     /// Says who continues the release if this program stops.
     pub fn continuation(&self) -> String {
-        let command = deploy_command(self.target().image, self.observation);
+        self.continuation_by(&deploy_command(self.target().image, self.observation))
+    }
+
+    /// Like [`Self::continuation`], with this command for a person.
+    pub fn continuation_by(&self, command: &str) -> String {
         match self.observation.scaled_by() {
             Some(scaler) => {
                 format!("autoscaling on {} continues it, and so does `{command}`", scaler.host)

@@ -22,6 +22,7 @@ pub(crate) mod rollout;
 mod snapshots;
 mod step;
 mod suspicion;
+mod unreleased;
 pub(crate) mod verdict;
 mod waiting_base;
 

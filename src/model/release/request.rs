@@ -129,9 +129,10 @@ impl Deployment {
     }
 
     /// Returns the command that asks for the same once its new snapshot exists.
-    pub(crate) fn command(&self, size: Option<&str>) -> String {
+    pub(crate) fn command(&self) -> String {
         let mut arguments = vec!["deploy", &self.snapshot];
-        if let Some(size) = size {
+        let size = &self.release.other.size;
+        if *size != self.release.in_use.size {
             arguments.extend(["--size", size]);
         }
         if self.release.has_extra {

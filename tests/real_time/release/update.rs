@@ -10,6 +10,7 @@ use super::site::{NAMES, Site, TIMING};
 use crate::poll;
 use crate::rewritten_api::rewritten;
 use crate::simulated_api::scenario;
+use crate::tui::terminal::pty::Pty;
 
 impl Site {
     fn with_snapshot_time(seconds: u64) -> Self {
@@ -79,6 +80,50 @@ fn the_snapshot_of_a_killed_command_is_ours_if_its_request_was_recorded() {
 }
 
 #[test]
+fn a_release_that_loses_its_place_during_the_snapshot_continues_with_that_snapshot() {
+    let mut account = scenario(1, 0.4);
+    account.snapshot.time = Duration::from_secs(3);
+    let site = Site::of(account, "max = 3\n");
+    let mut terminal = Pty::run(site.command("deploy --yes").env("LANG", "C.UTF-8"), (250, 40));
+    terminal.expect("Taking a snapshot");
+    terminal.signal(Signal::STOP);
+    site.run("up --yes", 0);
+    terminal.signal(Signal::CONT);
+
+    assert_eq!(terminal.wait_for_end(), 3);
+    terminal.drain();
+    let screen = terminal.text();
+    assert!(screen.contains("✓ Snapshot") && !screen.contains("Canary"), "{screen}");
+    let snapshot = site.newest_snapshot();
+    let command = format!("deploy {} --extra", snapshot.1);
+    assert!(screen.contains(&format!("run `dropscale {command}`")), "{screen}");
+
+    site.run(&format!("{command} --yes"), 0);
+    assert_eq!(site.newest_snapshot(), snapshot);
+}
+
+#[test]
+fn a_token_that_is_revoked_during_or_after_the_snapshot_does_not_lead_to_a_second_one() {
+    for (denied, advice) in [
+        ("/actions/", "If the snapshot appears, `dropscale deploy web-20"),
+        ("/tags", "was taken, but not released. To release it, run `dropscale deploy web-20"),
+    ] {
+        let site = Site::with_snapshot_time(0);
+        site.api.world.with(|world| {
+            world.inject(move |call| {
+                let is_read_of_tags = call.method == "GET" && call.path.contains("/tags");
+                if call.path.contains(denied) && !is_read_of_tags {
+                    ApiFault::Error(ApiError::new(401, "Unable to authenticate you"))
+                } else {
+                    ApiFault::None
+                }
+            });
+        });
+        site.run("deploy --yes", 4).says(advice).says("interrupted, run `dropscale deploy web-20");
+    }
+}
+
+#[test]
 fn a_snapshot_with_the_name_of_a_refused_request_is_not_ours() {
     let site = Site::with_snapshot_time(0);
     site.api.world.with(|world| {
@@ -92,7 +137,7 @@ fn a_snapshot_with_the_name_of_a_refused_request_is_not_ours() {
     });
     let plan = site.run("deploy --dry-run", 0).document;
     let name = plan["plan"]["version"]["snapshot"].as_str().unwrap();
-    site.run("deploy --yes", 1).says("no snapshots today");
+    site.run("deploy --yes", 1).says("no snapshots today").says("No snapshot was taken");
 
     site.api.world.with(|world| {
         world.inject(|_| ApiFault::None);

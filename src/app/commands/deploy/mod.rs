@@ -215,7 +215,10 @@ impl DeployCommand<'_> {
             console.board(|board| board.end_step(StepEnd::Done));
             deployment.release.other.image = snapshot.id;
         }
-        let end = self.roll_out(controller, &deployment, &deleted, &mut steps, &mut signals).await;
+        let mut end =
+            self.roll_out(controller, &deployment, &deleted, &mut steps, &mut signals).await;
+        // A signal can come before the first read.
+        end.observation.get_or_insert(observation);
         let follow_up = async {
             let aftermath = self.check_aftermath(&end, controller).await;
             console.close_board(StepEnd::Incomplete);

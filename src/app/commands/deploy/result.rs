@@ -33,6 +33,11 @@ impl DeployCommand<'_> {
                 let text = self.describe_failure(deployment, observation) + &aftermath.remark();
                 return self.report(Exit::Failed, &text, observation);
             }
+            (Err(ReleaseError::Refused(refusal)), Some(observation)) if deployment.is_fresh => {
+                let policy = self.session.policy().in_force(observation);
+                let text = deployment.explain_refusal(&refusal, observation, spec, &policy);
+                return Err(Failure { message: Some(text), ..refusal.into() });
+            }
             (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
             (Err(ReleaseError::Blocked(why)), _) => (Exit::Failed, format!("giving up: {why}")),
             (Err(ReleaseError::Unauthorized(error)), _) => (Exit::Unauthorized, error.explain()),
@@ -95,7 +100,13 @@ impl DeployCommand<'_> {
             && let Some(running) = Rollout::running(observation, session.spec(), session.policy())
             && deployment.is_part_of(&running)
         {
-            let mut text = format!("The release has not ended: {}", running.continuation());
+            // An interrupted start may not have stored the options.
+            let continuation = if deployment.is_fresh {
+                running.continuation_by(&deployment.command())
+            } else {
+                running.continuation()
+            };
+            let mut text = format!("The release has not ended: {continuation}");
             if self.args.keep_logs {
                 text += ". To keep logs, pass --keep-logs again";
             }
@@ -103,6 +114,9 @@ impl DeployCommand<'_> {
                 text += ". To roll back, run `dropscale deploy --undo`";
             }
             return text;
+        }
+        if deployment.is_fresh {
+            return deployment.advise_release();
         }
         "The release has not started".to_owned()
     }

@@ -8,7 +8,7 @@ use super::{DeployCommand, show_status};
 use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::signals::Signals;
-use crate::control::setup::{SetupError, SnapshotTaker};
+use crate::control::setup::{SetupError, SnapshotRelease, SnapshotTaker};
 use crate::control::worker::ClusterController;
 use crate::model::cluster::{Image, Member, Observation};
 use crate::model::policy::Refusal;
@@ -29,10 +29,11 @@ impl DeployCommand<'_> {
 
         let say = |text: &str| show_status(text, session, console);
         let cloud = session.cloud.strict();
+        let release = SnapshotRelease::new(session.spec(), deployment);
         let taker = SnapshotTaker {
             cloud: &cloud,
             report: &say,
-            released_by: Some(session.spec()),
+            release: Some(&release),
             reminds: !console.is_live(),
         };
 
@@ -42,12 +43,10 @@ impl DeployCommand<'_> {
             never = self.warn_of_errors(base, observation, controller) => match never {},
         };
 
-        result.map_err(|error| match error {
-            SetupError::Cloud(error) if !error.is_transient() => error.into(),
-            error => Failure::new(
-                Exit::Failed,
-                error.explain_for_release(&deployment.command(self.args.size.as_deref())),
-            ),
+        result.map_err(|error| {
+            let is_denied = matches!(&error, SetupError::Cloud(error) if error.is_unauthorized());
+            let exit = if is_denied { Exit::Unauthorized } else { Exit::Failed };
+            Failure::new(exit, release.explain(&error))
         })
     }
 

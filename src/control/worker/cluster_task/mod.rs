@@ -34,7 +34,6 @@ use super::{
 use crate::control::scaling::{
     ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter,
 };
-use crate::control::setup::SetupError;
 use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;
 use crate::model::cluster::{
@@ -42,6 +41,7 @@ use crate::model::cluster::{
 };
 use crate::model::findings::Level;
 use crate::model::policy::{Policy, ScalingMode};
+use crate::model::release::Deployment;
 
 /// What survives a crash of the task: pending commands, the view state that they set, and the
 /// configured policy.
@@ -67,7 +67,7 @@ enum ClusterJob {
     CleanedUp(Box<ClusterController>),
     FetchedDetail(DropletDetail),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
-    TookSnapshot(String, Result<Image, SetupError>),
+    TookSnapshot(String, Result<Image, String>),
 }
 
 pub(super) struct ClusterTask<'a> {
@@ -103,6 +103,8 @@ pub(super) struct ClusterTask<'a> {
     beside: JoinSet<OperationState>,
     /// A confirmed release whose snapshot is being taken.
     awaiting_snapshot: Option<ConfirmedRelease>,
+    /// The release that the running operation starts, if a snapshot was taken for it.
+    unreleased: Option<Deployment>,
     /// A changed configuration, which waits for the end of all operations.
     new_setup: Option<ClusterSetup>,
     reporter: Reporter,
@@ -163,6 +165,7 @@ impl<'a> ClusterTask<'a> {
             observed_at: start,
             beside: JoinSet::new(),
             awaiting_snapshot: None,
+            unreleased: None,
             new_setup: None,
             reporter,
             progress,

@@ -234,6 +234,10 @@ impl ClusterTask<'_> {
         if kind.id() == Kind::Deploy {
             self.changes.is_release_own = true;
         }
+        self.unreleased = match &operation.change {
+            Change::Deploy(deployment) if deployment.is_fresh => Some(deployment.clone()),
+            _ => None,
+        };
         // A release only logs the results of its steps.
         if !kind.id().is_of_release() {
             self.log(EventKind::OperationStarted {
@@ -302,7 +306,10 @@ impl ClusterTask<'_> {
         self.operation = None;
         self.operation_ended_at = Instant::now();
         match result {
-            Ok(end) => self.continue_after(&end),
+            Ok(mut end) => {
+                self.advise_on_snapshot(&mut end);
+                self.continue_after(&end);
+            }
             Err(error) => {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 self.log(EventKind::OperationCrashed(error.to_string()));

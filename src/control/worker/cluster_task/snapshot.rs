@@ -6,12 +6,15 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::{ClusterJob, ClusterTask};
-use crate::control::scaling::{ConfirmedRelease, Kind, OperationKind, Outcome};
-use crate::control::setup::{SNAPSHOT_TIME, SetupError, SnapshotTaker};
+use crate::control::scaling::{
+    ConfirmedRelease, Kind, OperationEnd, OperationError, OperationKind, Outcome,
+};
+use crate::control::setup::{SNAPSHOT_TIME, SnapshotRelease, SnapshotTaker};
 use crate::control::worker::{ClusterState, EventKind, event};
 use crate::io::cloud::ConsistentCloud;
 use crate::model::cluster::{Droplet, Image, Observation};
 use crate::model::findings::Level;
+use crate::model::release::Deployment;
 
 impl ClusterTask<'_> {
     /// Starts the snapshot, and replaces any release that waits here. A rollback only cancels the
@@ -34,13 +37,14 @@ impl ClusterTask<'_> {
             self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
             return;
         };
-        self.start_snapshot(base.droplet.clone(), deployment.snapshot.clone());
+        self.start_snapshot(base.droplet.clone(), deployment.clone());
 
         self.awaiting_snapshot = Some(confirmed);
         self.publish_queue();
     }
 
-    fn start_snapshot(&mut self, base: Droplet, name: String) {
+    fn start_snapshot(&mut self, base: Droplet, deployment: Deployment) {
+        let name = deployment.snapshot.clone();
         let text = format!(
             "Taking snapshot {name} of {}, which takes {SNAPSHOT_TIME}. Then it is released",
             base.name
@@ -52,10 +56,11 @@ impl ClusterTask<'_> {
         let spec = Arc::clone(&self.state.spec);
         self.jobs.spawn(async move {
             let report = &|_: &str| {};
+            let release = SnapshotRelease::new(&spec, &deployment);
             let taker =
-                SnapshotTaker { cloud: &cloud, report, released_by: Some(&spec), reminds: false };
+                SnapshotTaker { cloud: &cloud, report, release: Some(&release), reminds: false };
             let result = taker.take(&base, &name).await;
-            ClusterJob::TookSnapshot(name, result)
+            ClusterJob::TookSnapshot(name, result.map_err(|error| release.explain(&error)))
         });
     }
 
@@ -67,7 +72,7 @@ impl ClusterTask<'_> {
     }
 
     /// Starts the release, unless another one has taken its place.
-    pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, SetupError>) {
+    pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, String>) {
         let is_awaited = self
             .awaiting_snapshot
             .as_ref()
@@ -84,9 +89,8 @@ impl ClusterTask<'_> {
                 self.must_clear_name_cache = true;
                 self.run_requested(confirmed.into());
             }
-            Err(error) => {
-                let command = confirmed.deployment.command(None);
-                let outcome = Outcome::Failed(error.explain_for_release(&command));
+            Err(text) => {
+                let outcome = Outcome::Failed(text);
                 self.log(EventKind::OperationEnded {
                     kind: OperationKind::DEPLOY,
                     droplet: None,
@@ -94,6 +98,22 @@ impl ClusterTask<'_> {
                 });
             }
         }
+    }
+
+    /// Adds to the failed start of a release how to go on with the snapshot that was taken for it.
+    pub(super) fn advise_on_snapshot(&mut self, end: &mut OperationEnd) {
+        let Some(deployment) = self.unreleased.take() else { return };
+        let Some(Outcome::Refused(text) | Outcome::Failed(text)) = &mut end.state.outcome else {
+            return;
+        };
+
+        let state = &self.state;
+        *text = match (&end.errors[..], &state.observation) {
+            ([OperationError::Refused(refusal)], Some(observation)) => {
+                deployment.explain_refusal(refusal, observation, &state.spec, &state.policy)
+            }
+            _ => format!("{text}. {}", deployment.advise_release()),
+        };
     }
 }
 

@@ -1,0 +1,52 @@
+//! What to do with the new snapshot of a release that has not started. The same command would take
+//! and bill a second one, so all advice names the one that exists.
+
+use super::Deployment;
+use crate::model::cluster::{ClusterSpec, Observation};
+use crate::model::policy::{NotReleased, Policy, Refusal};
+
+impl Deployment {
+    /// Says why the release of its new snapshot was refused, and how to go on.
+    pub(crate) fn explain_refusal(
+        &self,
+        refusal: &Refusal,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) -> String {
+        let Refusal::NotReleased(NotReleased::Blocked { why, .. }) = refusal else {
+            return format!("{refusal}. {}", self.advise_release());
+        };
+
+        let with_extra = self.clone().with_options(true, self.retires_base);
+        match **why {
+            Refusal::AtMaximum { .. } if with_extra.check(observation, spec, policy).is_ok() => {
+                format!(
+                    "{why}. Snapshot {} was taken, but not released. To allow one more droplet \
+                     while clones are replaced, run `{}`",
+                    self.snapshot,
+                    with_extra.command()
+                )
+            }
+            // The list of snapshots can be late.
+            Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
+                format!("{why}. {}", self.advise_waiting())
+            }
+            _ => format!("{refusal}. {}", self.advise_release()),
+        }
+    }
+
+    /// The advice for a snapshot that exists.
+    pub(crate) fn advise_release(&self) -> String {
+        let name = &self.snapshot;
+        format!(
+            "Snapshot {name} was taken, but not released. To release it, run `{}`",
+            self.command()
+        )
+    }
+
+    /// The advice for a snapshot that was requested.
+    pub(crate) fn advise_waiting(&self) -> String {
+        format!("Nothing was released. If the snapshot appears, `{}` releases it", self.command())
+    }
+}
