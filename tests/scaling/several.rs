@@ -155,7 +155,7 @@ async fn only_as_many_clones_are_created_as_there_is_room_for() {
     assert_eq!(limited.names(), ["web001", "web002", "web003"]);
     // The load balancer lists 10 droplets by id at most.
     let listed = bench("cluster = { clones = 7 }", 20);
-    assert!(refused(&listed.up_by(4).await).contains("has 8 droplets"));
+    assert!(refused(&listed.up_by(4).await).contains("can list only 10 droplets"));
     assert_eq!(listed.count(), 10);
     listed.check_settled("a full load balancer");
 }

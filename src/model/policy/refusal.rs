@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
-    ClusterSpec, FailureClass, Lock, MassFailure, Metric, Observation, Problem, SERVING, elapsed,
-    format_time_left, plural, seconds_left, short_list,
+    ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Metric, Observation, Problem,
+    SERVING, elapsed, format_time_left, plural, seconds_left, short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -63,10 +63,7 @@ pub enum Refusal {
     #[error("the snapshot {snapshot:?} is not in region {region}: transfer it there first")]
     SnapshotElsewhere { snapshot: String, region: String },
     /// The load balancer lists its droplets by id and has as many as it can.
-    #[error(
-        "the load balancer {name:?} has {count} droplets, the most it can list by ID: let it \
-         select droplets by tag"
-    )]
+    #[error("the load balancer {name:?} {}: let it select droplets by tag", balancer_limit(*count))]
     LoadBalancerFull {
         name: String,
         /// How many droplets it has.
@@ -408,6 +405,14 @@ impl From<Problem> for Refusal {
 fn make_room(min: usize) -> String {
     let lower = if min > 1 { ", or lower the minimum with `dropscale limits`" } else { "" };
     format!("Add a droplet with `dropscale up`{lower}")
+}
+
+/// With fewer droplets, it still has room for a part of an addition.
+fn balancer_limit(count: usize) -> String {
+    if count < MAX_MEMBERS_BY_ID {
+        return format!("can list only {MAX_MEMBERS_BY_ID} droplets by ID");
+    }
+    format!("has {count} droplets, the most it can list by ID")
 }
 
 fn at_maximum(max: usize, off: usize) -> String {
