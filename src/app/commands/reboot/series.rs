@@ -12,12 +12,12 @@ use crate::app::commands::series::{Offer, find_overload};
 use crate::app::commands::steps;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::screen::StepEnd;
+use crate::app::program::screen::{Board, StepEnd};
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan};
 use crate::control::worker::{ClusterController, Driver, Evaluation, RebootSeries};
-use crate::model::cluster::{Member, Observation, Role, plural, start_sentence};
+use crate::model::cluster::{Member, Observation, Role, plural, short_list, start_sentence};
 
 pub async fn run(
     args: &RebootArgs,
@@ -144,6 +144,15 @@ fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<Fa
     Some(Failure::new(operator.exit_code(state), text))
 }
 
+/// The step names all droplets of the plan, but some may have been skipped since.
+fn show_rebooted(board: &mut Board, rebooted: &[String]) {
+    if rebooted.is_empty() {
+        board.end_step(StepEnd::Incomplete);
+    } else {
+        board.conclude_step(StepEnd::Done, short_list(rebooted, String::clone));
+    }
+}
+
 fn describe_skipped(series: &RebootSeries) -> Option<String> {
     let skipped: Vec<String> = series
         .skipped
@@ -183,6 +192,9 @@ fn report(
         lines.iter().map(|line| session.command_flags.complete(line)).collect();
     if console.is_live() {
         let end = if exit == Exit::Done { StepEnd::Done } else { steps::end_of(None) };
+        if exit == Exit::Done && !series.skipped.is_empty() {
+            console.board(|board| show_rebooted(board, &series.rebooted));
+        }
         console.conclude(end, &start_sentence(&lines.join("\n"), Some(observation)))?;
         return Ok(exit);
     }
