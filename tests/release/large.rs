@@ -201,6 +201,26 @@ async fn release_new_snapshot(bench: &Bench) -> (Handle, Screen) {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
+async fn the_interface_continues_with_its_snapshot_if_the_last_place_was_taken() {
+    let bench = cluster(1, "snapshot.time = '10m'");
+    let (handle, _) = release_new_snapshot(&bench).await;
+    let at = handle.state.borrow().clusters[0].observation.as_ref().unwrap().at;
+    let limits =
+        dropscale::cluster::TemporaryLimits { at, until: at + MINUTE * 60, min: 1, max: 3 };
+    let operation = Operation::requested(Change::Limit(Some(limits)));
+    handle.commands.send(Command::Run { cluster: 0, operation }).await.unwrap();
+    sleep(MINUTE * 10).await;
+
+    let events = format!("{:?}", handle.state.borrow().clusters[0].events);
+    assert!(
+        events.contains("run `dropscale deploy web-20") && events.contains(" --extra`"),
+        "{events}"
+    );
+    assert!(!events.contains("run the command with"), "{events}");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_interface_takes_a_snapshot_while_it_goes_on_scaling_and_then_releases_it() {
     let bench = cluster(1, "snapshot.time = '10m'");
     let (handle, _) = release_new_snapshot(&bench).await;

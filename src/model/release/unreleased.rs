@@ -1,7 +1,7 @@
 //! What to do with the new snapshot of a release that has not started. The same command would take
 //! and bill a second one, so all advice names the one that exists.
 
-use super::Deployment;
+use super::{Deployment, NOT_TAKEN};
 use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::policy::{NotReleased, Policy, Refusal};
 
@@ -18,7 +18,11 @@ impl Deployment {
             return format!("{refusal}. {}", self.advise_release());
         };
 
-        let with_extra = self.clone().with_options(true, self.retires_base);
+        let mut with_extra = self.clone().with_options(true, self.retires_base);
+        // Not every observation has a current list of snapshots.
+        if observation.image(self.version().image).is_none() {
+            with_extra.release.other.image = NOT_TAKEN;
+        }
         match **why {
             Refusal::AtMaximum { .. } if with_extra.check(observation, spec, policy).is_ok() => {
                 format!(
