@@ -18,7 +18,9 @@ use crate::model::cluster::{
     DropletId, Member, Metric, Observation, ReleaseKind, ReleaseRecord, Responses, Trial, Verdict,
     last, plural, short_list,
 };
-use crate::model::release::{Deployment, ReleaseStart, Rollout, remark_on_times};
+use crate::model::release::{
+    Deployment, PacedStep, ReleaseStart, Rollout, next_paced_step, remark_on_times,
+};
 
 pub const SNAPSHOT: &str = "Snapshot";
 const CANARY: &str = "Canary";
@@ -166,12 +168,17 @@ impl<'a> ReleaseSteps<'a> {
     fn show_running(&mut self, observation: &Observation) {
         let policy = self.session.policy().in_force(observation);
         let rollout = Rollout::running(observation, self.session.spec(), &policy);
+        let step = next_paced_step(observation, self.session.spec(), &policy, None);
         let console = self.console;
         console.board(|board| {
             board.gauges = observation.trial.as_ref().map(gauges).unwrap_or_default();
             if let Some(rollout) = &rollout {
                 self.show_step(board, rollout);
                 show_droplets(board, observation);
+            }
+            // The driver only repeats this every few minutes, but its numbers change.
+            if let PacedStep::Held(hold) = &step {
+                board.set_status(&self.session.command_flags.complete(&hold.describe(observation)));
             }
         });
     }
