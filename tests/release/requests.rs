@@ -248,7 +248,7 @@ async fn of_two_new_droplets_with_one_name_the_advice_names_the_detached_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_droplets_with_one_name_the_advice_checks_and_removes_the_unhealthy_one() {
+async fn of_two_droplets_with_one_name_the_advice_checks_and_replaces_the_unhealthy_one() {
     let bench = cluster(2, "");
     let id = bench.by_hand("web001", |world, id| {
         world.set_unhealthy(id, true);
@@ -261,7 +261,7 @@ async fn of_two_droplets_with_one_name_the_advice_checks_and_removes_the_unhealt
     let mut commands = findings.iter().filter_map(|finding| finding.command.as_ref());
     let check = format!("dropscale run --on {id} -- 'curl");
     assert!(commands.any(|command| command.starts_with(&check)), "{findings:?}");
-    bench.reports(&format!("or remove it with `dropscale down {id}`")).await;
+    bench.reports(&format!("or replace it with `dropscale replace {id}`")).await;
 }
 
 #[tokio::test(start_paused = true)]
