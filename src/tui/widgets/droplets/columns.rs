@@ -12,6 +12,8 @@ pub(super) const SPACING: u16 = 2;
 /// The narrowest useful chart.
 const MIN_CHART_WIDTH: u16 = 10;
 
+const VERSION_WIDTH: u16 = 17;
+
 /// In a narrower table, the busiest program takes the place of age and price.
 const WIDE: u16 = 110;
 
@@ -44,10 +46,46 @@ impl DropletTable<'_> {
         while columns.len() > 1 && total_width(&columns) > table_width {
             columns.pop();
         }
+        if self.has_usual_columns() {
+            self.make_room_for_chart(&mut columns, table_width);
+        }
 
         let spare = table_width.saturating_sub(total_width(&columns));
         self.widen_for_charts(&mut columns, spare);
+        if self.has_usual_columns() && self.has_versions() {
+            self.end_with_version(&mut columns);
+        }
         columns
+    }
+
+    pub(super) fn has_usual_columns(&self) -> bool {
+        self.column_set == ColumnSet::Chosen && self.context.settings.columns.is_none()
+    }
+
+    /// Drops the last columns until the first chart fits.
+    fn make_room_for_chart(&self, columns: &mut Vec<SizedColumn>, table_width: u16) {
+        let Some(first) = columns.iter().position(|sized| self.has_chart(sized.column)) else {
+            return;
+        };
+        while columns.len() > first + 1 && total_width(columns) + MIN_CHART_WIDTH > table_width {
+            columns.pop();
+        }
+    }
+
+    /// Gives the room of the last columns to the version, so that the charts stay as they are.
+    fn end_with_version(&self, columns: &mut Vec<SizedColumn>) {
+        let mut width = 0;
+        while width < VERSION_WIDTH + SPACING
+            && let Some(last) = columns.last()
+            && !matches!(last.column, Column::Name | Column::Status)
+            && !self.has_chart(last.column)
+        {
+            width += last.width + SPACING;
+            columns.pop();
+        }
+        if width > 0 {
+            columns.push(SizedColumn { column: Column::Version, width: width - SPACING });
+        }
     }
 
     fn widen_for_charts(&self, columns: &mut [SizedColumn], spare: u16) {
@@ -90,7 +128,7 @@ impl DropletTable<'_> {
             Column::Address => 15,
             Column::Note if self.column_set == ColumnSet::Account => 21,
             Column::Note => 24,
-            Column::Version => 17,
+            Column::Version => VERSION_WIDTH,
             Column::Program if table_width < WIDE => 19,
             Column::Program => 28,
         }
@@ -134,12 +172,6 @@ impl DropletTable<'_> {
     /// Returns the status, the metrics, the busiest program, age and price.
     fn usual_columns(&self, width: u16) -> Vec<Column> {
         let mut columns = vec![Column::Status];
-        if self.has_versions() {
-            columns.push(Column::Version);
-        }
-        if !self.outliers.is_empty() {
-            columns.push(Column::Note);
-        }
         columns.extend(self.usual_metrics(width).into_iter().map(Column::Metric));
 
         let is_live = self.is_live();

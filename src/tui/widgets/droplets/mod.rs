@@ -12,9 +12,9 @@ use jiff::Timestamp;
 pub use panels::PanelGrid;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::Stylize;
+use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Block;
+use ratatui::widgets::{Block, Clear};
 use serde_json::json;
 
 use super::graph::{Curve, Graph, highest};
@@ -24,7 +24,7 @@ use crate::config::column::Column;
 use crate::io::live::{Anomaly, Gauge, ProgramUsage};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{
-    Busy, Member, Metric, Oddity, Outliers, Role, Scope, dollars, elapsed,
+    Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, dollars, elapsed,
 };
 use crate::model::findings::FindingKind;
 use crate::tui::export::Records;
@@ -35,6 +35,8 @@ use crate::tui::view::{Context, Target};
 
 /// A filter leaves the table this many rows, so that the page stands still while it is typed.
 const KEPT_BY_FILTER: usize = 8;
+
+const MAX_VALUE_WIDTH: u16 = 10;
 
 /// In a lower terminal, the border would take two droplets' rows.
 const MIN_HEIGHT_WITH_BORDER: u16 = 30;
@@ -169,12 +171,38 @@ impl<'a> DropletTable<'a> {
             self.context.target(title, Target::Column(column));
             self.draw_column(frame, title, rows, column);
         }
+        if self.has_usual_columns() {
+            self.draw_oddities(frame, rows, &layout.split(header));
+        }
 
         if let Some((row, _)) =
             rows.iter().find(|(_, member)| selected == Some(member.droplet.id.0))
         {
             let name_cell = Rect { width: columns[0].width, ..*row };
             frame.buffer_mut().set_style(name_cell, theme.selected);
+        }
+    }
+
+    /// Writes what is odd about a droplet over the end of its row. A column would be almost empty.
+    fn draw_oddities(&self, frame: &mut Frame, rows: &[(Rect, &Member)], columns: &[Rect]) {
+        let style = Style::reset().patch(self.context.theme().warning);
+        for (row, member) in rows {
+            if self.outliers.find(member).is_none() {
+                continue;
+            }
+
+            let text = Span::styled(fit(&self.note(member), usize::from(row.width / 3)), style);
+            let mut x = row.right() - u16::try_from(text.width()).unwrap_or(0);
+            // A part of a number would look like another number.
+            if let Some(column) = columns.iter().rfind(|column| column.x <= x)
+                && x <= column.x + MAX_VALUE_WIDTH
+            {
+                x = column.x;
+            }
+
+            let place = Rect { x, width: row.right() - x, ..*row };
+            frame.render_widget(Clear, place.union(Rect { x: x.saturating_sub(1), ..place }));
+            frame.render_widget(text, place);
         }
     }
 
@@ -213,9 +241,7 @@ impl<'a> DropletTable<'a> {
             Some(seen) if self.is_filtered() => {
                 format!("{} of {}", self.members.len(), seen.count())
             }
-            Some(seen) if self.context.cluster.group.is_none() => {
-                format!("{} of {} serve", seen.serving().count(), seen.count())
-            }
+            Some(seen) if self.context.cluster.group.is_none() => count_by_stage(seen),
             _ => String::new(),
         };
         note(Span::styled(text, self.context.theme().label))
@@ -439,6 +465,22 @@ struct DropletChart {
     graph: Graph,
     values: Vec<Option<f64>>,
     is_live: bool,
+}
+
+/// Returns `6 serving, 2 starting, 1 not serving`.
+fn count_by_stage(observation: &Observation) -> String {
+    let idle = || observation.members.iter().filter(|member| !member.serves());
+    let starting = idle().filter(|member| member.is_pending()).count();
+    let leaving = idle().filter(|member| !member.is_pending() && member.is_draining()).count();
+    let others = idle().count() - starting - leaving;
+
+    let mut parts = vec![format!("{} serving", observation.serving().count())];
+    for (count, word) in [(starting, "starting"), (leaving, "leaving"), (others, "not serving")] {
+        if count > 0 {
+            parts.push(format!("{count} {word}"));
+        }
+    }
+    parts.join(", ")
 }
 
 fn has_border(frame: &Frame) -> bool {

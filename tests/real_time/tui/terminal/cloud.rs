@@ -301,5 +301,5 @@ fn an_impatient_operator_gets_five_droplets_at_the_speed_of_the_real_cloud() {
         assert!(!pty.text().contains("is serving"), "it has waited for the first ones");
         pty.let_pass(Duration::from_secs(20).saturating_sub(confirmed_at.elapsed()));
     }
-    pty.expect("7 of 7 serve");
+    pty.expect(" 7 serving ");
 }
