@@ -1,5 +1,6 @@
-//! The first row: the cluster and its health, the tabs, and whether it scales. What does not fit
-//! gets shorter, or is left out.
+//! The first row: the cluster, the tabs, its health, and whether it scales. The places of the tabs
+//! depend only on the width and on the cluster's name. The other parts get shorter, or move to the
+//! footer.
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -22,7 +23,9 @@ use crate::model::findings::Level;
 /// The columns of a name at most.
 const MAX_NAME: usize = 20;
 
-/// Below this width, the other parts make room for the keys of the tabs.
+const MIN_STATUS: usize = 10;
+
+/// Below this width, the parts beside the tabs are short.
 const NARROW: u16 = 90;
 
 /// Where the user is.
@@ -33,14 +36,20 @@ pub struct Location {
     pub detail: Option<String>,
 }
 
-/// How the other tabs are written, from the widest form to the narrowest.
+/// How the tabs are written, from the widest form to the narrowest.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TabForm {
     Spaced,
     Tight,
+    Dense,
     WithoutKeys,
+    /// Only the open tab is named.
     Hidden,
 }
+
+/// Each form, with the columns that it has to leave for the health and for autoscaling.
+const TAB_FORMS: [(TabForm, usize); 4] =
+    [(TabForm::Spaced, 50), (TabForm::Tight, 40), (TabForm::Dense, 20), (TabForm::WithoutKeys, 18)];
 
 /// How much is said about autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,39 +60,100 @@ enum ModeForm {
     Bare,
 }
 
-/// Draws the header. It always shows the latest state, even if the display is frozen. Returns true
-/// if the tabs have their keys.
-pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &Location) -> bool {
+/// What the header leaves to the footer.
+pub struct Overflow {
+    pub has_tab_keys: bool,
+    /// The warnings that had no room.
+    pub warnings: Line<'static>,
+}
+
+/// Draws the header. It always shows the latest state, even if the display is frozen.
+pub fn draw_header(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    location: &Location,
+) -> Overflow {
     let is_narrow = area.width < NARROW;
     // Without room for both, the DEMO badge matters more than the name of the cluster.
     let demo_replaces_name = is_narrow && context.state.demo && context.cluster.group.is_none();
-    let cluster = describe_cluster(context, is_narrow, demo_replaces_name);
-    let mut mode = describe_mode(context, if is_narrow { ModeForm::Short } else { ModeForm::Full });
-    let needed = cluster.width() + total_width(&tab_links(context, location, TabForm::Hidden));
-    if needed + mode.width() > area.width.into() {
-        mode = describe_mode(context, ModeForm::Bare);
+    let name = describe_name(context, demo_replaces_name);
+    let form = widest_form(context, location, usize::from(area.width).saturating_sub(name.width()));
+    let mut links = vec![Link { line: name, target: level_above(context, location) }];
+    links.extend(tab_links(context, location, form));
+
+    let room = usize::from(area.width).saturating_sub(total_width(&links));
+    let (status, mode) = status_and_mode(context, room, is_narrow);
+    let mut spare = room.saturating_sub(status.width() + mode.width());
+    let mut left = Line::from(status);
+    let mut right = Line::from(mode);
+
+    let mut overflow = Line::default();
+    for badge in badges(context).into_iter().rev() {
+        let line = if take_room(&mut spare, &badge) { &mut right } else { &mut overflow };
+        line.spans.insert(0, badge);
     }
-
-    let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
-    let form = widest_form(context, location, room);
-    let tabs = tab_links(context, location, form);
-
-    let mut spare = room.saturating_sub(total_width(&tabs) + 1);
+    for warning in warnings(context, spare) {
+        let line = if take_room(&mut spare, &warning) { &mut left } else { &mut overflow };
+        line.push_span(warning);
+    }
+    if form != TabForm::Hidden
+        && let Some(detail) = describe_detail(context, location)
+    {
+        let path = format!(" {} {detail}", location.tab.title());
+        let path = Span::styled(path, context.theme().label);
+        if take_room(&mut spare, &path) {
+            right.spans.insert(0, path);
+        }
+    }
     for extra in extras(context, spare, demo_replaces_name) {
-        if extra.width() > spare {
+        if !take_room(&mut spare, &extra) {
             break;
         }
-        spare -= extra.width();
-        mode.spans.insert(0, extra);
+        right.spans.insert(0, extra);
     }
 
-    let left_part = Rect { width: area.width.saturating_sub(columns(&mode)), ..area };
-    frame.render_widget(mode.right_aligned(), area);
-    let mut links = vec![Link { line: cluster, target: level_above(context, location) }];
-    links.extend(tabs);
-    draw_links(frame, left_part, context, links);
+    links.push(Link { line: left, target: Target::Nothing });
+    draw_links(frame, area, context, links);
+    frame.render_widget(right.right_aligned(), area);
 
-    matches!(form, TabForm::Spaced | TabForm::Tight)
+    let has_tab_keys = !matches!(form, TabForm::WithoutKeys | TabForm::Hidden);
+    Overflow { has_tab_keys, warnings: overflow }
+}
+
+/// Returns true if a part fits with a space beside it, and subtracts its width then.
+fn take_room(spare: &mut usize, part: &Span) -> bool {
+    let fits = part.width() < *spare;
+    if fits {
+        *spare -= part.width();
+    }
+    fits
+}
+
+/// Returns the health and the state of autoscaling in the longest forms that fit.
+fn status_and_mode(
+    context: &Context,
+    room: usize,
+    is_narrow: bool,
+) -> (Span<'static>, Span<'static>) {
+    let status = Status::of_cluster(context);
+    let mut health = status.span(context.theme());
+    if !is_narrow {
+        health.content = format!(" {}", health.content).into();
+    }
+
+    let mode = describe_mode(context, if is_narrow { ModeForm::Short } else { ModeForm::Full });
+    if health.width() + mode.width() <= room {
+        return (health, mode);
+    }
+    // If all is well, the symbol says enough.
+    if status.level == Level::Done && mode.width() + 2 <= room {
+        return (Span::styled(status.symbol, health.style), mode);
+    }
+
+    let mode = describe_mode(context, ModeForm::Bare);
+    let text = fit(&health.content, room.saturating_sub(mode.width()));
+    (Span::styled(text, health.style), mode)
 }
 
 /// A part of the header that can be clicked.
@@ -102,10 +172,12 @@ fn draw_links(frame: &mut Frame, mut area: Rect, context: &Context, links: Vec<L
 }
 
 fn widest_form(context: &Context, location: &Location, room: usize) -> TabForm {
-    [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys]
-        .into_iter()
-        .find(|form| total_width(&tab_links(context, location, *form)) <= room)
-        .unwrap_or(TabForm::Hidden)
+    for (form, beside) in TAB_FORMS {
+        if total_width(&tab_links(context, location, form)) + beside <= room {
+            return form;
+        }
+    }
+    TabForm::Hidden
 }
 
 fn total_width(links: &[Link]) -> usize {
@@ -130,64 +202,66 @@ fn level_above(context: &Context, location: &Location) -> Target {
 }
 
 fn tab_links(context: &Context, location: &Location, form: TabForm) -> Vec<Link> {
-    let spacing = if form == TabForm::Spaced { 3 } else { 2 };
-    let mut links = Vec::new();
-    for (index, &tab) in location.tabs.iter().enumerate() {
-        let is_selected = tab == location.tab;
-        if form == TabForm::Hidden && !is_selected {
-            continue;
-        }
-
-        // The selected tab has a space of its own on each side.
-        let follows_selected = index > 0 && location.tabs[index - 1] == location.tab;
-        let gap = " ".repeat(if is_selected || follows_selected { spacing - 1 } else { spacing });
-        let line = if is_selected {
-            selected_tab(context, location, form, gap)
-        } else {
-            other_tab(context, tab, form, &gap)
-        };
-        links.push(Link { line, target: Target::Tab(tab) });
+    if form == TabForm::Hidden {
+        return vec![Link { line: only_tab(context, location), target: Target::Tab(location.tab) }];
     }
-    links
-}
-
-fn selected_tab(
-    context: &Context,
-    location: &Location,
-    form: TabForm,
-    gap: String,
-) -> Line<'static> {
-    let theme = context.theme();
-    let text = match &location.detail {
-        Some(detail) => format!(" {} › {} ", location.tab.title(), fit_name(detail, MAX_NAME)),
-        None => format!(" {} ", location.tab.title()),
+    let link = |&tab: &Tab| Link {
+        line: tab_line(context, tab, form, tab == location.tab),
+        target: Target::Tab(tab),
     };
-    let title = Span::styled(text, theme.selected).bold();
-    if form != TabForm::Hidden {
-        return Line::from(vec![gap.into(), title]);
-    }
-
-    let key = |action| Span::styled(context.first_key(KeyContext::Page, action), theme.label);
-    Line::from(vec![gap.into(), key(KeyAction::PreviousTab), title, key(KeyAction::NextTab)])
+    location.tabs.iter().map(link).collect()
 }
 
-fn other_tab(context: &Context, tab: Tab, form: TabForm, gap: &str) -> Line<'static> {
-    let key = context.first_key(KeyContext::Page, tab.key_action());
+/// Returns a tab, which is equally wide whether it is open or not.
+fn tab_line(context: &Context, tab: Tab, form: TabForm, is_open: bool) -> Line<'static> {
+    let theme = context.theme();
+    let gap = match form {
+        TabForm::Spaced => "  ",
+        TabForm::Tight => " ",
+        _ => "",
+    };
     // The key that goes back leads to the overview, too.
     let hides_key =
-        form == TabForm::WithoutKeys || (form == TabForm::Tight && tab == Tab::Overview);
-    let prefix = if key.is_empty() || hides_key { gap.to_owned() } else { format!("{gap}{key} ") };
+        form == TabForm::WithoutKeys || (form == TabForm::Dense && tab == Tab::Overview);
+    let key = if hides_key {
+        String::new()
+    } else {
+        context.first_key(KeyContext::Page, tab.key_action())
+    };
 
-    let is_logged_in = tab == Tab::Live && context.live.is_some();
-    let style = if is_logged_in { context.theme().ok } else { context.theme().label };
-    Line::from(vec![prefix.bold(), Span::styled(tab.title(), style)])
+    let style = if is_open {
+        theme.selected.bold()
+    } else if tab == Tab::Live && context.live.is_some() {
+        theme.ok
+    } else {
+        theme.label
+    };
+    Line::from(vec![
+        format!("{gap}{key}").bold(),
+        Span::styled(format!(" {} ", tab.title()), style),
+    ])
 }
 
-/// Returns the name of the cluster, its health, and why that may be outdated.
-fn describe_cluster(context: &Context, is_narrow: bool, demo_replaces_name: bool) -> Line<'static> {
+/// Returns the open tab between the keys that lead to the others.
+fn only_tab(context: &Context, location: &Location) -> Line<'static> {
+    let theme = context.theme();
+    let key = |action| Span::styled(context.first_key(KeyContext::Page, action), theme.label);
+    let title = Span::styled(format!(" {} ", location.tab.title()), theme.selected).bold();
+
+    let mut spans = vec![" ".into(), key(KeyAction::PreviousTab), title];
+    spans.extend(describe_detail(context, location));
+    spans.extend([key(KeyAction::NextTab), " ".into()]);
+    spans.into()
+}
+
+fn describe_detail(context: &Context, location: &Location) -> Option<Span<'static>> {
+    let name = fit_name(location.detail.as_ref()?, MAX_NAME);
+    Some(Span::styled(format!("› {name} "), context.theme().selected).bold())
+}
+
+fn describe_name(context: &Context, demo_replaces_name: bool) -> Line<'static> {
     let theme = context.theme();
     let cluster = context.cluster;
-    let usage = &context.state.usage;
     let name = match &cluster.group {
         Some(group) if group.id != GroupId::Account => {
             format!("account / {}", fit(&group.name, MAX_NAME))
@@ -195,14 +269,20 @@ fn describe_cluster(context: &Context, is_narrow: bool, demo_replaces_name: bool
         Some(group) => fit(&group.name, MAX_NAME),
         None => fit(&cluster.spec.name, MAX_NAME),
     };
-    let name = if demo_replaces_name {
-        badge(" DEMO ", theme.capacity)
+    if demo_replaces_name {
+        badge(" DEMO ", theme.capacity).into()
     } else {
-        format!(" {name} ").bold().reversed()
-    };
+        format!(" {name} ").bold().reversed().into()
+    }
+}
 
-    let mut spans = vec![name, " ".into(), Status::of_cluster(context).span(theme)];
-    spans.extend(describe_other_clusters(context, is_narrow));
+/// Returns the trouble of other clusters, and why the data may be outdated.
+fn warnings(context: &Context, room: usize) -> Vec<Span<'static>> {
+    let theme = context.theme();
+    let cluster = context.cluster;
+    let usage = &context.state.usage;
+
+    let mut spans = Vec::from_iter(describe_other_clusters(context, room));
     if let Some(stale) = stale_for(cluster, context.now).or(outdated_for(cluster, context.now)) {
         spans.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
     }
@@ -210,11 +290,11 @@ fn describe_cluster(context: &Context, is_narrow: bool, demo_replaces_name: bool
     if is_below_a_tenth {
         spans.push(Span::styled(format!("  {} API requests left", usage.hour_left), theme.warning));
     }
-    spans.into()
+    spans
 }
 
 /// Names the other clusters that have a serious problem.
-fn describe_other_clusters(context: &Context, is_narrow: bool) -> Option<Span<'static>> {
+fn describe_other_clusters(context: &Context, room: usize) -> Option<Span<'static>> {
     let mut texts = Vec::new();
     for (index, cluster) in context.state.clusters.iter().enumerate() {
         let shares_outage = is_disconnected(cluster) && is_disconnected(context.cluster);
@@ -224,7 +304,10 @@ fn describe_other_clusters(context: &Context, is_narrow: bool) -> Option<Span<'s
         let status = Status::of_cluster(&Context { cluster, ..*context });
         if status.level == Level::Error {
             let name = fit(&cluster.spec.name, MAX_NAME);
-            texts.push(if is_narrow { name } else { format!("{name}: {}", status.text) });
+            // A word of the status is worth showing, and less is not.
+            let text_room = room.saturating_sub(name.len() + "  ✗ : ".len());
+            let text = fit(&status.text, text_room);
+            texts.push(if text_room < MIN_STATUS { name } else { format!("{name}: {text}") });
         }
     }
 
@@ -244,8 +327,8 @@ fn badge(text: &str, style: Style) -> Span<'static> {
     Span::styled(text.to_owned(), style).bold().reversed()
 }
 
-/// Returns whether the screen stands still, and whether the cluster scales.
-fn describe_mode(context: &Context, form: ModeForm) -> Line<'static> {
+/// Returns whether the screen stands still, and what this program may do.
+fn badges(context: &Context) -> Vec<Span<'static>> {
     let theme = context.theme();
     let mut spans = Vec::new();
     if context.is_paused {
@@ -254,24 +337,36 @@ fn describe_mode(context: &Context, form: ModeForm) -> Line<'static> {
         spans.push(badge(if is_replay { " REPLAY " } else { " FROZEN " }, theme.warning));
     }
 
-    if context.cluster.group.is_none() {
-        if context.state.dry_run {
-            spans.push(badge(" DRY RUN ", theme.warning));
-        } else if context.state.read_only {
-            spans.push(badge(" READ-ONLY ", theme.warning));
+    if context.cluster.group.is_some() {
+        if scaled_here(context).is_some() {
+            spans.push(badge(" WATCHING ", theme.label));
         }
-        spans.push(describe_autoscaling(context, form));
-        return spans.into();
+    } else if context.state.dry_run {
+        spans.push(badge(" DRY RUN ", theme.warning));
+    } else if context.state.read_only {
+        spans.push(badge(" READ-ONLY ", theme.warning));
+    }
+    spans
+}
+
+/// Returns whether the cluster scales.
+fn describe_mode(context: &Context, form: ModeForm) -> Span<'static> {
+    if context.cluster.group.is_none() {
+        return describe_autoscaling(context, form);
     }
 
-    spans.push(badge(" WATCHING ", theme.label));
     // The configured clusters go on scaling behind the page of a watched group.
-    let mut clusters = context.state.clusters.iter();
-    if let Some(scaled) = clusters.find(|cluster| Autoscaling::of(cluster) == Autoscaling::Here) {
-        let name = fit(&scaled.spec.name, MAX_NAME);
-        spans.push(Span::styled(format!(" {name} autoscales "), theme.ok));
+    let theme = context.theme();
+    match scaled_here(context) {
+        Some(scaled) => {
+            Span::styled(format!(" {} autoscales ", fit(&scaled.spec.name, MAX_NAME)), theme.ok)
+        }
+        None => badge(" WATCHING ", theme.label),
     }
-    spans.into()
+}
+
+fn scaled_here<'a>(context: &Context<'a>) -> Option<&'a ClusterState> {
+    context.state.clusters.iter().find(|cluster| Autoscaling::of(cluster) == Autoscaling::Here)
 }
 
 fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
@@ -300,7 +395,7 @@ fn extras(context: &Context, room: usize, demo_replaces_name: bool) -> Vec<Span<
     let mut spans = Vec::new();
     if context.state.demo && !demo_replaces_name {
         let padded = " DEMO ";
-        spans.push(badge(if room < padded.len() { "DEMO" } else { padded }, theme.capacity));
+        spans.push(badge(if room <= padded.len() { "DEMO" } else { padded }, theme.capacity));
     }
     if !context.is_paused {
         spans.extend(live_status(context));

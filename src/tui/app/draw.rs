@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
 use super::{App, Page};
@@ -69,8 +70,8 @@ impl App {
             cluster: self.latest.cluster(context.settings.cluster),
             ..context
         };
-        let tabs_have_keys = draw_header(frame, header, &latest, &location);
-        if !tabs_have_keys {
+        let overflow = draw_header(frame, header, &latest, &location);
+        if !overflow.has_tab_keys {
             // The footer has to show these keys instead.
             move_navigation_to_front(&mut hints);
         }
@@ -91,6 +92,7 @@ impl App {
             Some(toast) => frame::draw_toast(frame, footer, &context, toast),
             None => footer,
         };
+        let hint_area = draw_overflow(frame, hint_area, overflow.warnings);
         frame::draw_footer(frame, hint_area, &context, keys, &hints);
     }
 }
@@ -104,6 +106,14 @@ fn draw_page(frame: &mut Frame, area: Rect, view: &mut dyn View, context: &Conte
 
     view.draw(frame, page, context);
     frame.render_widget(Paragraph::new(lines), indented(operation));
+}
+
+/// Draws what had no room in the header at the end of the footer. Returns the room that is left.
+fn draw_overflow(frame: &mut Frame, footer: Rect, warnings: Line) -> Rect {
+    let width = Constraint::Length(u16::try_from(warnings.width()).unwrap_or(u16::MAX));
+    let [hints, end] = Layout::horizontal([Constraint::Fill(1), width]).areas(footer);
+    frame.render_widget(warnings, end);
+    hints
 }
 
 fn move_navigation_to_front(hints: &mut [(KeyAction, &str)]) {

@@ -106,11 +106,8 @@ fn a_played_moment_selects_its_droplet_and_leads_back_to_its_event() {
         .unwrap();
     screen.keys("p");
     screen.press(KeyCode::Enter);
-    assert!(
-        screen.text().lines().take(3).any(|line| line.contains("› web002")),
-        "{}",
-        screen.text()
-    );
+    screen.expect("╭ web002 ─");
+    screen.expect("╭ CPU 80%");
     screen.press(KeyCode::Esc);
     screen.press(KeyCode::Right);
     screen.press(KeyCode::Esc);

@@ -113,7 +113,7 @@ fn two_presses_of_escape_reach_the_overview_after_any_keys() {
 fn the_key_of_the_open_tab_returns_to_the_previous_one() {
     let mut screen = Screen::new(Fixture::new(3));
     for (keys, expected) in
-        [("ee", "Overview"), ("eTT", "Events"), ("c", "Overview › Chart"), ("ff", "Overview")]
+        [("ee", "Overview"), ("eTT", "Events"), ("c", "Overview"), ("ff", "Overview")]
     {
         screen.keys(keys);
         assert_eq!(place(&screen), expected, "after {keys}");
