@@ -22,6 +22,7 @@ mod export;
 pub mod fixtures;
 mod format;
 mod frame;
+mod harm;
 mod header;
 mod health;
 mod live;

@@ -8,6 +8,7 @@ use ratatui::text::Span;
 
 use super::Theme;
 use super::autoscaling::Autoscaling;
+use super::harm::Harm;
 use super::health::{error_percent, is_backing_off, outdated_for, release_trouble};
 use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
@@ -89,8 +90,7 @@ impl Status {
         if errors > 0 {
             Self::new(Level::Error, plural(errors + warnings, "problem"))
         } else if let Some(percent) = error_percent(cluster) {
-            let decimals = if percent < 1.0 { 2 } else { 0 };
-            Self::new(Level::Error, format!("{percent:.decimals$}% errors"))
+            Self::new(Level::Error, Harm::Errors { percent }.evidence())
         } else if outdated_for(cluster, context.now).is_some() {
             Self::new(Level::Warning, "outdated")
         } else if let Some(trouble) = release_trouble(cluster) {
@@ -99,6 +99,8 @@ impl Status {
             Self::new(Level::Warning, format!("{unhealthy} unhealthy"))
         } else if lacks_droplets(cluster) {
             Self::new(Level::Warning, "too few droplets")
+        } else if let Some(harm) = Harm::find(context) {
+            Self::new(Level::Warning, harm.title().to_lowercase())
         } else if warnings > 0 {
             Self::new(Level::Warning, plural(warnings, "warning"))
         } else if is_backing_off(cluster) {

@@ -31,6 +31,17 @@ pub(crate) struct Explanation {
     pub keeps: Option<usize>,
 }
 
+impl Explanation {
+    /// Undoes `Display`. A running operation only has that text, because its type is released.
+    pub fn without_counts(text: &str) -> &str {
+        let is_counts = |start: &str| start.split(" → ").all(|it| it.parse::<usize>().is_ok());
+        match text.split_once(": ") {
+            Some((start, cause)) if is_counts(start) => cause,
+            _ => text,
+        }
+    }
+}
+
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.counts {

@@ -9,6 +9,7 @@ use crate::control::worker::ClusterState;
 use crate::io::live::{Gauge, Silence};
 use crate::model::cluster::{Member, Metric, Sample, Series, elapsed};
 use crate::tui::format::UNKNOWN;
+use crate::tui::health::error_percent;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
@@ -30,12 +31,25 @@ impl Value {
         if number.is_some() {
             number = decisive_value(context.cluster, metric, member).or(number);
         }
+        // The header and the headline quote the newest sample of errors, too.
+        if metric == Metric::Errors && member.is_none() {
+            number = error_percent(context.cluster).or(number);
+        }
         Self {
             metric,
             number,
             is_current: stale_for(context.cluster, context.now).is_none(),
             is_live: false,
         }
+    }
+
+    /// Returns the value that the cluster's chart shows.
+    pub fn of_cluster(context: &Context, metric: Metric) -> Self {
+        let from_api = Self::new(context, metric, None);
+        if !from_api.is_current {
+            return from_api;
+        }
+        Self::live_mean(context, metric).unwrap_or(from_api)
     }
 
     /// Returns the live value of a droplet while samples are read. Without a sample, that of the
