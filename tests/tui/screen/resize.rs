@@ -115,14 +115,14 @@ fn keeping_never_replaces_other_limits() {
 fn during_an_operation_it_counts_what_is_starting_or_leaving() {
     let mut screen = Screen::with(cluster(3).scaling_up().build(), fixtures::options(), (80, 24));
     screen.keys("uu");
-    screen.expect("with 1 starting");
+    screen.expect("3 serving now");
     screen.expect("Starts    now");
     snapshot("resize-while-starting", &screen);
     assert_eq!(screen.keys("y"), [resize(6, Change::Up(2))]);
 
     let mut screen = Screen::new(cluster(4).scaling_down());
     screen.keys("d");
-    screen.expect("without 1 leaving");
+    screen.expect("3 →  2 ");
     screen.expect("after this operation");
     assert_eq!(screen.keys("y"), [down_to(2, &[clone(2)])]);
 }

@@ -11,12 +11,13 @@ use super::proposal::{Proposal, Step};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
 use crate::model::cluster::{
-    Cost, DropletId, Member, dollars, format_duration, plural, short_list,
+    Cost, DropletId, Member, Metric, dollars, format_duration, plural, short_list,
 };
 use crate::model::policy::{LoadEstimate, Refusal, RemainingLoad, ScalingAction, ScalingMode};
 use crate::tui::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
 use crate::tui::view::Context;
+use crate::tui::widgets::Value;
 
 /// More droplets than this are not drawn one by one.
 const MAX_SYMBOLS: usize = 20;
@@ -115,7 +116,17 @@ impl<'a> Text<'a> {
         } else {
             spans.extend(self.symbols());
         }
+        // The number also counts droplets that are starting or broken.
+        if let Some(serving) = self.serving_now()
+            && serving != start.count
+        {
+            spans.push(self.remark(&format!("{serving} serving now")));
+        }
         self.row("Droplets", spans)
+    }
+
+    fn serving_now(&self) -> Option<usize> {
+        Some(self.context.cluster.observation.as_ref()?.serving().count())
     }
 
     /// Returns a symbol for each droplet, and for each free place up to the maximum.
@@ -150,7 +161,7 @@ impl<'a> Text<'a> {
 
     fn expected_load(&self) -> Option<Line<'static>> {
         let load = self.load?;
-        let LoadEstimate { metric, now, after, needed, .. } = load;
+        let LoadEstimate { metric, after, needed, .. } = load;
         let theme = self.context.theme();
         let about = format!("about {}", metric.format(after));
         let result = if load.is_overloaded() {
@@ -162,12 +173,24 @@ impl<'a> Text<'a> {
             Some(needed) if !load.is_fine() => {
                 format!("this load needs {}", plural(needed, "droplet"))
             }
-            _ => "at the current load".to_owned(),
+            _ => self.describe_basis(metric),
         };
 
-        let before = format!("{} → ", metric.format(now));
+        let before = format!("{} → ", Value::of_cluster(self.context, metric).text());
         let label = self.context.sentence(metric.title());
         Some(self.row(&label, vec![before.into(), result.bold(), self.remark(&remark)]))
+    }
+
+    /// Says so if the current value was measured before the number of droplets changed.
+    fn describe_basis(&self, metric: Metric) -> String {
+        let history = self.context.cluster.observation.iter().flat_map(|seen| &seen.history);
+        let newest = history.rev().find(|sample| sample.values.contains_key(&metric));
+        if let (Some(sample), Some(serving)) = (newest, self.serving_now())
+            && (sample.serving - serving as f64).abs() >= 0.5
+        {
+            return format!("measured with {:.0} serving", sample.serving);
+        }
+        "at the current load".to_owned()
     }
 
     fn price(&self) -> Option<Line<'static>> {
@@ -224,22 +247,6 @@ impl<'a> Text<'a> {
     fn other_work(&self) -> Vec<Line<'static>> {
         let start = &self.proposal.start;
         let mut lines = Vec::from_iter(self.start_time());
-
-        let mut work = Vec::new();
-        if !start.expected.starting.is_empty() {
-            work.push(format!("with {} starting", start.expected.starting.len()));
-        }
-        if !start.expected.leaving.is_empty() {
-            work.push(format!("without {} leaving", start.expected.leaving.len()));
-        }
-        let idle = self.proposal.counted().filter(|member| !member.serves()).count();
-        if idle > 0 {
-            work.push(format!("with {idle} not serving"));
-        }
-        if !work.is_empty() {
-            let droplets = plural(start.count, "droplet");
-            lines.push(self.row("Counts", vec![droplets.into(), self.remark(&work.join(", "))]));
-        }
 
         if let Some(waiting) = start.waiting {
             let label = if self.proposal.plan().is_some() { "Replaces" } else { "Waiting" };
