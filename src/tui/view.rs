@@ -47,7 +47,7 @@ pub trait View {
         KeyContext::Page
     }
 
-    /// Returns true if it shows the running operation itself. Otherwise that gets rows below it.
+    /// Returns true if it draws the headline, with the running operation, itself.
     fn shows_operation(&self, _context: &Context) -> bool {
         false
     }

@@ -5,18 +5,14 @@ use std::time::Instant;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
-use ratatui::widgets::Paragraph;
 
 use super::{App, Page};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::frame;
 use crate::tui::header::draw_header;
 use crate::tui::view::{Context, Hint, Target, View};
-use crate::tui::widgets::{indented, operation_summary, rows_of};
+use crate::tui::widgets::draw_news;
 use crate::util::sort::Sort;
-
-/// The most rows for the running operation, as a part of the page.
-const OPERATION_PART: u16 = 5;
 
 impl App {
     pub fn draw(&mut self, frame: &mut Frame) {
@@ -97,15 +93,9 @@ impl App {
     }
 }
 
-/// Draws a page, and the running operation below it, so that the page's rows stay in their places.
 fn draw_page(frame: &mut Frame, area: Rect, view: &mut dyn View, context: &Context) {
-    let lines = if view.shows_operation(context) { Vec::new() } else { operation_summary(context) };
-    let height = rows_of(&lines).min(area.height / OPERATION_PART);
-    let [page, operation] =
-        Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(area);
-
+    let page = if view.shows_operation(context) { area } else { draw_news(frame, area, context) };
     view.draw(frame, page, context);
-    frame.render_widget(Paragraph::new(lines), indented(operation));
 }
 
 /// Draws what had no room in the header at the end of the footer. Returns the room that is left.

@@ -65,7 +65,7 @@ mod tests {
             context.complete("run `dropscale adopt`"),
             "run `dropscale adopt --cluster web --config 'my files/web.toml'`"
         );
-        let problem = Autoscaler::new(&context).problems.pop().unwrap().to_string();
+        let problem = Autoscaler::new(&context).news(200).remove(0).to_string();
         assert!(
             problem.ends_with("`dropscale doctor --cluster web --config 'my files/web.toml'`"),
             "{problem}"

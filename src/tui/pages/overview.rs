@@ -1,11 +1,10 @@
-//! The first tab: what the autoscaler is doing, traffic, droplets and metrics over time, each
+//! The first tab: the news, traffic, droplets and metrics over time, each
 //! droplet, and the last events. In a small terminal the less important panels disappear. In a
 //! large one, each droplet has a panel.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
-use ratatui::widgets::Paragraph;
 
 use super::chart::{LargeChart, first_metric};
 use super::droplets::DropletList;
@@ -18,31 +17,30 @@ use crate::tui::overlays::auto_hint;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::live::notices;
 use crate::tui::widgets::{
-    Autoscaler, DropletTable, PanelGrid, describe_limits, draw_program_totals, draw_story,
-    indented, rows_of,
+    Autoscaler, DropletTable, PanelGrid, describe_limits, draw_headline, draw_program_totals,
+    draw_story, headline_rows, indented,
 };
 
 /// From this size on, the events are beside the droplets.
 const WIDE: u16 = 160;
-const TALL: u16 = 34;
+const TALL: u16 = 33;
 
 /// A lower table would leave the events beside it too few rows.
 const MIN_ROWS_BESIDE_EVENTS: u16 = 8;
 
-/// The most rows for what the autoscaler is doing, as a part of the page.
-const STATUS_PART: u16 = 4;
-
-/// With fewer rows below the status, there are no charts.
+/// With fewer rows below the headline, there are no charts.
 const MIN_HEIGHT_WITH_CHARTS: u16 = 10;
+
+/// A watched group has notes, and an estimate of what autoscaling would save.
+const MORE_ROWS_IF_WATCHED: u16 = 2;
 
 /// The most rows for what is odd in the live samples.
 const MAX_NOTICES: usize = 2;
 
-/// From this height on, a wide page has panels.
-const MIN_HEIGHT_WITH_PANELS: u16 = 48;
+/// From this height below the headline on, a wide page has panels.
+const MIN_HEIGHT_WITH_PANELS: u16 = 44;
 
-/// The rows at least for the status and the charts, and those for the events.
-const ABOVE_PANELS: u16 = 22;
+/// The rows at least for the events.
 const BELOW_PANELS: u16 = 9;
 
 pub struct Overview {
@@ -56,7 +54,7 @@ enum Enlarged {
     Chart(LargeChart),
 }
 
-/// The areas below the status. Those without room are empty.
+/// The areas below the headline. Those without room are empty.
 struct Areas {
     charts: Rect,
     droplets: Rect,
@@ -66,53 +64,46 @@ struct Areas {
 
 impl Areas {
     fn with_panels(area: Rect, grid: PanelGrid, has_programs: bool) -> Self {
-        let rows = [
-            Constraint::Fill(1),
-            Constraint::Length(grid.height()),
-            Constraint::Length(BELOW_PANELS),
-        ];
-        let [charts, droplets, bottom] = Layout::vertical(rows).areas(area);
+        let [charts, droplets, bottom] = Self::rows(area, grid.height());
         let programs = if has_programs { Constraint::Fill(2) } else { Constraint::Length(0) };
         let [events, programs] = Layout::horizontal([Constraint::Fill(3), programs]).areas(bottom);
         Self { charts, droplets, events, programs }
     }
 
-    /// Gives the table and the events as many of their rows as fit, and the charts the rest.
-    fn new(area: Rect, table_rows: u16, event_count: u16) -> Self {
+    /// Gives the table as many of its rows as fit below the charts, and the events the rest.
+    fn new(area: Rect, table_rows: u16) -> Self {
+        let below_charts = area.height - chart_rows(area);
         if area.width >= WIDE && area.height >= TALL && table_rows >= MIN_ROWS_BESIDE_EVENTS {
-            return Self::side_by_side(area, table_rows);
+            let [charts, bottom, _] = Self::rows(area, below_charts);
+            let [droplets, events] =
+                Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).areas(bottom);
+            return Self { charts, droplets, events, programs: Rect::ZERO };
         }
 
-        let (min_charts, wanted_events) = match area.height {
-            28.. => (14, 4),
-            23.. => (10, 2),
-            15.. => (10, 0),
-            MIN_HEIGHT_WITH_CHARTS.. => (6, 0),
-            _ => (0, 0),
-        };
-        let min_events = event_count.min(wanted_events);
-        let room = area.height - min_charts - min_events;
-        let droplet_rows = table_rows.min(room);
-
-        // Spare rows let the events grow to two, or further if there are no charts to use them.
-        let has_charts = min_charts > 0;
-        let spare_rows = room - droplet_rows;
-        let offered_rows = if has_charts { spare_rows.min(2) } else { spare_rows };
-        let event_rows = min_events.max(offered_rows);
-
-        let heights =
-            [Constraint::Fill(1), Constraint::Length(droplet_rows), Constraint::Length(event_rows)];
-        let [charts, droplets, events] = Layout::vertical(heights).areas(area);
+        let min_events = if area.height >= 23 { 2 } else { 0 };
+        let [charts, droplets, events] =
+            Self::rows(area, table_rows.min(below_charts - min_events));
         Self { charts, droplets, events, programs: Rect::ZERO }
     }
 
-    fn side_by_side(area: Rect, table_rows: u16) -> Self {
-        let min_charts = area.height * 2 / 5;
-        let height = Constraint::Length(table_rows.min(area.height - min_charts));
-        let [charts, bottom] = Layout::vertical([Constraint::Fill(1), height]).areas(area);
-        let [droplets, events] =
-            Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).areas(bottom);
-        Self { charts, droplets, events, programs: Rect::ZERO }
+    fn rows(area: Rect, droplet_rows: u16) -> [Rect; 3] {
+        let heights = [
+            Constraint::Length(chart_rows(area)),
+            Constraint::Length(droplet_rows),
+            Constraint::Fill(1),
+        ];
+        Layout::vertical(heights).areas(area)
+    }
+}
+
+/// Returns the height of the charts, which depends on nothing but the terminal.
+fn chart_rows(area: Rect) -> u16 {
+    match area.height {
+        MIN_HEIGHT_WITH_PANELS.. => area.height * 2 / 5,
+        28.. => (area.height - 14).min(18),
+        15.. => (area.height / 2).max(10),
+        MIN_HEIGHT_WITH_CHARTS.. => 6,
+        _ => 0,
     }
 }
 
@@ -122,7 +113,7 @@ fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> 
     if !is_large || context.settings.columns.is_some() || !context.filter.is_empty() {
         return None;
     }
-    PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS)
+    PanelGrid::new(count, area.width, area.height - chart_rows(area) - BELOW_PANELS)
 }
 
 fn is_useful(action: KeyAction, context: &Context) -> bool {
@@ -239,30 +230,14 @@ impl View for Overview {
             return self.focused().draw(frame, area, context);
         }
 
+        let rest = draw_news(frame, area, context);
         let table = DropletTable::new(context);
-        let mut lines = status_lines(&Autoscaler::new(context), indented(area).width);
-        lines.extend(notices(context, None, MAX_NOTICES));
-        let max_status_rows = (area.height / STATUS_PART).max(3);
-        // Otherwise the chart of the droplets shows the limits.
-        if area.height < max_status_rows + MIN_HEIGHT_WITH_CHARTS
-            && let Some(limits) = describe_limits(context)
-        {
-            lines.insert(1, Line::styled(format!("  Droplets: {limits}"), context.theme().label));
-        }
-        let height = Constraint::Length(rows_of(&lines).min(max_status_rows));
-        let [status, rest] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
-        frame.render_widget(Paragraph::new(lines), indented(status));
-
-        let grid = panel_grid(area, context, table.count());
+        let grid = panel_grid(rest, context, table.count());
         let areas = match grid {
             Some(grid) => {
                 Areas::with_panels(rest, grid, context.live.is_some_and(Live::has_samples))
             }
-            None => Areas::new(
-                rest,
-                table.height(frame),
-                rows_of(&context.cluster.all_events().collect::<Vec<_>>()).max(1),
-            ),
+            None => Areas::new(rest, table.height(frame)),
         };
 
         draw_story(frame, areas.charts, context);
@@ -279,12 +254,23 @@ impl View for Overview {
     }
 }
 
-/// Returns what the autoscaler is doing, why, and all problems.
-fn status_lines(autoscaler: &Autoscaler, width: u16) -> Vec<Line<'static>> {
-    let headline = autoscaler.headline(width);
-    let indented = autoscaler.body(width).into_iter().map(|mut line| {
-        line.spans.insert(0, "  ".into());
-        line
-    });
-    std::iter::once(headline).chain(indented).collect()
+/// Draws the news, with what is odd in the live samples. Returns the rest of the page.
+fn draw_news(frame: &mut Frame, page: Rect, context: &Context) -> Rect {
+    let mut rows = headline_rows(page);
+    if context.cluster.group.is_some() {
+        rows += MORE_ROWS_IF_WATCHED;
+    }
+
+    let mut autoscaler = Autoscaler::new(context);
+    autoscaler.warnings.extend(notices(context, None, MAX_NOTICES));
+    let mut news = autoscaler.news(indented(page).width);
+    // Otherwise the chart of the droplets shows the limits.
+    if page.height < rows + MIN_HEIGHT_WITH_CHARTS
+        && let Some(limits) = describe_limits(context)
+    {
+        rows += 1;
+        let line = Line::styled(format!("Droplets: {limits}"), context.theme().label);
+        news.insert(news.len().min(1), line);
+    }
+    draw_headline(frame, page, context, rows, &news)
 }

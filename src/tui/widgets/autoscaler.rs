@@ -1,22 +1,24 @@
-//! What the autoscaler is doing, and why.
+//! The news of a cluster, in this order: what visitors suffer, a release, an operation, what holds
+//! autoscaling back, and what happens next.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
-use unicode_width::UnicodeWidthStr;
 
+use super::account;
 use super::outlook::Outlook;
-use super::progress::{RunningOperation, describe_release, waiting_change};
-use super::{account, wrap};
+use super::progress::{RunningOperation, describe_release, release_clock, waiting_change};
 use crate::control::scaling::Outcome;
-use crate::control::worker::ConnectionState;
-use crate::model::cluster::{Metric, elapsed};
-use crate::model::findings::Level;
-use crate::model::policy::{Decision, Policy};
-use crate::model::release::{NextStep, ReleaseProgress};
+use crate::control::worker::{ClusterState, ConnectionState};
+use crate::model::cluster::{ReleaseState, Verdict, elapsed};
+use crate::model::findings::{Finding, FindingKind, Level, group_findings};
+use crate::model::policy::Decision;
+use crate::model::release::{NextStep, ReleaseProgress, Waiting};
 use crate::tui::format::clock;
+use crate::tui::harm::Harm;
 use crate::tui::live::Live;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
@@ -24,40 +26,56 @@ use crate::tui::view::Context;
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);
 
+/// Where the title stands among the news.
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+enum Rank {
+    ReleaseStep,
+    Operation,
+    /// Autoscaling cannot do what is needed.
+    Held,
+    /// The number of droplets is about to change.
+    Next,
+    #[default]
+    Steady,
+}
+
 #[derive(Default)]
 pub struct Autoscaler {
+    harm: Option<Line<'static>>,
+    /// The running release, unless the title is about it.
+    release: Option<Line<'static>>,
     /// Two or three words.
     pub title: String,
     pub style: Style,
+    rank: Rank,
     /// Why, in one sentence.
-    pub reason: String,
-    /// The steps of the running operation, or else the targets.
-    pub lines: Vec<Line<'static>>,
+    reason: String,
+    /// The steps of the running operation, or else more about the reason.
+    lines: Vec<Line<'static>>,
     /// A confirmed number of droplets that has not started.
-    pub waiting: Option<Line<'static>>,
-    /// The last failure and all problems, the most important first.
-    pub problems: Vec<Line<'static>>,
+    waiting: Option<Line<'static>>,
+    /// The last failure and the serious problems.
+    pub errors: Vec<Line<'static>>,
+    pub warnings: Vec<Line<'static>>,
     /// How long the running operation has taken: `8s of about 14s`.
-    pub time: Option<String>,
-    /// Whether the number of droplets is expected to stay.
+    time: String,
+    /// Whether the number of droplets is expected to stay, and nothing is in the way.
     pub is_steady: bool,
-    /// Whether `lines` only has the targets.
-    pub shows_limits: bool,
 }
 
 impl Autoscaler {
     /// Describes what it is doing now.
     pub fn new(context: &Context) -> Self {
         let mut summary = Self::summarize(context);
-        let theme = context.theme();
-        summary.waiting = waiting_change(context);
-        summary.problems.extend(last_failure(context));
-        if let Some(name) = context.cluster.awaited_snapshot() {
-            let text = format!("Taking snapshot {name}, which is then released");
-            summary.problems.push(Line::styled(text, theme.capacity));
+        let harm = Harm::find(context);
+        summary.harm = harm.map(|harm| describe_harm(harm, context));
+        if summary.rank != Rank::ReleaseStep {
+            summary.release = release_news(context);
         }
+        summary.waiting = waiting_change(context);
+        summary.errors.extend(last_failure(context));
 
-        let mut problems = problems(context);
+        let mut problems = other_problems(harm, context);
         // Without an operation, the title reports a failing connection.
         if summary.is_operating()
             && let Some(problem) = connection_problem(context.cluster)
@@ -65,51 +83,82 @@ impl Autoscaler {
             problems.insert(0, problem);
         }
         for (level, text) in problems.into_iter().filter(|(level, _)| *level > Level::Info) {
-            let (symbol, style) = theme.level(level);
+            let (symbol, style) = context.theme().level(level);
             let symbol = Span::styled(format!("{symbol} "), style);
-            summary.problems.push(Line::from(vec![symbol, context.complete(&text).into()]));
+            let list =
+                if level == Level::Error { &mut summary.errors } else { &mut summary.warnings };
+            list.push(Line::from(vec![symbol, context.complete(&text).into()]));
         }
         summary
     }
 
     fn is_operating(&self) -> bool {
-        self.time.is_some()
+        matches!(self.rank, Rank::ReleaseStep | Rank::Operation)
     }
 
-    /// Returns the title, the time of the running operation, and the reason if everything fits into
-    /// a line.
-    pub fn headline(&self, width: u16) -> Line<'static> {
-        let title = Span::styled(self.title.clone(), self.style).bold();
-        let reason = if self.is_reason_in_headline(width) {
-            format!("  {}", self.reason)
+    /// Returns all news, the worst first. An item may be wider than a row.
+    pub fn news(&self, width: u16) -> Vec<Line<'static>> {
+        let mut news = self.urgent_news(width);
+        let errors = self.errors.clone();
+        let warnings = self.warnings.clone();
+        let title = vec![self.title_line(&self.reason)];
+        let lines = self.lines.clone();
+        let is_wrapped = |line: &Line| line.width() + 2 > width.into();
+        let has_news = !news.is_empty() || !errors.is_empty() || warnings.iter().any(is_wrapped);
+
+        news.extend(match self.rank {
+            Rank::ReleaseStep | Rank::Operation => {
+                [errors, Vec::from_iter(self.reason_below(width)), warnings].concat()
+            }
+            Rank::Held => [title, lines, errors, warnings].concat(),
+            Rank::Next => [errors, title, lines, warnings].concat(),
+            // "No change" is not worth a row that other news could use.
+            Rank::Steady if self.is_steady && has_news => [errors, warnings, lines].concat(),
+            Rank::Steady => [errors, warnings, title, lines].concat(),
+        });
+        news
+    }
+
+    /// Returns the news that every page shows: what visitors suffer, and what is running.
+    pub fn urgent_news(&self, width: u16) -> Vec<Line<'static>> {
+        let mut news = Vec::from_iter(self.harm.clone());
+        news.extend(self.release.clone());
+        news.extend(self.operation_news(width));
+        news
+    }
+
+    /// Returns the urgent news, with the lines of the release's page in the place of the release.
+    pub fn news_around(&self, release: Vec<Line<'static>>, width: u16) -> Vec<Line<'static>> {
+        let mut news = Vec::from_iter(self.harm.clone());
+        news.extend(release);
+        if self.rank == Rank::ReleaseStep {
+            news.extend(self.waiting.clone());
         } else {
-            String::new()
-        };
-        let mut line = Line::from(vec![title, reason.into()]);
-        if let Some(time) = &self.time {
-            line.push_span(format!("  {time}"));
+            news.extend(self.operation_news(width));
         }
-        line
+        news
     }
 
-    /// Returns what follows the headline, wrapped and with room for an indent.
-    pub fn body(&self, width: u16) -> Vec<Line<'static>> {
-        let is_missing = !self.reason.is_empty() && !self.is_reason_in_headline(width);
-        let reason = is_missing.then(|| Line::from(self.reason.clone()));
-        // Problems matter more than the targets, but less than what is happening.
-        let [first, second] = if self.is_operating() {
-            [&self.lines, &self.problems]
-        } else {
-            [&self.problems, &self.lines]
-        };
-        let lines = reason.iter().chain(&self.waiting).chain(first).chain(second);
-        lines.flat_map(|line| wrap(line, width.saturating_sub(2))).collect()
+    fn operation_news(&self, width: u16) -> Vec<Line<'static>> {
+        if !self.is_operating() {
+            return Vec::from_iter(self.waiting.clone());
+        }
+
+        let reason = if self.reason_below(width).is_some() { "" } else { &self.reason };
+        let mut news = vec![self.title_line(reason)];
+        news.extend(self.waiting.clone());
+        news.extend(self.lines.clone());
+        news
     }
 
-    fn is_reason_in_headline(&self, width: u16) -> bool {
-        let time = self.time.as_ref().map_or(0, |time| time.width() + 2);
-        !self.reason.is_empty()
-            && self.title.width() + 2 + self.reason.width() + time <= width.into()
+    /// Returns the reason of the operation if it would push the time out of the title's row.
+    fn reason_below(&self, width: u16) -> Option<Line<'static>> {
+        let is_too_long = self.title_line(&self.reason).width() > width.into();
+        (is_too_long && !self.reason.is_empty()).then(|| self.reason.clone().into())
+    }
+
+    fn title_line(&self, reason: &str) -> Line<'static> {
+        titled_line(self.title.clone(), self.style, &[reason, &self.time])
     }
 
     fn summarize(context: &Context) -> Self {
@@ -153,11 +202,23 @@ impl Autoscaler {
     }
 
     fn operating(running: &RunningOperation, context: &Context) -> Self {
+        let mut title = running.title.clone();
+        if !running.is_release_step
+            && let Some([serving, expected]) = running.counts(context)
+        {
+            title = format!("{title} {serving} → {expected}");
+        }
+
+        let reason = match rejection(context) {
+            Some(rejection) if running.is_release_step => rejection,
+            _ => context.sentence(&running.reason(context)),
+        };
         Self {
-            time: Some(running.time(context)),
-            reason: context.sentence(&running.reason(context)),
+            rank: if running.is_release_step { Rank::ReleaseStep } else { Rank::Operation },
+            time: running.time(context),
+            reason,
             lines: running.steps(context),
-            ..Self::titled(&running.title, context.theme().capacity)
+            ..Self::titled(&title, context.theme().capacity)
         }
     }
 
@@ -170,6 +231,7 @@ impl Autoscaler {
         let effect = if is_only_watched { "" } else { "Nothing is scaled until it works again. " };
         let retry = format!("{effect}Next attempt at {}", clock(*retry_at, &context.options.zone));
         Some(Self {
+            rank: Rank::Held,
             reason: context.sentence(error),
             lines: vec![Line::styled(retry, context.theme().label)],
             ..Self::titled("No connection", context.theme().error)
@@ -177,7 +239,7 @@ impl Autoscaler {
     }
 
     fn expecting(decision: &Decision, context: &Context) -> Self {
-        let Outlook { title, style, mut reason, cause, is_steady } =
+        let Outlook { title, style, mut reason, cause, is_steady, is_held } =
             Outlook::new(decision, context);
         // The charts show live values then, which are newer than those of the decision.
         if context.live.is_some_and(Live::has_samples)
@@ -187,23 +249,70 @@ impl Autoscaler {
             reason = format!("{reason} (at {})", clock(at, &context.options.zone));
         }
 
-        let mut summary = Self { title, style, reason, is_steady, ..Self::default() };
-        let Some(cause) = cause else { return summary.with_news_or_limits(context) };
-        summary.lines.push(Line::styled(cause, context.theme().label));
-        summary
-    }
-
-    fn with_news_or_limits(mut self, context: &Context) -> Self {
-        if let Some(step) = release_step(context) {
-            self.lines.push(step);
-        } else if let Some(remark) = context.cluster.remark() {
-            self.lines.push(context.complete(&remark).into());
+        let rank = if is_held {
+            Rank::Held
+        } else if is_steady {
+            Rank::Steady
         } else {
-            self.lines.push(Line::styled(limits(&context.cluster.policy), context.theme().label));
-            self.shows_limits = true;
+            Rank::Next
+        };
+        let is_steady = is_steady && cause.is_none();
+        let line = match cause {
+            Some(cause) => Some(Line::styled(cause, context.theme().label)),
+            None if is_releasing(context) => None,
+            None => context.cluster.remark().map(|remark| context.complete(&remark).into()),
+        };
+        Self {
+            title,
+            style,
+            rank,
+            reason,
+            lines: Vec::from_iter(line),
+            is_steady,
+            ..Self::default()
         }
-        self
     }
+}
+
+/// Returns a bold title, followed by the texts that are not empty.
+fn titled_line(title: String, style: Style, texts: &[&str]) -> Line<'static> {
+    let mut line = Line::from(Span::styled(title, style).bold());
+    for text in texts.iter().filter(|text| !text.is_empty()) {
+        line.push_span(format!("  {text}"));
+    }
+    line
+}
+
+fn is_about_errors(finding: &Finding) -> bool {
+    matches!(finding.kind, FindingKind::ServerErrors { .. })
+}
+
+fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
+    let theme = context.theme();
+    let style = match harm {
+        Harm::Down | Harm::Errors { .. } => theme.error,
+        Harm::Overloaded { .. } | Harm::Slow { .. } => theme.warning,
+    };
+
+    let mut text = harm.evidence();
+    let findings = context.cluster.findings.iter().filter(|finding| is_about_errors(finding));
+    if matches!(harm, Harm::Errors { .. })
+        && let Some(group) = group_findings(findings).first()
+    {
+        text = format!("{text}: {}", context.complete(&group.solution()));
+    }
+    titled_line(harm.title().to_owned(), style, &[&text])
+}
+
+/// Returns the problems, except for the one that the harm has told with a newer number.
+fn other_problems(harm: Option<Harm>, context: &Context) -> Vec<(Level, String)> {
+    if !matches!(harm, Some(Harm::Errors { .. })) {
+        return problems(context);
+    }
+    let mut findings = context.cluster.findings.to_vec();
+    findings.retain(|finding| !is_about_errors(finding));
+    let cluster = ClusterState { findings: Arc::new(findings), ..context.cluster.clone() };
+    problems(&Context { cluster: &cluster, ..*context })
 }
 
 /// Returns the time of the newest sample that a decision is based on.
@@ -211,44 +320,47 @@ fn measured_at(decision: &Decision) -> Option<Timestamp> {
     decision.rules.iter().filter_map(|rule| rule.need.map(|need| need.at).or(rule.at)).max()
 }
 
-/// Says what a running release does. A blocked one is among the problems.
-fn release_step(context: &Context) -> Option<Line<'static>> {
+fn is_releasing(context: &Context) -> bool {
+    context.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_some())
+}
+
+/// Says what a running release does. Why it is blocked is among the problems.
+fn release_news(context: &Context) -> Option<Line<'static>> {
     let cluster = context.cluster;
+    let theme = context.theme();
+    if let Some(name) = cluster.awaited_snapshot() {
+        let title = format!("Taking snapshot {name}, which is then released");
+        return Some(Line::styled(title, theme.capacity));
+    }
+
     let observation = cluster.observation.as_ref()?;
-    let title = Span::styled(describe_release(observation)? + "  ", context.theme().capacity);
+    let title = describe_release(observation)?;
+    if let Some(rejection) = rejection(context) {
+        return Some(titled_line(title, theme.error, &[&rejection]));
+    }
+
     let ReleaseProgress { step, text, .. } =
         ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
-    if matches!(step, NextStep::Blocked(_)) {
+    let text = context.complete(&text);
+    let clock = release_clock(context).unwrap_or_default();
+    Some(match step {
+        NextStep::Blocked(_) => titled_line(title, theme.error, &["The release is blocked"]),
+        NextStep::Wait(Waiting::Doubt(_)) => titled_line(title, theme.warning, &[&text]),
+        NextStep::Wait(Waiting::Pause(_)) => titled_line(title, theme.capacity, &[&text]),
+        // The operation that holds the lock is the next news.
+        NextStep::Wait(Waiting::Lock(_)) => titled_line(title, theme.capacity, &[&clock]),
+        _ => titled_line(title, theme.capacity, &[&text, &clock]),
+    })
+}
+
+/// Says why the version of the last release was rejected.
+fn rejection(context: &Context) -> Option<String> {
+    let observation = context.cluster.observation.as_ref()?;
+    if observation.release.as_ref()?.state != ReleaseState::Rejected {
         return None;
     }
-    Some(Line::from(vec![title, context.complete(&text).into()]))
-}
-
-/// Returns the targets or the scale-up thresholds: `Targets: CPU 60%, response time 250 ms`.
-fn limits(policy: &Policy) -> String {
-    let (title, limits) = if !policy.targets.is_empty() {
-        ("Target", &policy.targets)
-    } else if !policy.scale_up.is_empty() {
-        ("Scale-up threshold", &policy.scale_up)
-    } else {
-        return "No thresholds are set".to_owned();
-    };
-
-    let texts: Vec<String> = limits
-        .iter()
-        .map(|(metric, limit)| format!("{} {}", name_in_sentence(*metric), metric.format(*limit)))
-        .collect();
-    let ending = if texts.len() > 1 { "s" } else { "" };
-    format!("{title}{ending}: {}", texts.join(", "))
-}
-
-fn name_in_sentence(metric: Metric) -> String {
-    match metric {
-        Metric::Cpu => "CPU".to_owned(),
-        Metric::ResponseTime => "response time".to_owned(),
-        Metric::Requests => "requests per droplet".to_owned(),
-        metric => metric.title().to_lowercase().replace("vcpu", "vCPU"),
-    }
+    let Some(Verdict::Fails(why)) = observation.release_record()?.verdict else { return None };
+    Some(context.sentence(&why.to_string()))
 }
 
 fn last_failure(context: &Context) -> Option<Line<'static>> {

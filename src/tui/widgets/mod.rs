@@ -7,6 +7,7 @@ mod charts;
 mod cursor;
 mod droplets;
 mod graph;
+mod headline;
 mod lanes;
 pub mod live;
 mod moment;
@@ -28,11 +29,12 @@ pub use droplets::{
     ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address,
 };
 pub use graph::Curve;
+pub use headline::{draw_headline, draw_news, draw_news_with, fit_news, headline_rows};
 pub use lanes::lanes_within;
 pub use moment::{draw_moment, final_log_lines, sample_near};
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
-pub use progress::{RunningOperation, operation_summary};
+pub use progress::{RunningOperation, release_clock};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Margin, Rect};
 use ratatui::style::{Color, Modifier, Style, Stylize};
@@ -43,7 +45,7 @@ use ratatui::widgets::{
 };
 pub use selection::RowSelection;
 pub use sparkline::draw_cpu_sparkline;
-pub use story::draw_story;
+pub use story::{awaits_metrics, draw_story};
 pub use timeline::Timeline;
 use unicode_width::UnicodeWidthStr;
 pub use value::Value;

@@ -21,6 +21,8 @@ pub struct Outlook {
     pub cause: Option<String>,
     /// Whether the number of droplets is expected to stay.
     pub is_steady: bool,
+    /// Whether the cluster needs another number of droplets than autoscaling may give it.
+    pub is_held: bool,
 }
 
 impl Outlook {
@@ -54,7 +56,7 @@ impl Outlook {
     }
 
     fn changing(title: String, style: Style, reason: String) -> Self {
-        Self { title, style, reason, cause: None, is_steady: false }
+        Self { title, style, reason, cause: None, is_steady: false, is_held: false }
     }
 
     fn without_change(decision: &Decision, context: &Context) -> Self {
@@ -62,7 +64,11 @@ impl Outlook {
         let explanation = cluster.explanation(decision);
         let reason = context.sentence(&explanation.cause);
         if let Some(droplets) = explanation.keeps {
-            return Self::changing(format!("Keeping {droplets}"), context.theme().capacity, reason);
+            let title = format!("Keeping {droplets}");
+            return Self {
+                is_held: true,
+                ..Self::changing(title, context.theme().capacity, reason)
+            };
         }
 
         if Autoscaling::of(cluster).is_on()
@@ -86,7 +92,9 @@ impl Outlook {
             _ => (describe_need(decision), theme.warning),
         };
         let cause = context.sentence(&context.cluster.why(decision));
-        Self { cause: Some(cause), ..Self::changing(title, style, context.sentence(obstacle)) }
+        let is_held = decision.wanted == ScalingAction::Up || decision.target().is_some();
+        let outlook = Self::changing(title, style, context.sentence(obstacle));
+        Self { cause: Some(cause), is_steady: !is_held, is_held, ..outlook }
     }
 }
 

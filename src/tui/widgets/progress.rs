@@ -2,6 +2,7 @@
 //! time.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ratatui::style::Stylize;
@@ -13,9 +14,10 @@ use crate::control::scaling::{
 };
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    Droplet, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
+    Droplet, DropletId, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
 };
-use crate::model::policy::ScalingAction;
+use crate::model::policy::{Explanation, ScalingAction};
+use crate::model::release::Rollout;
 use crate::tui::Theme;
 use crate::tui::format::clock;
 use crate::tui::view::Context;
@@ -24,6 +26,7 @@ pub struct RunningOperation<'a> {
     pub state: Cow<'a, OperationState>,
     /// Who does what.
     pub title: String,
+    pub is_release_step: bool,
 }
 
 impl<'a> RunningOperation<'a> {
@@ -33,14 +36,15 @@ impl<'a> RunningOperation<'a> {
             return Self::find_elsewhere(context);
         };
 
+        let is_release_step = operation.kind.id().is_release_step();
         let mut title = operation.kind.activity.to_owned();
-        if operation.kind.id().is_release_step()
+        if is_release_step
             && let Some(observation) = &context.cluster.observation
             && let Some(release) = describe_release(observation)
         {
             title = release;
         }
-        Some(Self { state: Cow::Borrowed(operation), title })
+        Some(Self { state: Cow::Borrowed(operation), title, is_release_step })
     }
 
     /// Returns the operation of another machine.
@@ -52,12 +56,33 @@ impl<'a> RunningOperation<'a> {
 
         let machine = lock.host.clone().unwrap_or_else(|| "Another machine".to_owned());
         let state = reconstruct(lock, &observation.members);
-        let activity = match (release_activity(&state, observation), state.kind.direction) {
+        let of_release = release_activity(&state, observation);
+        let is_release_step = of_release.is_some();
+        let activity = match (of_release, state.kind.direction) {
             (Some(activity), _) => activity,
             (None, ScalingAction::NoChange) => "working on this cluster".to_owned(),
             (None, _) => state.kind.activity.to_lowercase(),
         };
-        Some(Self { state: Cow::Owned(state), title: format!("{machine} is {activity}") })
+        Some(Self {
+            state: Cow::Owned(state),
+            title: format!("{machine} is {activity}"),
+            is_release_step,
+        })
+    }
+
+    /// Returns how many droplets serve now, and how many will afterwards, if that differs.
+    pub fn counts(&self, context: &Context) -> Option<[usize; 2]> {
+        let observation = context.cluster.observation.as_ref()?;
+        let serving = observation.serving().count();
+        let moved: BTreeSet<DropletId> = self.state.droplets().collect();
+        let others =
+            observation.serving().filter(|member| !moved.contains(&member.droplet.id)).count();
+        let expected = match self.state.kind.direction {
+            ScalingAction::Up => others + self.state.clones.len(),
+            ScalingAction::Down => others,
+            ScalingAction::NoChange => serving,
+        };
+        (expected != serving).then_some([serving, expected])
     }
 
     /// Returns why it was started. The values in that are older than those on the screen, so this
@@ -68,7 +93,8 @@ impl<'a> RunningOperation<'a> {
             // The title says it all.
             _ if self.state.kind.id().is_of_release() => String::new(),
             reason => {
-                format!("{reason} (at {})", clock(self.state.started_at, &context.options.zone))
+                let cause = Explanation::without_counts(reason);
+                format!("{cause} (at {})", clock(self.state.started_at, &context.options.zone))
             }
         }
     }
@@ -104,8 +130,13 @@ impl<'a> RunningOperation<'a> {
         lines
     }
 
-    /// Returns how long it has taken, and how long it usually takes: `8s of about 14s`.
+    /// Returns how long it has taken, and how long it usually takes: `8s of about 14s`. A step of a
+    /// release has the clock of the release instead.
     pub fn time(&self, context: &Context) -> String {
+        if self.is_release_step {
+            return release_clock(context).unwrap_or_default();
+        }
+
         let kind = self.state.kind;
         let timing = &context.cluster.spec.timing;
         let expected = kind.expected_duration(timing);
@@ -132,22 +163,15 @@ impl SameStep {
     }
 }
 
-/// Returns what is running and what is waiting, for pages that are about something else.
-pub fn operation_summary(context: &Context) -> Vec<Line<'static>> {
-    let mut lines = Vec::new();
-    if let Some(running) = RunningOperation::find(context) {
-        let title = Span::styled(running.title.clone(), context.theme().capacity).bold();
-        lines.push(Line::from(vec![title, format!("  {}", running.time(context)).into()]));
-        for mut steps in running.steps(context) {
-            steps.spans.insert(0, "  ".into());
-            lines.push(steps);
-        }
+/// Returns how long the running release still takes: `about 6m left`.
+pub fn release_clock(context: &Context) -> Option<String> {
+    let cluster = context.cluster;
+    let observation = cluster.observation.as_ref()?;
+    if observation.release.as_ref()?.state == ReleaseState::Rejected {
+        return None;
     }
-    if let Some(waiting) = waiting_change(context) {
-        // It comes before the steps, which a small terminal may cut off.
-        lines.insert(lines.len().min(1), waiting);
-    }
-    lines
+    let left = Rollout::running(observation, &cluster.spec, &cluster.policy)?.time_left();
+    (!left.is_zero()).then(|| format!("about {} left", format_duration(left)))
 }
 
 /// Describes the confirmed number of droplets that has not started, and how to change it.

@@ -18,10 +18,19 @@ const USUAL_COUNT: usize = 5;
 /// Of two rows, the upper one has this many charts.
 const FIRST_ROW: usize = 2;
 
-/// Returns the charts, the most important first.
+/// Returns the charts, the most important first. A metric with a problem takes the place of another
+/// one, so that no chart changes its size.
 fn subjects(context: &Context) -> Vec<ChartSubject> {
+    let findings = context.cluster.findings.iter();
+    let with_problems: Vec<Metric> = findings.filter_map(|finding| finding.kind.metric()).collect();
+    let mut subjects = subjects_with(&with_problems, context);
+    subjects.truncate(subjects_with(&[], context).len());
+    subjects
+}
+
+fn subjects_with(with_problems: &[Metric], context: &Context) -> Vec<ChartSubject> {
     let mut subjects = Vec::new();
-    for subject in essential_subjects(context) {
+    for subject in essential_subjects(with_problems, context) {
         if !subjects.contains(&subject) {
             subjects.push(subject);
         }
@@ -39,7 +48,7 @@ fn subjects(context: &Context) -> Vec<ChartSubject> {
 }
 
 /// Returns the droplet count, the metrics that decide or have a problem, and the traffic.
-fn essential_subjects(context: &Context) -> Vec<ChartSubject> {
+fn essential_subjects(with_problems: &[Metric], context: &Context) -> Vec<ChartSubject> {
     let cluster = context.cluster;
     let mut subjects = Vec::new();
     // Only load balancers and pools know how many droplets they had.
@@ -51,16 +60,30 @@ fn essential_subjects(context: &Context) -> Vec<ChartSubject> {
     let mut metrics: Vec<Metric> = cluster.policy.metrics().collect();
     // CPU comes first.
     metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
-    metrics.extend(cluster.findings.iter().filter_map(|finding| finding.kind.metric()));
+    metrics.extend(with_problems);
 
     subjects.extend(metrics.into_iter().map(ChartSubject::Metric));
-    subjects.extend(ChartSubject::traffic(context));
+    subjects.extend(traffic(context));
     subjects
+}
+
+/// Returns true until a cluster with a load balancer has metrics. Their charts have places already.
+pub fn awaits_metrics(context: &Context) -> bool {
+    context.cluster.history.cluster.is_empty() && context.cluster.spec.has_load_balancer()
+}
+
+fn traffic(context: &Context) -> Option<ChartSubject> {
+    if awaits_metrics(context) {
+        return Some(ChartSubject::Total(Metric::Requests));
+    }
+    ChartSubject::traffic(context)
 }
 
 fn add_if_known(subjects: &mut Vec<ChartSubject>, metric: Metric, context: &Context) {
     let subject = ChartSubject::Metric(metric);
-    if value::series(context.cluster, metric, None).is_some() && !subjects.contains(&subject) {
+    let is_known =
+        awaits_metrics(context) || value::series(context.cluster, metric, None).is_some();
+    if is_known && !subjects.contains(&subject) {
         subjects.push(subject);
     }
 }
@@ -98,7 +121,7 @@ fn arrange(
 ) -> Vec<ChartSubject> {
     subjects.truncate(max_count);
 
-    let traffic = ChartSubject::traffic(context);
+    let traffic = traffic(context);
     subjects.stable_sort_by_key(|subject| match subject {
         _ if Some(*subject) == traffic => 0,
         ChartSubject::Droplets => 1,

@@ -167,3 +167,23 @@ fn every_tab_shows_the_steps_and_what_is_waiting() {
         screen.expect("Next: delete web001  d changes or withdraws it");
     }
 }
+
+#[test]
+fn scaling_by_hand_says_from_how_many_droplets_to_how_many() {
+    let mut screen = small(Fixture::new(3).scaling_up());
+    screen.update(|state| {
+        let operation = Arc::make_mut(state.clusters[0].operation.as_mut().unwrap());
+        "requested by hand".clone_into(&mut operation.reason);
+    });
+    assert!(row(&screen, 1).starts_with("Scaling up 3 → 4  Requested by"), "{}", screen.text());
+    screen.expect("╭ Droplets 3 → 4");
+}
+
+#[test]
+fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
+    let mut screen = small(Fixture::new(3).api_down());
+    screen.keys(" ");
+    assert!(row(&screen, 0).contains("p Live T Logs e Events R Release w Why ✗ API failing"));
+    screen.expect("FROZEN");
+    screen.expect("data from 2m ago");
+}

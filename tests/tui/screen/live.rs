@@ -241,7 +241,7 @@ fn a_healthy_cluster_has_nothing_odd_in_any_second() {
     screen.keys("p");
     for second in 0..100 {
         play(&mut screen, second..second + 1, ordinary);
-        assert!(first_line(&screen).starts_with("╭ CPU "), "{}", screen.text());
+        assert!(first_line(&screen).starts_with("No change"), "{}", screen.text());
         screen.expect_absent("only on");
         screen.expect_absent("not on");
     }
@@ -266,7 +266,7 @@ fn a_droplet_that_has_just_joined_makes_no_other_one_odd() {
         story.uptime_s = if is_new { 201 } else { 90_000 };
         story.run("puma", if is_new { 3.0 } else { 80.0 }, -200);
     });
-    assert!(first_line(&screen).starts_with("╭ CPU "), "{}", screen.text());
+    assert!(first_line(&screen).starts_with("No change"), "{}", screen.text());
 }
 
 #[test]

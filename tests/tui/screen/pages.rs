@@ -262,7 +262,8 @@ fn the_odd_droplets_are_at_the_top_of_the_list() {
         screen
             .text()
             .lines()
-            .skip(3)
+            .skip_while(|line| !line.contains("NAME"))
+            .skip(1)
             .take(3)
             .map(|line| line.split_whitespace().nth(1).unwrap().to_owned())
             .collect()

@@ -185,6 +185,10 @@ fn split_list_and_foot(area: Rect, row_count: u16, min_foot_height: u16) -> [Rec
 }
 
 impl View for AccountPage {
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
+    }
+
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Open, "open"),

@@ -17,6 +17,9 @@ use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{RowSelection, draw_story, heading, indented, rows_of};
 
+/// The rows at least for the summary, the titles, and the news of the selected cluster.
+const TEXT_ROWS: u16 = 9;
+
 pub struct ClustersPage {
     selection: RowSelection,
 }
@@ -48,12 +51,12 @@ fn contexts<'a>(context: &Context<'a>) -> Vec<Context<'a>> {
     clusters.map(|cluster| Context { cluster, live: None, recorded: None, ..*context }).collect()
 }
 
-fn draw_selected(frame: &mut Frame, area: Rect, page: Rect, cluster: &Context) {
-    let lines = text::activity(cluster, page);
-    let height = Constraint::Length(rows_of(&lines).saturating_add(1));
-    let [activity, charts] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
+fn draw_selected(frame: &mut Frame, area: Rect, chart_rows: u16, cluster: &Context) {
+    let [activity, charts] =
+        Layout::vertical([Constraint::Fill(1), Constraint::Length(chart_rows)]).areas(area);
 
     let block = heading(cluster.theme(), cluster.cluster.spec.name.as_str().bold());
+    let lines = text::activity(cluster, block.inner(indented(activity)));
     frame.render_widget(Paragraph::new(lines).block(block), indented(activity));
     draw_story(frame, charts, cluster);
 }
@@ -122,10 +125,11 @@ impl View for ClustersPage {
         let page = indented(area);
         let summary = text::summary(context, &clusters, page);
         // A long list scrolls, so that the selected cluster keeps some room.
+        let list_rows = rows_of(&ids).min(area.height * 2 / 5);
         let [top, header, list, below] = Layout::vertical([
             Constraint::Length(rows_of(&summary).min(area.height / 2)),
             Constraint::Length(1),
-            Constraint::Length(rows_of(&ids).min(area.height * 2 / 5)),
+            Constraint::Length(list_rows),
             Constraint::Fill(1),
         ])
         .areas(area);
@@ -133,6 +137,10 @@ impl View for ClustersPage {
         frame.render_widget(Paragraph::new(summary), indented(top));
         let rows = self.selection.place(frame, indented(list), context, &ids);
         table::draw(frame, indented(header), &rows, &clusters, selected);
-        draw_selected(frame, below, page, &clusters[selected]);
+
+        // The texts share a part of the page, so that they never resize the charts.
+        let text_rows = (area.height / 4).max(TEXT_ROWS);
+        let chart_rows = area.height.saturating_sub(list_rows + text_rows);
+        draw_selected(frame, below, chart_rows, &clusters[selected]);
     }
 }

@@ -11,7 +11,7 @@ use crate::model::findings::Level;
 use crate::tui::format::monthly;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
-use crate::tui::widgets::{Autoscaler, wrap};
+use crate::tui::widgets::{Autoscaler, fit_news, wrap};
 use crate::util::sort::Sort;
 
 /// The most rows for each text, as a part of the page.
@@ -29,14 +29,8 @@ pub fn summary(context: &Context, clusters: &[Context], page: Rect) -> Vec<Line<
 }
 
 /// Returns what the autoscaler of a cluster is doing and why, and the cluster's problems.
-pub fn activity(cluster: &Context, page: Rect) -> Vec<Line<'static>> {
-    let mut autoscaler = Autoscaler::new(cluster);
-    let problems = std::mem::take(&mut autoscaler.problems);
-
-    let mut lines = wrap(&autoscaler.headline(page.width), page.width);
-    lines.extend(autoscaler.body(page.width));
-    lines.extend(whole_problems(&problems, cluster, page));
-    lines
+pub fn activity(cluster: &Context, area: Rect) -> Vec<Line<'static>> {
+    fit_news(&Autoscaler::new(cluster).news(area.width), area, cluster)
 }
 
 fn inventory(clusters: &[Context]) -> Line<'static> {

@@ -6,7 +6,6 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Paragraph;
 use serde_json::json;
 
 use super::logs::LogTail;
@@ -23,8 +22,8 @@ use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Settings, View};
 use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints};
 use crate::tui::widgets::{
-    Charts, draw_programs, droplet_metrics, indented, panel, public_address, rows_of, scrollbar,
-    scrolled_text, value, wrap,
+    Charts, draw_news_with, draw_programs, droplet_metrics, headline_rows, panel, public_address,
+    scrollbar, scrolled_text, value,
 };
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -101,7 +100,7 @@ impl DropletPage {
     }
 
     /// Returns what is wrong with the droplet, for the top of the page.
-    fn headline(&self, context: &Context, width: u16) -> Vec<Line<'static>> {
+    fn headline(&self, context: &Context) -> Vec<Line<'static>> {
         let mut lines = notices(context, Some(self.id), MAX_NOTICES);
         // Findings only describe the present.
         if context.past().is_none() {
@@ -123,7 +122,7 @@ impl DropletPage {
                 lines.push(Line::from(vec![symbol, context.complete(&text).into()]));
             }
         }
-        lines.iter().flat_map(|line| wrap(line, width)).collect()
+        lines
     }
 
     fn is_possible(&self, change: &Change, context: &Context) -> bool {
@@ -203,6 +202,10 @@ fn live_sample<'a>(context: &Context<'a>, member: &Member) -> Option<&'a LiveSam
 }
 
 impl View for DropletPage {
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
+    }
+
     fn title(&self, context: &Context) -> Option<String> {
         Some(self.member(context)?.droplet.name.clone())
     }
@@ -309,11 +312,8 @@ impl View for DropletPage {
         let Some(member) = self.member(context) else { return };
         let sample = if self.shows_history { None } else { live_sample(context, member) };
 
-        let headline = self.headline(context, indented(area).width);
-        let headline_height = Constraint::Length(rows_of(&headline).min(area.height / 3));
-        let [top, below_headline] =
-            Layout::vertical([headline_height, Constraint::Fill(1)]).areas(area);
-        frame.render_widget(Paragraph::new(headline), indented(top));
+        let below_headline =
+            draw_news_with(frame, area, context, headline_rows(area), self.headline(context));
 
         let is_replay = context.live.is_some_and(Live::is_recorded);
         let has_logs = sample.is_some() && !is_replay && area.height >= MIN_HEIGHT_WITH_LOGS;

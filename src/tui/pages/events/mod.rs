@@ -29,7 +29,7 @@ use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::report::markdown;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{
-    RowSelection, Timeline, draw_moment, indented, note, panel, rows_of, sample_near, wrap,
+    RowSelection, Timeline, draw_moment, draw_news_with, note, panel, sample_near, wrap,
 };
 use crate::util::advice::add_flags;
 use crate::util::text::contains_ignoring_case;
@@ -84,7 +84,7 @@ const MIN_HEIGHT: u16 = 17;
 const TALL: u16 = 32;
 
 const MIN_HEIGHT_WITH_BORDER: u16 = 7;
-const MAX_HEADLINE_ROWS: u16 = 4;
+const HEADLINE_ROWS: u16 = 4;
 
 /// From this width on, a droplet is shown beside the events.
 const WIDE: u16 = 110;
@@ -289,22 +289,17 @@ impl EventsPage {
 
     /// Draws all but the list of events, and returns its area.
     fn draw_around(&mut self, frame: &mut Frame, area: Rect, context: &Context) -> Rect {
-        let text = match headline(context, self.incident(context)) {
-            Some(line) => wrap(&line, indented(area).width),
-            None => Vec::new(),
-        };
-        let text_height = rows_of(&text).min(MAX_HEADLINE_ROWS);
+        let text = Vec::from_iter(headline(context, self.incident(context)));
+        let rest = draw_news_with(frame, area, context, HEADLINE_ROWS, text);
 
         let cursor = self.cursor(context);
         self.timeline.show(context, cursor);
-        let max_timeline_height = Self::max_timeline_height(area.height, text_height);
+        let max_timeline_height = Self::max_timeline_height(area.height, HEADLINE_ROWS);
         let heights = [
-            Constraint::Length(text_height),
             Constraint::Length(self.timeline.height(context, max_timeline_height)),
             Constraint::Fill(1),
         ];
-        let [top, timeline, below] = Layout::vertical(heights).areas(area);
-        frame.render_widget(Paragraph::new(text), indented(top));
+        let [timeline, below] = Layout::vertical(heights).areas(rest);
 
         let subject = self.subject(context);
         let marked = match subject {
@@ -356,6 +351,10 @@ impl EventsPage {
 }
 
 impl View for EventsPage {
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
+    }
+
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let has_final_logs =
             self.log_scope(context).droplet.is_some_and(|id| context.final_logs(id).is_some());

@@ -5,7 +5,6 @@ mod time_bar;
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::widgets::Paragraph;
 
 use super::droplets::DropletList;
 use crate::config::keymap::KeyAction;
@@ -17,12 +16,14 @@ use crate::tui::widgets::live::{
     describe_coverage, draw_chart, move_in_time, notices, time_hints, zoom,
 };
 use crate::tui::widgets::{
-    ColumnSet, DropletTable, PanelGrid, draw_program_totals, indented, rows_of,
+    ColumnSet, DropletTable, PanelGrid, draw_news_with, draw_program_totals, headline_rows,
 };
 
 /// From this width on, the programs are beside the rows.
 const WIDE: u16 = 170;
 const PROGRAMS_WIDTH: u16 = 80;
+
+const MIN_CHART_ROWS: u16 = 5;
 
 /// The charts of the cluster, each with the width of the page from which on it is shown.
 const CHARTS: [(Gauge, u16); 4] =
@@ -75,6 +76,10 @@ impl LivePage {
 }
 
 impl View for LivePage {
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
+    }
+
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let mut hints = self.time_hints(context);
         if context.state.demo {
@@ -131,11 +136,14 @@ impl View for LivePage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        // Notices take their rows from the charts, so that the droplets stay where they are.
-        let top_height = Constraint::Length((area.height / 4 + 1).min(12));
-        let [top, bar, rest] =
-            Layout::vertical([top_height, Constraint::Length(1), Constraint::Fill(1)]).areas(area);
-        draw_top(frame, top, context);
+        let rows = headline_rows(area);
+        let below = draw_news_with(frame, area, context, rows, notices(context, None, rows.into()));
+
+        let has_charts = below.height >= 3 * MIN_CHART_ROWS;
+        let chart_rows = if has_charts { (below.height / 5).clamp(MIN_CHART_ROWS, 8) } else { 0 };
+        let heights = [Constraint::Length(chart_rows), Constraint::Length(1), Constraint::Fill(1)];
+        let [charts, bar, rest] = Layout::vertical(heights).areas(below);
+        draw_charts(frame, charts, context);
 
         let table = DropletTable::new(context).with_columns(ColumnSet::Live);
         let min_program_rows = if rest.height < 12 { 0 } else { (rest.height / 4).max(5) };
@@ -171,20 +179,12 @@ impl View for LivePage {
     }
 }
 
-fn draw_top(frame: &mut Frame, area: Rect, context: &Context) {
-    const MIN_CHART_ROWS: u16 = 4;
-
-    let max_notices = area.height.saturating_sub(MIN_CHART_ROWS).clamp(1, 3);
-    let lines = notices(context, None, max_notices.into());
-    let height = Constraint::Length(rows_of(&lines));
-    let [text, charts] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
-    frame.render_widget(Paragraph::new(lines), indented(text));
-
+fn draw_charts(frame: &mut Frame, area: Rect, context: &Context) {
     let gauges = || {
         CHARTS.into_iter().filter(|(_, min_width)| area.width >= *min_width).map(|(gauge, _)| gauge)
     };
     let widths = gauges().map(|gauge| Constraint::Fill(if gauge == Gauge::Cpu { 3 } else { 2 }));
-    for (gauge, place) in gauges().zip(Layout::horizontal(widths).split(charts).iter()) {
+    for (gauge, place) in gauges().zip(Layout::horizontal(widths).split(area).iter()) {
         draw_chart(
             frame,
             *place,

@@ -25,8 +25,8 @@ use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{
-    ChartSubject, Charts, RunningOperation, final_log_lines, indented, note, panel, rows_of, value,
-    wrap,
+    Autoscaler, ChartSubject, Charts, awaits_metrics, draw_headline, final_log_lines,
+    headline_rows, indented, note, panel, rows_of, value, wrap,
 };
 
 const VERSION_WIDTH: usize = 18;
@@ -138,13 +138,9 @@ impl<'a> Comparison<'a> {
             return;
         }
 
-        let running: Vec<_> = [&self.old, &self.new]
-            .into_iter()
-            .filter(|version| !version.clones.is_empty())
-            .collect();
-        let places = Layout::horizontal(vec![Constraint::Fill(1); running.len() + 1]).split(area);
+        let places = Layout::horizontal([Constraint::Fill(1); 3]).split(area);
         charts.draw(frame, places[0], ChartSubject::Droplets);
-        for (version, place) in running.into_iter().zip(&places[1..]) {
+        for (version, place) in [&self.old, &self.new].into_iter().zip(&places[1..]) {
             charts.mean(
                 frame,
                 *place,
@@ -252,18 +248,17 @@ impl<'a> Comparison<'a> {
         self.versions()
     }
 
+    fn headline(&self) -> [Line<'static>; 2] {
+        [Line::from(vec![self.title(), "  ".into(), self.sentence()]), self.steps()]
+    }
+
     fn draw(&self, frame: &mut Frame, area: Rect) {
-        let title = Line::from(vec![self.title(), "  ".into(), self.sentence()]);
-        let mut headline = wrap(&title, indented(area).width);
-        headline.push(self.steps());
         let evidence = self.best_evidence(area);
         let lanes = self.lanes();
         let releases = self.releases();
 
-        let areas =
-            Areas::new(area, &headline, evidence.as_ref(), rows_of(&lanes), rows_of(&releases));
+        let areas = Areas::new(area, evidence.as_ref(), rows_of(&lanes), rows_of(&releases));
 
-        frame.render_widget(Paragraph::new(headline), indented(areas.headline));
         self.draw_charts(frame, areas.charts);
         self.draw_lanes(frame, areas.lanes, &lanes);
         self.draw_releases(frame, areas.releases, releases);
@@ -295,7 +290,6 @@ struct Evidence {
 
 /// Where the parts of the page are drawn.
 struct Areas {
-    headline: Rect,
     charts: Rect,
     lanes: Rect,
     releases: Rect,
@@ -303,75 +297,50 @@ struct Areas {
 }
 
 impl Areas {
-    /// The headline and the evidence get their rows first. The other parts share the rest.
+    /// The charts and the evidence get their rows first. The lists share the rest.
     fn new(
         page: Rect,
-        headline_lines: &[Line],
         shown_evidence: Option<&Evidence>,
         lane_count: u16,
         release_count: u16,
     ) -> Self {
-        let headline_rows = rows_of(headline_lines);
+        let chart_rows = chart_rows(page);
         let max_evidence_rows = page.height / 3 + 1;
         let evidence_rows = match shown_evidence {
             Some(Evidence { lines, .. }) => (rows_of(lines) + BORDER_ROWS).min(max_evidence_rows),
             None => 0,
         };
+        let list_rows = page.height.saturating_sub(chart_rows + evidence_rows);
 
-        let is_wide = page.width >= WIDE;
-        let free_rows = page.height.saturating_sub(headline_rows + evidence_rows);
-        let shares = share_rows(free_rows, lane_count, release_count, is_wide);
-        let list_rows = shares.lanes + shares.releases;
-
-        let heights = [headline_rows, shares.charts, list_rows, evidence_rows];
-        let [headline, charts, lists, evidence] =
+        let heights = [chart_rows, list_rows, evidence_rows];
+        let [charts, lists, evidence] =
             Layout::vertical(heights.map(Constraint::Length)).areas(page);
-        let [lanes, releases] = if is_wide {
+        let [lanes, releases] = if page.width >= WIDE {
             Layout::horizontal([Constraint::Fill(1); 2]).areas(lists)
         } else {
-            Layout::vertical([shares.lanes, shares.releases].map(Constraint::Length)).areas(lists)
+            let releases =
+                Constraint::Length(rows_for_releases(list_rows, lane_count, release_count));
+            Layout::vertical([Constraint::Fill(1), releases]).areas(lists)
         };
-        Self { headline, charts, lanes, releases, evidence }
+        Self { charts, lanes, releases, evidence }
     }
 }
 
-struct Heights {
-    charts: u16,
-    lanes: u16,
-    releases: u16,
-}
-
-/// Divides rows among the charts, the droplets and the releases. If these are side by side, the
-/// releases need none of their own.
-fn share_rows(free_rows: u16, lane_count: u16, release_count: u16, is_wide: bool) -> Heights {
-    let release_rows = if is_wide { 0 } else { rows_for_releases(free_rows, release_count) };
-
-    let wanted_lanes = if is_wide { lane_count.max(release_count + 1) } else { lane_count };
-    let lane_rows = rows_for_lanes(free_rows - release_rows, wanted_lanes);
-
-    let rows_left = free_rows - release_rows - lane_rows;
-    let chart_rows = if rows_left >= MIN_CHART { rows_left } else { 0 };
-    Heights { charts: chart_rows, lanes: lane_rows, releases: release_rows }
+/// Returns the height of the charts, which depends on nothing but the terminal.
+fn chart_rows(page: Rect) -> u16 {
+    if page.height < 2 * MIN_CHART { 0 } else { (page.height * 2 / 5 - 1).max(MIN_CHART) }
 }
 
 /// In a small terminal, earlier releases get no rows, because the droplets matter more.
-fn rows_for_releases(free_rows: u16, release_count: u16) -> u16 {
+fn rows_for_releases(list_rows: u16, lane_count: u16, release_count: u16) -> u16 {
     const THREE_LANES: u16 = 3 + BORDER_ROWS;
+    const ONE_RELEASE: u16 = 1 + BORDER_ROWS;
 
-    let listed_count = release_count.min(free_rows / 8).max(1);
-    let wanted_rows = listed_count + BORDER_ROWS;
-    let fits = free_rows >= MIN_CHART + THREE_LANES + wanted_rows;
-    if fits { wanted_rows } else { 0 }
-}
-
-/// If charts fit as well, the droplets get at most three fifths of the rows.
-fn rows_for_lanes(free_rows: u16, lane_count: u16) -> u16 {
-    const ONE_LANE: u16 = 1 + BORDER_ROWS;
-
-    let charts_fit = free_rows >= MIN_CHART + ONE_LANE;
-    let max_rows =
-        if charts_fit { (free_rows * 3 / 5).min(free_rows - MIN_CHART) } else { free_rows };
-    lane_count.saturating_add(BORDER_ROWS).min(max_rows)
+    if list_rows < THREE_LANES + ONE_RELEASE {
+        return 0;
+    }
+    let spare_rows = list_rows.saturating_sub(lane_count.saturating_add(BORDER_ROWS));
+    release_count.saturating_add(BORDER_ROWS).min(spare_rows).max(ONE_RELEASE)
 }
 
 /// Shortens lines that end with a result and a machine. The machine is dropped first. Then the
@@ -435,7 +404,8 @@ fn draw_responses(
     canary: Option<&Trial>,
 ) -> bool {
     let is_known = |metric: &Metric| {
-        value::series(context.cluster, *metric, None).is_some_and(|series| !series.is_empty())
+        let series = value::series(context.cluster, *metric, None);
+        awaits_metrics(context) || series.is_some_and(|series| !series.is_empty())
     };
     let metrics: Vec<Metric> =
         [Metric::Errors, Metric::ResponseTime].into_iter().filter(is_known).collect();
@@ -448,10 +418,8 @@ fn draw_responses(
 }
 
 impl View for ReleasePage {
-    fn shows_operation(&self, context: &Context) -> bool {
-        let running = RunningOperation::find(context);
-        let is_of_release = running.is_some_and(|running| running.state.kind.id().is_of_release());
-        is_of_release && context.cluster.waiting_resize().is_none()
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
     }
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
@@ -467,24 +435,43 @@ impl View for ReleasePage {
         None
     }
 
-    fn draw(&mut self, frame: &mut Frame, mut area: Rect, context: &Context) {
-        if let Some(name) = context.cluster.awaited_snapshot() {
-            let theme = context.theme();
-            let mut spans =
-                vec![Span::styled(format!("Taking snapshot {name}  "), theme.capacity).bold()];
-            spans.extend(first_steps(theme, 0, Progress::Running));
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let comparison = Comparison::new(*context);
+        let lines = headline(comparison.as_ref(), context);
+        let autoscaler = Autoscaler::new(context);
+        let width = indented(area).width;
 
-            let [top, rest] =
-                Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
-            frame.render_widget(Line::from(spans), indented(top));
-            area = rest;
-        }
+        let is_running = comparison.as_ref().is_some_and(Comparison::is_running);
+        let news = if is_running || context.cluster.awaited_snapshot().is_some() {
+            autoscaler.news_around(lines, width)
+        } else {
+            [autoscaler.urgent_news(width), lines].concat()
+        };
+        // The steps have a row of their own.
+        let rest = draw_headline(frame, area, context, headline_rows(area) + 1, &news);
 
-        match Comparison::new(*context) {
-            Some(comparison) => comparison.draw(frame, area),
-            None => draw_before_first(frame, area, context),
+        match comparison {
+            Some(comparison) => comparison.draw(frame, rest),
+            None => draw_before_first(frame, rest, context),
         }
     }
+}
+
+fn headline(comparison: Option<&Comparison>, context: &Context) -> Vec<Line<'static>> {
+    let theme = context.theme();
+    if let Some(name) = context.cluster.awaited_snapshot() {
+        let title = Span::styled(format!("Taking snapshot {name}"), theme.capacity).bold();
+        return vec![title.into(), first_steps(theme, 0, Progress::Running).into()];
+    }
+    if let Some(comparison) = comparison {
+        return comparison.headline().into();
+    }
+
+    let key = context.first_key(KeyContext::Page, KeyAction::NewRelease);
+    let how = format!(
+        "Press {key} to try a snapshot on one new droplet. If it works, it replaces all clones."
+    );
+    vec!["No version has been released yet.".bold().into(), how.into()]
 }
 
 fn snapshot_lines(context: &Context) -> Vec<Line<'static>> {
@@ -499,21 +486,8 @@ fn snapshot_lines(context: &Context) -> Vec<Line<'static>> {
 
 /// Draws what a release would be compared with, and what could be released.
 fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
-    let key = context.first_key(KeyContext::Page, KeyAction::NewRelease);
-    let how = format!(
-        "Press {key} to try a snapshot on one new droplet. If it works, it replaces all clones."
-    );
-    let lines = ["No version has been released yet.".bold().into(), how.into()];
-    let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, indented(area).width)).collect();
-
-    let heights = [
-        Constraint::Length(rows_of(&lines)),
-        Constraint::Length(area.height / 2),
-        Constraint::Fill(1),
-    ];
-    let [text, charts, list] = Layout::vertical(heights).areas(area);
-    frame.render_widget(Paragraph::new(lines), indented(text));
-
+    let [charts, list] =
+        Layout::vertical([Constraint::Length(chart_rows(area)), Constraint::Fill(1)]).areas(area);
     let has_charts = draw_responses(frame, charts, context, Charts::new(context), None);
     let list = if has_charts { list } else { charts.union(list) };
     frame.render_widget(

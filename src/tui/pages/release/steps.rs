@@ -11,10 +11,10 @@ use crate::model::cluster::{
     Health, Member, ReleaseFailure, ReleaseKind, ReleaseState, Verdict, format_duration, plural,
 };
 use crate::model::release::{
-    NextStep, ReleaseProgress, Rollout, Waiting, command_to_retire_base, is_replaceable,
+    NextStep, ReleaseProgress, Waiting, command_to_retire_base, is_replaceable,
 };
 use crate::tui::Theme;
-use crate::tui::widgets::RunningOperation;
+use crate::tui::widgets::{RunningOperation, release_clock};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
@@ -204,15 +204,15 @@ impl Comparison<'_> {
     /// Returns the steps, and how long the release has taken or will take.
     pub fn steps(&self) -> Line<'static> {
         let theme = self.context.theme();
-        let (mut steps, time_left) = if self.record.kind == ReleaseKind::Repair {
-            (vec![self.last_step("outdated clones replaced")], Duration::ZERO)
+        let mut steps = if self.record.kind == ReleaseKind::Repair {
+            vec![self.last_step("outdated clones replaced")]
         } else if self.release.state == ReleaseState::Rejected {
-            (self.rollback_steps(), Duration::ZERO)
+            self.rollback_steps()
         } else {
-            (self.forward_steps(), self.time_left())
+            self.forward_steps()
         };
 
-        if let Some(time) = self.describe_time(time_left) {
+        if let Some(time) = self.describe_time() {
             steps.push(Span::styled(time, theme.label));
         }
         steps.into()
@@ -233,15 +233,9 @@ impl Comparison<'_> {
         steps
     }
 
-    fn time_left(&self) -> Duration {
-        let cluster = self.context.cluster;
-        let rollout = Rollout::running(self.observation, &cluster.spec, &cluster.policy);
-        rollout.map_or(Duration::ZERO, |rollout| rollout.time_left())
-    }
-
-    fn describe_time(&self, time_left: Duration) -> Option<String> {
-        if !time_left.is_zero() {
-            return Some(format!("about {} left", format_duration(time_left)));
+    fn describe_time(&self) -> Option<String> {
+        if self.is_running() {
+            return release_clock(&self.context);
         }
 
         let total = match self.record.minutes? {

@@ -19,11 +19,13 @@ use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::plural;
 use crate::model::policy::{Decision, Reason, Rule, ScalingAction};
 use crate::tui::export::Records;
+use crate::tui::harm::Harm;
 use crate::tui::overlays::auto_hint;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{
-    Autoscaler, Charts, TimeCursor, indented, note, panel, rows_of, scrollbar, wrap,
+    Autoscaler, Charts, TimeCursor, draw_headline, headline_rows, indented, note, panel, rows_of,
+    scrollbar, wrap,
 };
 
 /// From this width on, two panels are in a row.
@@ -35,6 +37,7 @@ const AROUND_TEXT: u16 = 4;
 /// The rows of the chart at least, and those of a page that has room for it.
 const MIN_CHART: u16 = 7;
 const MIN_HEIGHT_WITH_CHART: u16 = 18;
+const MIN_HEIGHT_WITH_TALL_CHART: u16 = 30;
 
 #[derive(Default)]
 pub struct WhyPage {
@@ -70,6 +73,7 @@ impl Panel {
 fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
     let mut autoscaler = Autoscaler::new(context);
     if autoscaler.is_steady
+        && Harm::find(context).is_none()
         && let Some(decision) = &context.cluster.decision
         && is_right(decision)
     {
@@ -78,12 +82,11 @@ fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
         autoscaler.style = context.theme().ok;
     }
 
-    // The problems and the limits have their own panels.
-    autoscaler.problems.clear();
-    if autoscaler.shows_limits {
-        autoscaler.lines.clear();
-    }
-    [autoscaler.headline(width)].into_iter().chain(autoscaler.body(width)).collect()
+    // The problems have their own panel.
+    autoscaler.errors.clear();
+    autoscaler.warnings.clear();
+    autoscaler.is_steady = false;
+    autoscaler.news(width)
 }
 
 /// Returns true if the droplets that serve are known to be enough.
@@ -256,23 +259,16 @@ impl View for WhyPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let headline = headline(context, indented(area).width);
         let panels = arrange(context, area);
+        let below = draw_headline(frame, area, context, headline_rows(area), &headline);
 
-        let panel_rows = total_height(&panels);
-        let spare = area.height.saturating_sub(rows_of(&headline)).saturating_sub(panel_rows);
-        // A tall page has a chart even if the panels then have to scroll.
-        let chart_rows = if spare >= MIN_CHART || area.height >= MIN_HEIGHT_WITH_CHART {
-            spare.max(MIN_CHART)
-        } else {
-            0
+        // The panels scroll if they need more than the chart leaves.
+        let chart_rows = match area.height {
+            MIN_HEIGHT_WITH_TALL_CHART.. => below.height * 2 / 5,
+            MIN_HEIGHT_WITH_CHART.. => MIN_CHART,
+            _ => 0,
         };
-        let heights = [
-            Constraint::Length(rows_of(&headline)),
-            Constraint::Length(chart_rows),
-            Constraint::Fill(1),
-        ];
-        let [top, chart, rest] = Layout::vertical(heights).areas(area);
-
-        frame.render_widget(Paragraph::new(headline), indented(top));
+        let [chart, rest] =
+            Layout::vertical([Constraint::Length(chart_rows), Constraint::Fill(1)]).areas(below);
         if !chart.is_empty() {
             let past_area = Charts::new(context).demand(frame, chart);
             self.cursor.place(context, past_area);

@@ -13,7 +13,6 @@ use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, highest};
 use super::{Period, RunningOperation, Value, end_with, value};
 use crate::model::cluster::{Busy, Member, Metric, Sample, Scope, Series, format_duration};
-use crate::model::policy::ScalingAction;
 use crate::model::policy::target::droplets_at_target;
 use crate::tui::autoscaling::format_end;
 use crate::tui::format::UNKNOWN;
@@ -270,9 +269,10 @@ impl<'a> Charts<'a> {
 
         // During an outage, the number is outdated.
         let sign = if stale_for(cluster, self.context.now).is_some() { "~" } else { "" };
-        match expected_count(self.context) {
-            Some(expected) if expected != count => format!("{sign}{count} → {expected}"),
-            _ => format!("{sign}{count}"),
+        match RunningOperation::find(self.context).and_then(|running| running.counts(self.context))
+        {
+            Some([_, expected]) => format!("{sign}{count} → {expected}"),
+            None => format!("{sign}{count}"),
         }
     }
 
@@ -468,17 +468,4 @@ pub fn describe_limits(context: &Context) -> Option<String> {
 
 fn number(value: Option<f64>, metric: Metric) -> Span<'static> {
     value.map_or(UNKNOWN.to_owned(), |value| metric.format(value)).bold()
-}
-
-/// Returns the number of serving droplets after the running operation.
-fn expected_count(context: &Context) -> Option<usize> {
-    let operation = RunningOperation::find(context)?.state;
-    let serving = context.cluster.observation.as_ref()?.serving();
-    let others =
-        serving.filter(|member| operation.droplets().all(|id| id != member.droplet.id)).count();
-    match operation.kind.direction {
-        ScalingAction::Up => Some(others + operation.clones.len()),
-        ScalingAction::Down => Some(others),
-        ScalingAction::NoChange => None,
-    }
 }
