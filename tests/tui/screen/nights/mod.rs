@@ -3,6 +3,7 @@
 
 mod checker;
 mod denials;
+mod frames;
 mod random;
 mod truth;
 

@@ -15,9 +15,10 @@ use dropscale::simulator::{ApiError, ApiFault, Traffic, World};
 use fastrand::Rng;
 
 use super::checker::{self, Tally};
+use super::frames::Frames;
 use super::truth::{Fact, TICK_S, TrafficSample, Truth};
 use super::{CONFIG, MINUTE, Morning, Night};
-use crate::sample::sample;
+use crate::sample::{sample, small_or_full};
 
 const NIGHT_TICKS: i64 = 120 * TICKS_PER_MINUTE;
 const TICKS_PER_MINUTE: i64 = 60 / TICK_S;
@@ -186,7 +187,15 @@ impl Run {
         Self { night, rng, truth, shared }
     }
 
-    async fn play(mut self, mut events: Vec<Event>) -> (Truth, Morning, Vec<Event>) {
+    async fn play(self, events: Vec<Event>) -> (Truth, Morning, Vec<Event>) {
+        self.play_watched(events, |_| {}).await
+    }
+
+    async fn play_watched(
+        mut self,
+        mut events: Vec<Event>,
+        mut after_tick: impl FnMut(i64),
+    ) -> (Truth, Morning, Vec<Event>) {
         for tick in 0..NIGHT_TICKS {
             let at = self.truth.night[0] + tick * TICK_S;
             for event in events.iter_mut().filter(|it| it.ticks.contains(&tick)) {
@@ -197,6 +206,7 @@ impl Run {
 
             tokio::time::sleep(Duration::from_secs(TICK_S.unsigned_abs())).await;
             self.note_failed_operations();
+            after_tick(tick);
             if let Some((_, recorder)) = &self.night.service
                 && tick % 30 == 0
             {
@@ -368,6 +378,32 @@ fn headlines_are_true_on_random_nights() {
     // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick.
     let rare = [1615, 1841, 1872];
     check_nights(sample(41, (0..120).chain(rare)));
+}
+
+#[test]
+fn every_frame_of_random_days_stands_still_and_leads_with_the_news() {
+    let ticks_per_frame = small_or_full(3 * TICKS_PER_MINUTE, 1);
+    for seed in small_or_full(0..1, 0..4) {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder.enable_all().start_paused(true).build().unwrap().block_on(async {
+            let mut run = Run::new(seed);
+            let mut events = Vec::new();
+            while events.len() < 5 {
+                events.extend(draw_events(&mut run.rng));
+            }
+            println!("Seed {seed}: {events:?}");
+
+            let second_terminal = run.night.start_worker(true, MINUTE * 60);
+            let state = || Arc::clone(&second_terminal.state.borrow());
+            let mut frames = Frames::new(&state(), &run.night);
+            let check = |tick| {
+                if tick % ticks_per_frame == 0 {
+                    frames.check(&state());
+                }
+            };
+            run.play_watched(events, check).await;
+        });
+    }
 }
 
 #[test]
