@@ -151,7 +151,10 @@ fn status_and_mode(
         return (Span::styled(status.symbol, health.style), mode);
     }
 
-    let mode = describe_mode(context, ModeForm::Bare);
+    let mut mode = describe_mode(context, ModeForm::Bare);
+    if health.width() + mode.width() > room {
+        mode.content = mode.content.trim().to_owned().into();
+    }
     let text = fit(&health.content, room.saturating_sub(mode.width()));
     (Span::styled(text, health.style), mode)
 }

@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
-use super::account;
 use super::outlook::Outlook;
 use super::progress::{RunningOperation, describe_release, release_clock, waiting_change};
+use super::{account, wrap};
 use crate::control::scaling::Outcome;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::{ReleaseState, Verdict, elapsed};
@@ -25,6 +25,9 @@ use crate::tui::view::Context;
 
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);
+
+/// Warnings with more rows leave none for "No change".
+const MAX_ROWS_ABOVE_CALM: usize = 2;
 
 /// Where the title stands among the news.
 #[derive(Default, Clone, Copy, PartialEq, Eq)]
@@ -103,8 +106,9 @@ impl Autoscaler {
         let warnings = self.warnings.clone();
         let title = vec![self.title_line(&self.reason)];
         let lines = self.lines.clone();
-        let is_wrapped = |line: &Line| line.width() + 2 > width.into();
-        let has_news = !news.is_empty() || !errors.is_empty() || warnings.iter().any(is_wrapped);
+        let rows_of = |line: &Line| wrap(line, width.saturating_sub(2)).len();
+        let warning_rows: usize = warnings.iter().map(rows_of).sum();
+        let has_news = !news.is_empty() || !errors.is_empty() || warning_rows > MAX_ROWS_ABOVE_CALM;
 
         news.extend(match self.rank {
             Rank::ReleaseStep | Rank::Operation => {

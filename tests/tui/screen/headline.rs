@@ -187,3 +187,12 @@ fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
     screen.expect("FROZEN");
     screen.expect("data from 2m ago");
 }
+
+#[test]
+fn full_cpus_come_before_what_holds_autoscaling_back() {
+    let state = with_targets(Fixture::new(3).max(3), &[(100.0, 150.0); 8]);
+    let screen = Screen::with(state, fixtures::options(), SMALL);
+    assert!(row(&screen, 0).contains("! too few droplets"), "{}", screen.text());
+    assert_eq!(row(&screen, 1), "Overloaded  CPU 100%");
+    assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
+}
