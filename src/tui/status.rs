@@ -15,9 +15,8 @@ use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::{Finding, Level, group_findings};
+use crate::model::findings::Level;
 use crate::model::policy::{Refusal, ScalingAction};
-use crate::util::sort::Sort;
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,9 +75,7 @@ impl Status {
 
     fn of_running_cluster(context: &Context, members: &[Member]) -> Self {
         let cluster = context.cluster;
-        let levels = problem_levels(context);
-        let errors = levels.iter().filter(|level| **level == Level::Error).count();
-        let warnings = levels.iter().filter(|level| **level == Level::Warning).count();
+        let problems = cluster.problems(context.certificate_problems());
         let unhealthy = members
             .iter()
             .filter(|member| member.health == Health::Unhealthy && member.is_in_rotation())
@@ -87,8 +84,8 @@ impl Status {
         // In a configured cluster, the others may be starting or leaving.
         let is_known_healthy = healthy == members.len() || (healthy > 0 && cluster.group.is_none());
 
-        if errors > 0 {
-            Self::new(Level::Error, plural(errors + warnings, "problem"))
+        if problems.has_error() {
+            Self::new(Level::Error, plural(problems.count(), "problem"))
         } else if let Some(percent) = error_percent(cluster) {
             Self::new(Level::Error, Harm::Errors { percent }.evidence())
         } else if outdated_for(cluster, context.now).is_some() {
@@ -101,8 +98,8 @@ impl Status {
             Self::new(Level::Warning, "too few droplets")
         } else if let Some(harm) = Harm::find(context) {
             Self::new(Level::Warning, harm.title().to_lowercase())
-        } else if warnings > 0 {
-            Self::new(Level::Warning, plural(warnings, "warning"))
+        } else if problems.count() > 0 {
+            Self::new(Level::Warning, plural(problems.count(), "warning"))
         } else if is_backing_off(cluster) {
             Self::new(Level::Warning, "scaling failed")
         } else if !is_known_healthy {
@@ -145,13 +142,6 @@ impl Status {
             Stage::Off => stage(Level::Error),
         }
     }
-}
-
-fn problem_levels(context: &Context) -> Vec<Level> {
-    let mut levels: Vec<Level> = context.cluster.findings.iter().map(Finding::level).collect();
-    levels.extend(context.certificate_problems().iter().map(|problem| problem.level));
-    levels.extend(context.cluster.notices().iter().map(|notice| notice.level));
-    levels
 }
 
 /// Returns true if droplets are needed, and nothing will add them.
@@ -209,18 +199,14 @@ pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
 
 /// Returns the problems of a cluster, the most important first: each with its level and text.
 pub fn problems(context: &Context) -> Vec<(Level, String)> {
-    let groups = group_findings(context.cluster.findings.iter());
-    let certificates =
-        context.certificate_problems().iter().map(|problem| (problem.level, problem.text()));
-    let mut all: Vec<_> =
-        groups.iter().map(|group| (group.level(), group.text())).chain(certificates).collect();
-    if let Some(evaluation) = context.cluster.evaluation() {
-        // An operation or a lost connection takes the headline from the decision.
-        let is_live = context.cluster.connection == ConnectionState::Live;
-        let is_in_headline = is_live && !context.cluster.is_operating();
-        let cause = if is_in_headline { evaluation.explanation().cause } else { String::new() };
-        all.extend(evaluation.notices().iter().map(|it| (it.level, it.text_below(&cause))));
-    }
-    all.stable_sort_by_key(|(level, _)| std::cmp::Reverse(*level));
-    all
+    let cluster = context.cluster;
+    // An operation or a lost connection takes the headline from the decision.
+    let is_in_headline = cluster.connection == ConnectionState::Live && !cluster.is_operating();
+    let cause = match &cluster.decision {
+        Some(decision) if is_in_headline => cluster.why(decision),
+        _ => String::new(),
+    };
+
+    let problems = cluster.problems(context.certificate_problems());
+    problems.iter().map(|problem| (problem.level(), problem.text_below(&cause))).collect()
 }

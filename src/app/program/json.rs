@@ -13,7 +13,7 @@ use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
-use crate::model::findings::CertificateProblem;
+use crate::model::findings::{CertificateProblem, ProblemList};
 use crate::model::policy::{Explanation, Policy, ScalingAction, Thresholds};
 use crate::model::release::ReleaseProgress;
 
@@ -87,6 +87,12 @@ pub struct StatusValues<'a> {
     pub certificates: &'a [CertificateProblem],
 }
 
+impl<'a> StatusValues<'a> {
+    pub fn problems(&self) -> ProblemList<'a> {
+        self.evaluation.problems(self.certificates)
+    }
+}
+
 pub fn status(values: StatusValues<'_>) -> Value {
     let StatusValues { evaluation, spec, policy, usage, command_flags, .. } = values;
     let Evaluation { observation, decision, .. } = evaluation;
@@ -113,7 +119,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
         "decision": **decision,
         "diagnosis": evaluation.diagnosis.cause(decision),
         "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
-        "findings": findings(&values),
+        "findings": values.problems().to_json(|text| command_flags.complete(text)),
         "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
         "usage": usage,
         "at": observation.at,
@@ -160,29 +166,6 @@ fn are_means_valid(observation: &Observation, policy: &Policy) -> bool {
         .filter_map(|(metric, _)| observation.cluster_reading(*metric))
         .all(|(_, droplets)| droplets == serving);
     is_complete && serving > 0 && observation.cooldown(policy.scaling_interval).is_none()
-}
-
-fn findings(values: &StatusValues<'_>) -> Vec<Value> {
-    let StatusValues { evaluation, command_flags, certificates, .. } = values;
-
-    let mut documents = Vec::new();
-    for finding in evaluation.findings.iter() {
-        let mut document = json!(finding);
-        document["text"] = command_flags.complete(&finding.text()).into();
-        documents.push(document);
-    }
-    documents.extend(certificates.iter().map(CertificateProblem::to_json));
-
-    for notice in evaluation.notices() {
-        documents.push(json!({
-            "level": notice.level,
-            "text": command_flags.complete(&notice.text()),
-            "droplet": notice.droplet,
-            "is_wasted": false,
-            "monthly": null,
-        }));
-    }
-    documents
 }
 
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Value {

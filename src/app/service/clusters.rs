@@ -55,11 +55,7 @@ impl Running {
     }
 
     pub fn certificate_problems(&self) -> Vec<CertificateProblem> {
-        self.reviews
-            .borrow()
-            .get(self.name())
-            .map(|review| review.certificates.clone())
-            .unwrap_or_default()
+        documents::certificate_problems(&self.config, &self.reviews)
     }
 
     /// Returns true if the last successful refresh is recent.
@@ -176,11 +172,17 @@ impl<'a> Clusters<'a> {
             setup,
         );
 
+        let reviews = start_reviews(Arc::clone(&session.client), None, handle.state.clone());
         if self.console.format == OutputFormat::Json {
-            tokio::spawn(documents::print(Arc::clone(config), handle.state.clone(), self.console));
+            let states = handle.state.clone();
+            tokio::spawn(documents::print(
+                Arc::clone(config),
+                states,
+                reviews.clone(),
+                self.console,
+            ));
         }
         let anomalies = self.start_recording(config, &handle);
-        let reviews = start_reviews(Arc::clone(&session.client), None, handle.state.clone());
 
         Arc::new(Running {
             config: Arc::clone(config),

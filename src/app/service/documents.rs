@@ -12,7 +12,9 @@ use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::Console;
 use crate::app::program::json::{self, StatusValues};
 use crate::config::Config;
-use crate::control::worker::{AppState, ClusterState, ConnectionState, Evaluation, EventKind};
+use crate::control::worker::{
+    AppState, ClusterState, ConnectionState, Evaluation, EventKind, Reviews,
+};
 use crate::model::findings::CertificateProblem;
 
 pub const NOT_READ: &str = "the cluster was not read yet. Try again in a few seconds";
@@ -22,6 +24,7 @@ pub const STOPPED: &str = "dropscale was stopped. The next run finishes the oper
 pub async fn print(
     config: Arc<Config>,
     mut states: watch::Receiver<Arc<AppState>>,
+    reviews: watch::Receiver<Reviews>,
     console: Console,
 ) {
     let mut printed_refresh = None;
@@ -35,7 +38,7 @@ pub async fn print(
         let connection = states.borrow().clusters[0].connection.clone();
         let result = match connection {
             ConnectionState::Failing { error, .. } => Err(error),
-            _ => auto(&config, &mut states).await,
+            _ => auto(&config, &mut states, &certificate_problems(&config, &reviews)).await,
         };
         let mut document = result.unwrap_or_else(|error| json!({ "error": error }));
         document["cluster"] = config.cluster().spec.name.as_str().into();
@@ -44,6 +47,15 @@ pub async fn print(
         let _ = console.document_line(&document);
         printed_refresh = refreshed_at(&states.borrow().clusters[0]);
     }
+}
+
+pub fn certificate_problems(
+    config: &Config,
+    reviews: &watch::Receiver<Reviews>,
+) -> Vec<CertificateProblem> {
+    let reviews = reviews.borrow();
+    let review = reviews.get(&config.cluster().spec.name);
+    review.map(|review| review.certificates.clone()).unwrap_or_default()
 }
 
 /// Identifies a refresh. One that failed is identified by the time of the next attempt.
@@ -76,9 +88,10 @@ pub fn status(
 pub async fn auto(
     config: &Config,
     states: &mut watch::Receiver<Arc<AppState>>,
+    certificates: &[CertificateProblem],
 ) -> Result<Value, String> {
     let state = Arc::clone(&states.borrow());
-    let document = status(config, &state, &[])?;
+    let document = status(config, &state, certificates)?;
     let evaluation = evaluation(&state.clusters[0])?;
 
     let result = if is_scaling(&state.clusters[0]) {

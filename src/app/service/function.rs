@@ -106,7 +106,8 @@ impl Function {
                 // The service scales by itself, so this only reports its last evaluation, which has
                 // to be current.
                 self.current_state(cluster)?;
-                documents::auto(&cluster.config, &mut cluster.handle.state.clone()).await
+                let mut states = cluster.handle.state.clone();
+                documents::auto(&cluster.config, &mut states, &cluster.certificate_problems()).await
             }
             "up" => Ok(scale(cluster, Kind::Up).await),
             _ => Ok(scale(cluster, Kind::Down).await),

@@ -10,7 +10,7 @@ use crate::control::scaling::OperationKind;
 use crate::control::worker::{AppState, ClusterState, ConnectionState};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{Metric, Observation};
-use crate::model::findings::Level;
+use crate::model::findings::CertificateProblem;
 
 struct LabelledValue {
     /// The name and the text of each label. A family leaves out that of the cluster.
@@ -77,7 +77,7 @@ const ALWAYS: [Family<ClusterState>; 4] = [
 ];
 
 /// Metrics that are absent if the last data is too old.
-const CURRENT: [Family<ClusterState>; 18] = [
+const CURRENT: [Family<ClusterState>; 17] = [
     family("dropscale_droplets", "Droplets in the cluster.", |cluster| {
         seen(cluster, |seen| seen.count() as f64)
     }),
@@ -96,11 +96,6 @@ const CURRENT: [Family<ClusterState>; 18] = [
     family("dropscale_autoscaling_paused", "Whether a user has paused autoscaling.", |cluster| {
         seen(cluster, |seen| seen.pause().is_some().into())
     }),
-    family(
-        "dropscale_problems",
-        "Problems that `dropscale status` shows, without those that are only worth knowing.",
-        problems,
-    ),
     family("dropscale_cost_dollars_per_month", "The price of all droplets.", monthly_cost),
     family("dropscale_load_per_vcpu", "Mean 1-minute load average per vCPU.", |cluster| {
         mean(cluster, Metric::Load, 1.0)
@@ -146,6 +141,19 @@ const CURRENT: [Family<ClusterState>; 18] = [
     ),
 ];
 
+/// It is absent if the last data is too old, too.
+const PROBLEMS: Family<usize> = family(
+    "dropscale_problems",
+    "Warnings and errors among the findings of `dropscale status`.",
+    |count| one(*count as f64),
+);
+
+/// A cluster whose last data is recent.
+struct CurrentCluster<'a> {
+    state: &'a ClusterState,
+    certificates: Vec<CertificateProblem>,
+}
+
 fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
     let mut samples = Vec::new();
     for kind in OperationKind::ALL {
@@ -156,11 +164,6 @@ fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
         }
     }
     samples
-}
-
-fn problems(cluster: &ClusterState) -> Vec<LabelledValue> {
-    let problems = cluster.findings.iter().filter(|finding| finding.level() >= Level::Warning);
-    one(problems.count() as f64)
 }
 
 fn monthly_cost(cluster: &ClusterState) -> Vec<LabelledValue> {
@@ -215,13 +218,14 @@ pub fn page(clusters: &[Arc<Running>], now: Timestamp) -> String {
     let mut current = Vec::new();
     for (running, &cluster) in clusters.iter().zip(&all) {
         if running.is_current(cluster, now) {
-            current.push(cluster);
+            let certificates = running.certificate_problems();
+            current.push(CurrentCluster { state: cluster, certificates });
         }
     }
     render(states.first().map(|state| &state.usage), &all, &current)
 }
 
-fn render(usage: Option<&Usage>, all: &[&ClusterState], current: &[&ClusterState]) -> String {
+fn render(usage: Option<&Usage>, all: &[&ClusterState], current: &[CurrentCluster<'_>]) -> String {
     let mut page = String::new();
     if let Some(usage) = usage {
         for family in &PROCESS {
@@ -231,9 +235,17 @@ fn render(usage: Option<&Usage>, all: &[&ClusterState], current: &[&ClusterState
     for family in &ALWAYS {
         write_family(&mut page, family, &cluster_samples(family, all));
     }
+    let states: Vec<&ClusterState> = current.iter().map(|cluster| cluster.state).collect();
     for family in &CURRENT {
-        write_family(&mut page, family, &cluster_samples(family, current));
+        write_family(&mut page, family, &cluster_samples(family, &states));
     }
+
+    let mut problems = Vec::new();
+    for CurrentCluster { state, certificates } in current {
+        let count = state.problems(certificates).count();
+        problems.extend(label_with_cluster((PROBLEMS.samples)(&count), state));
+    }
+    write_family(&mut page, &PROBLEMS, &problems);
     page
 }
 
@@ -241,12 +253,18 @@ fn cluster_samples(
     family: &Family<ClusterState>,
     clusters: &[&ClusterState],
 ) -> Vec<LabelledValue> {
-    let mut samples = Vec::new();
-    for cluster in clusters {
-        for mut sample in (family.samples)(cluster) {
-            sample.labels.insert(0, ("cluster", cluster.spec.name.clone()));
-            samples.push(sample);
-        }
+    clusters
+        .iter()
+        .flat_map(|cluster| label_with_cluster((family.samples)(cluster), cluster))
+        .collect()
+}
+
+fn label_with_cluster(
+    mut samples: Vec<LabelledValue>,
+    cluster: &ClusterState,
+) -> Vec<LabelledValue> {
+    for sample in &mut samples {
+        sample.labels.insert(0, ("cluster", cluster.spec.name.clone()));
     }
     samples
 }
@@ -281,13 +299,34 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::model::findings::Level;
     use crate::tui::fixtures::Fixture;
+
+    fn current(state: &ClusterState) -> CurrentCluster<'_> {
+        CurrentCluster { state, certificates: Vec::new() }
+    }
+
+    #[test]
+    fn problems_include_certificates_and_notices() {
+        let mut cluster = Fixture::new(3).findings().build().clusters.remove(0);
+        Arc::make_mut(&mut cluster.policy).scale_up.insert(Metric::Requests, 50.0);
+        let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        observation.load_balancer.as_mut().unwrap().forwards_http = false;
+        let certificate =
+            CertificateProblem { level: Level::Warning, what: String::new(), solution: "" };
+
+        let current = CurrentCluster { state: &cluster, certificates: vec![certificate] };
+        let page = render(None, &[&cluster], &[current]);
+        assert!(page.contains("\ndropscale_problems{cluster=\"web\"} 4\n"), "{page}");
+    }
 
     #[test]
     fn the_dashboard_uses_exactly_these_metrics() {
         let of_clusters = ALWAYS.iter().chain(&CURRENT).map(|family| family.name);
-        let names: BTreeSet<&str> =
-            of_clusters.chain(PROCESS.iter().map(|family| family.name)).collect();
+        let names: BTreeSet<&str> = of_clusters
+            .chain(PROCESS.iter().map(|family| family.name))
+            .chain([PROBLEMS.name])
+            .collect();
         let dashboard = include_str!("../../../assets/grafana.json");
         let words = dashboard.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         assert_eq!(
@@ -300,11 +339,11 @@ mod tests {
     fn unknown_and_outdated_values_are_absent() {
         let state = Fixture::new(3).build();
         let cluster = &state.clusters[0];
-        let page = render(Some(&state.usage), &[cluster], &[cluster]);
+        let page = render(Some(&state.usage), &[cluster], &[current(cluster)]);
         assert!(page.contains("\ndropscale_droplets_serving{cluster=\"web\"} 3\n"), "{page}");
         let mut unknown = cluster.clone();
         Arc::make_mut(unknown.observation.as_mut().unwrap()).cluster_readings.clear();
-        let page = render(None, &[&unknown], &[&unknown]);
+        let page = render(None, &[&unknown], &[current(&unknown)]);
         assert!(!page.contains("dropscale_requests_per_second"), "{page}");
         let page = render(None, &[cluster], &[]);
         assert!(

@@ -20,7 +20,9 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, parse_releasing};
-use crate::model::findings::{Finding, Notice, findings, other_limits};
+use crate::model::findings::{
+    CertificateProblem, Finding, Notice, ProblemList, findings, other_limits,
+};
 use crate::model::policy::{
     Decision, Diagnosis, Explanation, ForecastMode, Past, Policy, ScalingAction, ScalingMode,
     decide_after, diagnose,
@@ -47,6 +49,13 @@ impl Evaluation {
 
     pub(crate) fn notices(&self) -> Vec<Notice> {
         Notice::find_all(&self.observation, &self.decision, &self.diagnosis, &self.policy)
+    }
+
+    pub(crate) fn problems<'a>(
+        &'a self,
+        certificates: &'a [CertificateProblem],
+    ) -> ProblemList<'a> {
+        ProblemList::new(&self.findings, certificates, self.notices())
     }
 
     pub(crate) fn explanation(&self) -> Explanation {

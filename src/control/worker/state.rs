@@ -19,7 +19,7 @@ use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord,
     Series, Unit,
 };
-use crate::model::findings::{Finding, Notice};
+use crate::model::findings::{CertificateProblem, Finding, ProblemList};
 use crate::model::policy::{Decision, Diagnosis, Explanation, Past, Policy, Refusal, diagnose};
 use crate::util::advice;
 use crate::util::text::clean;
@@ -242,8 +242,13 @@ impl ClusterState {
         })
     }
 
-    pub(crate) fn notices(&self) -> Vec<Notice> {
-        self.evaluation().map(|evaluation| evaluation.notices()).unwrap_or_default()
+    /// Returns what is wrong. Certificates are read apart from the control loop.
+    pub(crate) fn problems<'a>(
+        &'a self,
+        certificates: &'a [CertificateProblem],
+    ) -> ProblemList<'a> {
+        let notices = self.evaluation().map(|evaluation| evaluation.notices());
+        ProblemList::new(&self.findings, certificates, notices.unwrap_or_default())
     }
 
     /// Describes a refusal, with the droplets that are its cause.

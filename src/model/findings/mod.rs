@@ -2,7 +2,8 @@
 //!
 //! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
 //! `release` has all three for releases, and `end` knows when a problem is over. These types are
-//! released and cannot grow, so newer findings are in `notice` and `certificate`.
+//! released and cannot grow, so newer findings are in `notice` and `certificate`. `list`
+//! merges all three for every output.
 
 mod certificate;
 mod check;
@@ -10,6 +11,7 @@ mod droplet;
 mod end;
 mod finding;
 mod kind;
+mod list;
 mod notice;
 mod release;
 mod text;
@@ -20,6 +22,7 @@ pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
+pub(crate) use list::{ListedProblem, ProblemList};
 pub(crate) use notice::{Notice, NoticeKind};
 pub use release::ReleaseFinding;
 pub use text::{FindingGroup, group_findings};

@@ -14,7 +14,7 @@ use crate::control::observe::CertificateWatch;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{Group, LoadBalancerId, Member, Metric, Observation, plural};
-use crate::model::findings::{CertificateProblem, Level, group_findings, watched_findings};
+use crate::model::findings::{CertificateProblem, Level, ProblemList, watched_findings};
 use crate::model::policy::Policy;
 
 const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metric::Disk];
@@ -125,24 +125,20 @@ async fn describe(
     let spec = Subject::Group(watched).spec();
     let findings = watched_findings(observation, spec, &Policy::watched(group, &spec.timing));
     let certificates = certificates.check(&watched.account.client, observation).await;
+    let problems = ProblemList::new(&findings, &certificates, Vec::new());
 
-    let mut all_findings: Vec<Value> = findings.iter().map(|finding| json!(finding)).collect();
-    all_findings.extend(certificates.iter().map(CertificateProblem::to_json));
     let document = json!({
         "group": group.name,
         "description": group.describe(),
         "dropletCount": observation.count(),
         "droplets": observation.members.iter().map(droplet_document).collect::<Vec<_>>(),
-        "findings": all_findings,
+        "findings": problems.to_json(str::to_owned),
         "at": observation.at,
     });
 
     let mut text = overview(group, observation, style);
-    for problem in &certificates {
-        text += &text::finding_line(problem.level, &problem.text(), style);
-    }
-    for finding in group_findings(&findings) {
-        text += &text::finding_line(finding.level(), &finding.text(), style);
+    for problem in problems.iter() {
+        text += &text::finding_line(problem.level(), &problem.text(), style);
     }
     Description { document, text }
 }

@@ -21,7 +21,7 @@ use crate::model::cluster::{
     ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration,
     plural,
 };
-use crate::model::findings::{Level, group_findings};
+use crate::model::findings::Level;
 use crate::model::policy::{Policy, Rule};
 use crate::model::release::{NextStep, ReleaseProgress};
 
@@ -126,15 +126,9 @@ fn findings(values: StatusValues<'_>, style: Style) -> String {
     let line = |level, text: &str| finding_line(level, &values.command_flags.complete(text), style);
 
     let mut text = String::new();
-    for problem in values.certificates {
-        text += &line(problem.level, &problem.text());
-    }
-    for group in group_findings(values.evaluation.findings.iter()) {
-        text += &line(group.level(), &group.text());
-    }
     let cause = values.evaluation.explanation().cause;
-    for notice in values.evaluation.notices() {
-        text += &line(notice.level, &notice.text_below(&cause));
+    for problem in values.problems().iter() {
+        text += &line(problem.level(), &problem.text_below(&cause));
     }
     text
 }

@@ -1,6 +1,6 @@
 //! Finds the events that are going on in a cluster, whether or not they were reported.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use super::AlertKey;
 use crate::config::AlertEvent;
@@ -8,7 +8,9 @@ use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict};
-use crate::model::findings::{CertificateProblem, Finding, FindingKind, Notice};
+use crate::model::findings::{
+    Finding, FindingKey, FindingKind, ListedProblem, Notice, ProblemList,
+};
 use crate::model::policy::{Decision, Reason, Refusal};
 use crate::model::release::{remark_on_share, remark_on_times};
 
@@ -22,7 +24,7 @@ impl CurrentAlerts {
     /// previous call, or 0 if there was none.
     pub fn find(
         cluster: &ClusterState,
-        certificates: &[CertificateProblem],
+        problems: &ProblemList<'_>,
         known_release: Option<u32>,
     ) -> BTreeMap<AlertKey, String> {
         let mut alerts = Self::default();
@@ -37,12 +39,13 @@ impl CurrentAlerts {
                     if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
                 alerts.add(event, None, error.clone());
             }
-            ConnectionState::Live => alerts.add_evaluation(cluster, known_release),
+            ConnectionState::Live => alerts.add_evaluation(cluster, problems, known_release),
         }
 
-        if !certificates.is_empty() {
-            let texts: Vec<String> = certificates.iter().map(CertificateProblem::text).collect();
-            alerts.add(AlertEvent::CertificateExpiring, None, texts.join("; "));
+        for problem in problems.iter() {
+            if let ListedProblem::Certificate(certificate) = problem {
+                alerts.append(AlertEvent::CertificateExpiring, &certificate.text());
+            }
         }
         alerts.texts
     }
@@ -52,12 +55,30 @@ impl CurrentAlerts {
         self.texts.entry(AlertKey { event, subject }).or_insert(text);
     }
 
-    fn add_evaluation(&mut self, cluster: &ClusterState, known_release: Option<u32>) {
+    /// Adds one of several independent causes of an event.
+    fn append(&mut self, event: AlertEvent, cause: &str) {
+        let text = self.texts.entry(AlertKey { event, subject: None }).or_default();
+        if !text.is_empty() {
+            text.push_str("; ");
+        }
+        text.push_str(cause);
+    }
+
+    fn add_evaluation(
+        &mut self,
+        cluster: &ClusterState,
+        problems: &ProblemList<'_>,
+        known_release: Option<u32>,
+    ) {
         if let Some(evaluation) = cluster.evaluation() {
             self.add_diagnosis(&evaluation);
         }
-        for finding in cluster.findings.iter() {
-            self.add_finding(finding);
+        for finding in problems.findings() {
+            if is_mistake(finding) {
+                self.append(AlertEvent::CannotScale, &finding.text());
+            } else {
+                self.add_finding(finding);
+            }
         }
         if let Some(observation) = &cluster.observation {
             self.add_verdict(observation, known_release);
@@ -91,9 +112,6 @@ impl CurrentAlerts {
     fn add_finding(&mut self, finding: &Finding) {
         let droplet = finding.droplet.map(|id| id.0);
         let (event, subject) = match &finding.kind {
-            FindingKind::Problem(problem) if prevents_scaling(problem) => {
-                (AlertEvent::CannotScale, None)
-            }
             FindingKind::ServerErrors { .. } => (AlertEvent::ServerErrors, None),
             FindingKind::DiskFull { .. } => (AlertEvent::DiskFull, droplet),
             FindingKind::NotDrained(_) => (AlertEvent::CannotScale, droplet),
@@ -180,7 +198,13 @@ impl CurrentAlerts {
     }
 }
 
-fn prevents_scaling(problem: &Problem) -> bool {
+pub(super) fn mistakes(problems: &ProblemList<'_>) -> HashSet<FindingKey> {
+    problems.findings().filter(|finding| is_mistake(finding)).map(Finding::key).collect()
+}
+
+/// Returns true for a mistake in the setup that prevents scaling.
+fn is_mistake(finding: &Finding) -> bool {
+    let FindingKind::Problem(problem) = &finding.kind else { return false };
     problem.is_misconfiguration()
         || matches!(problem, Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. })
 }

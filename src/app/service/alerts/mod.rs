@@ -3,17 +3,17 @@
 
 mod current;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use self::current::CurrentAlerts;
+use self::current::{CurrentAlerts, mistakes};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::{DropletId, Member, Metric, elapsed, short_list};
-use crate::model::findings::{CertificateProblem, GONE, Level, RESOLVED};
+use crate::model::findings::{CertificateProblem, FindingKey, GONE, Level, RESOLVED};
 use crate::util::text::clean;
 
 /// An event is over if it has not occurred for this long.
@@ -25,6 +25,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(86_400);
 
 const CERTIFICATES: AlertKey = AlertKey { event: AlertEvent::CertificateExpiring, subject: None };
+const CANNOT_SCALE: AlertKey = AlertKey { event: AlertEvent::CannotScale, subject: None };
 
 /// A message to a user.
 #[derive(Debug, Clone, PartialEq)]
@@ -105,6 +106,8 @@ pub struct Alerts {
     /// Since when some problem of an incident has been open.
     incident_since: Option<Timestamp>,
     certificates: Vec<CertificateProblem>,
+    /// The mistakes in the setup that the open `cannot_scale` has named.
+    reported_mistakes: HashSet<FindingKey>,
     /// The highest number of a release so far, or 0. `None` until the cluster has been read.
     known_release: Option<u32>,
 }
@@ -130,11 +133,30 @@ impl Alerts {
         }
     }
 
+    /// Reports `cannot_scale` again for another mistake, which the first one would hide.
+    fn reopen_for_new_mistake(&mut self, current: HashSet<FindingKey>) {
+        let Some(alert) = self.known.get_mut(&CANNOT_SCALE).filter(|alert| alert.is_open) else {
+            self.reported_mistakes = current;
+            return;
+        };
+
+        if !current.is_subset(&self.reported_mistakes) {
+            alert.is_open = false;
+            alert.notified_at = None;
+        }
+        self.reported_mistakes.extend(current);
+    }
+
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         self.prolong_undecided(cluster, now);
         self.reopen_for_reminder(now);
-        for (key, text) in CurrentAlerts::find(cluster, &self.certificates, self.known_release) {
+
+        let problems = cluster.problems(&self.certificates);
+        let current = CurrentAlerts::find(cluster, &problems, self.known_release);
+        let current_mistakes = mistakes(&problems);
+        self.reopen_for_new_mistake(current_mistakes);
+        for (key, text) in current {
             self.mark_seen(key, text, now);
         }
         if cluster.connection == ConnectionState::Live

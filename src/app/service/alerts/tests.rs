@@ -3,7 +3,7 @@
 use super::*;
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{
-    Droplet, Estimate, LoadSample, Metric, Release, ReleaseState, Responses, Version,
+    Droplet, Estimate, LoadSample, Metric, Problem, Release, ReleaseState, Responses, Version,
 };
 use crate::model::findings::{Finding, FindingKind, findings};
 use crate::tui::fixtures::{Fixture, now};
@@ -258,4 +258,25 @@ fn a_release_that_is_rejected_and_ends_between_two_refreshes_is_reported() {
     };
     assert_eq!(sent(|minute| state(minute >= 10)), [(10, "release_rejected")]);
     assert_eq!(sent(|_| state(true)), [], "it had ended before the service started");
+}
+
+#[test]
+fn one_mistake_in_the_setup_does_not_hide_another() {
+    let snapshot = Problem::NoSnapshot { name: "snap".to_owned(), closest: None };
+    let balancer = Problem::NoLoadBalancer { name: "lb".to_owned(), closest: None };
+    let mut alerts = Alerts::default();
+    let mut sent = Vec::new();
+    for minute in 0..30 {
+        let mut problems = vec![snapshot.clone()];
+        // The second one comes and goes.
+        if minute >= 10 && minute % 2 == 0 {
+            problems.push(balancer.clone());
+        }
+        let findings = problems.into_iter().map(FindingKind::Problem).map(Finding::for_cluster);
+        let state =
+            ClusterState { findings: Vec::from_iter(findings).into(), ..cluster(Fixture::new(3)) };
+        let new = alerts.update(&state, now() + Duration::from_secs(minute * 60));
+        sent.extend(new.into_iter().map(|notification| (minute, notification.text)));
+    }
+    assert_eq!(sent, [(5, snapshot.to_string()), (10, format!("{snapshot}; {balancer}"))]);
 }
