@@ -4,11 +4,11 @@ use jiff::Timestamp;
 use ratatui::style::Style;
 
 use super::Theme;
-use super::format::fit;
+use super::format::{age, fit};
 use super::view::Context;
 use crate::control::scaling::host_name;
 use crate::control::worker::{ClusterState, EventKind};
-use crate::model::cluster::Presence;
+use crate::model::cluster::{Presence, elapsed};
 use crate::model::policy::ScalingMode;
 
 /// The columns of a machine's name at most.
@@ -20,6 +20,13 @@ pub enum Autoscaling<'a> {
     Here,
     /// Only another program does, usually the service on another machine.
     Elsewhere(&'a Presence),
+    /// A machine has run `auto` once. A timer may run it again, or nothing may.
+    Ran {
+        scaler: &'a Presence,
+        at: Timestamp,
+    },
+    /// A machine claims to scale, but has not added the droplets that are due.
+    Overdue(&'a Presence),
     /// It is on here, but the configuration only lets it recommend changes.
     Advising,
     /// No machine may scale.
@@ -43,12 +50,23 @@ impl<'a> Autoscaling<'a> {
             return Self::Here;
         }
         if let Some(scaler) = other_scaler(cluster) {
-            return Self::Elsewhere(scaler);
+            return Self::of_other(scaler, cluster);
         }
         if cluster.auto {
             return Self::Advising;
         }
         if cluster.observation.is_some() { Self::Off } else { Self::Unknown }
+    }
+
+    fn of_other(scaler: &'a Presence, cluster: &ClusterState) -> Self {
+        if cluster.is_scale_up_overdue() {
+            return Self::Overdue(scaler);
+        }
+        let observation = cluster.observation.as_ref();
+        match observation.and_then(|seen| seen.last_single_run(scaler, &cluster.spec)) {
+            Some(at) => Self::Ran { scaler, at },
+            None => Self::Elsewhere(scaler),
+        }
     }
 
     /// Returns true if a machine changes the number of droplets by itself.
@@ -59,6 +77,8 @@ impl<'a> Autoscaling<'a> {
     pub fn word(self) -> &'static str {
         match self {
             Self::Here | Self::Elsewhere(_) => "on",
+            Self::Ran { .. } => "ran",
+            Self::Overdue(_) => "overdue",
             Self::Advising => "advising",
             Self::Paused { .. } => "paused",
             Self::Off => "off",
@@ -66,11 +86,14 @@ impl<'a> Autoscaling<'a> {
         }
     }
 
-    /// Returns where or until when, after a space.
+    /// Returns where, when or until when, after a space.
     pub fn detail(self, context: &Context) -> String {
         match self {
             Self::Here => " here".to_owned(),
-            Self::Elsewhere(scaler) => format!(" ({})", fit(&scaler.host, MAX_HOST)),
+            Self::Ran { at, .. } => format!(" {} ago", time_since(at, context)),
+            Self::Elsewhere(scaler) | Self::Overdue(scaler) => {
+                format!(" ({})", fit(&scaler.host, MAX_HOST))
+            }
             Self::Paused { until } => format!(" until {}", format_end(until, context)),
             Self::Advising | Self::Off | Self::Unknown => String::new(),
         }
@@ -85,17 +108,23 @@ impl<'a> Autoscaling<'a> {
         match self {
             Self::Here | Self::Elsewhere(_) => theme.ok,
             Self::Advising => theme.capacity,
-            Self::Paused { .. } => theme.warning,
-            Self::Off | Self::Unknown => theme.label,
+            Self::Paused { .. } | Self::Overdue(_) => theme.warning,
+            Self::Ran { .. } | Self::Off | Self::Unknown => theme.label,
         }
     }
+}
+
+/// Formats an age without seconds, so that the screen rarely changes.
+fn time_since(at: Timestamp, context: &Context) -> String {
+    let time = elapsed(at, context.now);
+    if time.as_secs() < 60 { "<1m".to_owned() } else { age(time) }
 }
 
 /// Returns the other program that scales the cluster, or would without a pause.
 pub fn other_scaler(cluster: &ClusterState) -> Option<&Presence> {
     let observation = cluster.observation.as_ref()?;
     let others = observation.presences.iter().filter(|presence| !is_own(presence, cluster));
-    Presence::last_alive(others, observation.at)
+    observation.main_scaler(others, &cluster.spec)
 }
 
 /// Returns true for a tag of this program. The name alone does not tell, because the service may

@@ -375,8 +375,11 @@ fn scaled_here<'a>(context: &Context<'a>) -> Option<&'a ClusterState> {
 fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
     let theme = context.theme();
     let state = Autoscaling::of(context.cluster);
-    if matches!(state, Autoscaling::Off | Autoscaling::Unknown) {
+    if matches!(state, Autoscaling::Ran { .. } | Autoscaling::Off | Autoscaling::Unknown) {
         return format!(" auto {}", state.describe(context)).into();
+    }
+    if matches!(state, Autoscaling::Overdue(_)) {
+        return badge(" AUTO OVERDUE ", state.style(theme));
     }
     if state == Autoscaling::Here && is_disconnected(context.cluster) {
         return badge(" AUTO WAITS ", theme.warning);

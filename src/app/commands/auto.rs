@@ -8,7 +8,7 @@ use super::{scale, status, text};
 use crate::app::program::auto::AutoResult;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::json;
+use crate::app::program::json::{self, StatusValues};
 use crate::app::program::session::Session;
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::model::policy::Refusal;
@@ -47,7 +47,7 @@ impl AutoRun {
         }
 
         let mut operator = Operator::new(controller, session, console)?;
-        operator.controller.start_round(&evaluation.observation).await;
+        operator.controller.start_only_round(&evaluation.observation).await;
         let stopped = "exited before the run was complete. The next one continues";
         let mut operations =
             operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?;
@@ -60,13 +60,17 @@ impl AutoRun {
         Ok(Self { evaluation, result: AutoResult::Operation(Box::new(operation)), exit })
     }
 
+    fn status<'a>(&'a self, session: &'a Session) -> StatusValues<'a> {
+        StatusValues { scales_here: true, ..status::status(&self.evaluation, session) }
+    }
+
     fn document(&self, session: &Session) -> Value {
-        let status = json::status(status::status(&self.evaluation, session));
+        let status = json::status(self.status(session));
         self.result.document(&status, self.evaluation.decision.action)
     }
 
     fn text(&self, session: &Session, console: Console) -> String {
-        let status = text::status(status::status(&self.evaluation, session), console.style);
+        let status = text::status(self.status(session), console.style);
         format!("{status}{}", describe(&self.result, console))
     }
 }

@@ -111,6 +111,7 @@ impl Scene {
             usage,
             command_flags: &self.flags,
             certificates: &[],
+            scales_here: false,
         })
     }
 

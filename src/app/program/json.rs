@@ -85,11 +85,13 @@ pub struct StatusValues<'a> {
     /// Flags to append to suggested commands, so that they reach the same cluster.
     pub command_flags: &'a ClusterFlags,
     pub certificates: &'a [CertificateProblem],
+    /// Whether this program acts on the decision.
+    pub scales_here: bool,
 }
 
 impl<'a> StatusValues<'a> {
     pub fn problems(&self) -> ProblemList<'a> {
-        self.evaluation.problems(self.certificates)
+        self.evaluation.problems(self.spec, self.certificates, self.scales_here)
     }
 }
 

@@ -80,6 +80,7 @@ pub fn status(
         usage: state.usage,
         command_flags: &ClusterFlags::default(),
         certificates,
+        scales_here: cluster.auto,
     }))
 }
 

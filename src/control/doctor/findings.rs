@@ -28,6 +28,7 @@ impl Diagnosis {
             NoticeKind::Diagnosis(_) if notice.droplet.is_some() => Topic::Droplet,
             NoticeKind::Diagnosis(_) | NoticeKind::Trial => Topic::LoadBalancer,
             NoticeKind::UntriedSnapshot => Topic::Snapshot,
+            NoticeKind::Overdue => Topic::Cluster,
             NoticeKind::PartialCounts => Topic::Targets,
             NoticeKind::WaitingBase => Topic::Droplet,
         };

@@ -63,6 +63,11 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
         tags.extend(observation.busy_releases(spec).map(|busy| busy.tag(prefix)));
     }
 
+    for run in observation.single_runs(spec) {
+        if elapsed(run.at, now) > Presence::EXPIRY {
+            tags.push(run.tag(prefix));
+        }
+    }
     tags.extend(expired_presences(observation, prefix));
     tags.extend(abandoned_last_checks(observation));
     tags

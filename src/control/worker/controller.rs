@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use super::drains::Drains;
 use super::operation::OperationRunner;
+use super::overdue;
 use super::presence::{Autoscaling, announce};
 use super::upgrade::{Upgrade, adopt_former_clones};
 use crate::control::journal::{Journal, JournalWriter};
@@ -51,11 +52,23 @@ impl Evaluation {
         Notice::find_all(&self.observation, &self.decision, &self.diagnosis, &self.policy)
     }
 
+    /// Returns what is wrong. A program that `scales_here` acts at once, so nothing is overdue.
     pub(crate) fn problems<'a>(
         &'a self,
+        spec: &ClusterSpec,
         certificates: &'a [CertificateProblem],
+        scales_here: bool,
     ) -> ProblemList<'a> {
-        ProblemList::new(&self.findings, certificates, self.notices())
+        ProblemList::new(&self.findings, certificates, self.listed_notices(spec, scales_here))
+    }
+
+    pub(super) fn listed_notices(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
+        let mut notices = Vec::new();
+        if !scales_here {
+            notices.extend(overdue::find(&self.decision, self.situation(spec), &self.findings));
+        }
+        notices.extend(self.notices());
+        notices
     }
 
     pub(crate) fn explanation(&self) -> Explanation {
@@ -396,11 +409,20 @@ impl ClusterController {
 
     /// Tells other machines that this one scales the cluster, and deletes expired tags.
     pub(crate) async fn start_round(&mut self, observation: &Observation) {
+        self.start(observation, Autoscaling::On).await;
+    }
+
+    /// Like [`Self::start_round`], for a program that exits after this round.
+    pub(crate) async fn start_only_round(&mut self, observation: &Observation) {
+        self.start(observation, Autoscaling::Once).await;
+    }
+
+    async fn start(&mut self, observation: &Observation, autoscaling: Autoscaling) {
         if self.policy.mode == ScalingMode::Advise {
             return;
         }
 
-        announce(&*self.cloud, &self.spec, &self.policy, observation, Autoscaling::On).await;
+        announce(&*self.cloud, &self.spec, &self.policy, observation, autoscaling).await;
         if let Some(demand) = self.demand_preparation(observation) {
             demand.await;
         }

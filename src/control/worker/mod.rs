@@ -21,6 +21,7 @@ mod event;
 mod expected;
 mod operation;
 mod outage;
+mod overdue;
 mod presence;
 mod release;
 mod review;

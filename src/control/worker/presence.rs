@@ -2,13 +2,15 @@
 
 use crate::control::scaling::{delete_each_tag, host_name};
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem};
+use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun};
 use crate::model::policy::Policy;
 
 /// What a machine announces about its autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Autoscaling {
     On,
+    /// It decides once and exits, but a timer may run it again.
+    Once,
     Off,
 }
 
@@ -41,19 +43,27 @@ async fn write(
     }
     let Some(base) = observation.base else { return Ok(()) };
 
-    let is_on = autoscaling == Autoscaling::On;
+    let is_on = autoscaling != Autoscaling::Off;
     let current = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), &host_name());
     let earlier: Vec<&Presence> =
         observation.presences.iter().filter(|presence| presence.host == current.host).collect();
-    if earlier.last().is_some_and(|latest| current.is_covered_by(latest)) {
-        return Ok(());
-    }
+    let prefix = &spec.clone_prefix;
 
-    cloud.add_tag(&current.tag(&spec.clone_prefix), base).await?;
-    let outdated_tags: Vec<String> = earlier
-        .into_iter()
-        .filter(|presence| **presence != current)
-        .map(|presence| presence.tag(&spec.clone_prefix))
-        .collect();
+    let mut outdated_runs: Vec<SingleRun> =
+        observation.single_runs(spec).filter(|run| run.host == current.host).collect();
+    // This tag comes first, or the presence would look like a service for a moment.
+    if autoscaling == Autoscaling::Once {
+        let run = SingleRun { at: current.at, host: current.host.clone() };
+        cloud.add_tag(&run.tag(prefix), base).await?;
+        outdated_runs.retain(|earlier| *earlier != run);
+    }
+    let mut outdated_tags: Vec<String> = outdated_runs.iter().map(|run| run.tag(prefix)).collect();
+
+    let is_announced = earlier.last().is_some_and(|latest| current.is_covered_by(latest));
+    if !is_announced {
+        cloud.add_tag(&current.tag(prefix), base).await?;
+        let replaced = earlier.into_iter().filter(|presence| **presence != current);
+        outdated_tags.extend(replaced.map(|presence| presence.tag(prefix)));
+    }
     delete_each_tag(cloud, &outdated_tags).await
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{AccountState, Evaluation, Event, Retry};
+use super::{AccountState, Evaluation, Event, Retry, overdue};
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
@@ -247,8 +247,16 @@ impl ClusterState {
         &'a self,
         certificates: &'a [CertificateProblem],
     ) -> ProblemList<'a> {
-        let notices = self.evaluation().map(|evaluation| evaluation.notices());
+        let notices =
+            self.evaluation().map(|evaluation| evaluation.listed_notices(&self.spec, self.auto));
         ProblemList::new(&self.findings, certificates, notices.unwrap_or_default())
+    }
+
+    /// Returns true if another machine should have added a droplet minutes ago.
+    pub(crate) fn is_scale_up_overdue(&self) -> bool {
+        let Some(decision) = &self.decision else { return false };
+        let Some(situation) = self.situation() else { return false };
+        !self.auto && overdue::find(decision, situation, &self.findings).is_some()
     }
 
     /// Describes a refusal, with the droplets that are its cause.

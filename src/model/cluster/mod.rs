@@ -86,6 +86,7 @@ pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
 pub(crate) use tags::series::SeriesHold;
+pub(crate) use tags::single_run::SingleRun;
 pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
 pub(crate) use tags::table::{
     DRAIN_FAILED_TAG, REBOOTING_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING,

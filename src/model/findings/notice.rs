@@ -19,6 +19,8 @@ pub(crate) enum NoticeKind {
     PartialCounts,
     /// The base droplet waits outside the load balancer while its update is released.
     WaitingBase,
+    /// Another machine claims to scale, but does not add the droplets that are needed.
+    Overdue,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 mod decide;
 mod decision;
 mod diagnosis;
+mod due;
 mod estimate;
 mod evaluate;
 mod explain;

@@ -344,6 +344,14 @@ fn describe_state(context: &Context) -> Vec<Line<'static>> {
             format_end(until, context),
             scalers(context.cluster)
         ),
+        Autoscaling::Ran { scaler, .. } => format!(
+            "{} ran `dropscale auto`{}. Only a timer would run it again.",
+            scaler.host,
+            state.detail(context)
+        ),
+        Autoscaling::Overdue(scaler) => {
+            format!("A scale-up is due, but {} has not acted.", scaler.host)
+        }
         Autoscaling::Advising => "This terminal only recommends changes.".to_owned(),
         Autoscaling::Off => "No machine scales this cluster.".to_owned(),
         Autoscaling::Unknown => "The cluster has not been read yet.".to_owned(),
@@ -352,7 +360,9 @@ fn describe_state(context: &Context) -> Vec<Line<'static>> {
     let title = heading(&format!("{symbol} {}", capitalize(state.word())));
     let mut lines = vec![Line::from(vec![title.patch_style(state.style(theme)), text.into()])];
 
-    if let Some(scaler) = other_scaler(context.cluster) {
+    if let Some(scaler) = other_scaler(context.cluster)
+        && !matches!(state, Autoscaling::Ran { .. })
+    {
         let seen = format!(
             "{} was last seen {} ago, and reports every {}.",
             scaler.host,

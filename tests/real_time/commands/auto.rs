@@ -1,11 +1,13 @@
 //! `auto`, with cooldown, pause and limits.
 
+use std::process::Stdio;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
-use super::{program, quick, quick_config, run};
+use super::{program, quick, quick_config, run, terminate};
+use crate::poll;
 use crate::simulated_api::{Api, scenario};
 
 #[test]
@@ -308,4 +310,32 @@ fn every_command_says_that_the_droplet_limit_of_the_account_is_reached() {
         }
         assert_eq!(api.tags("base", "dropscale:backoff:"), [""; 0], "nothing was tried");
     }
+}
+
+#[test]
+fn a_single_run_is_told_from_a_service() {
+    let server = Api::new(0, 0.1);
+    let status = || {
+        let home = tempfile::tempdir().unwrap();
+        let output = program(home.path(), &server.url, &["status", "-o", "text"]).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let count_runs = || {
+        let tags = server.tags("base", "dropscale-seen:");
+        tags.iter().filter(|tag| tag.contains(":once:")).count()
+    };
+    for _ in 0..2 {
+        assert_eq!(run(&server.url, &["auto"]).0, 0);
+    }
+    assert_eq!(count_runs(), 1);
+    assert!(status().contains("Autoscaling last ran "), "{}", status());
+
+    let home = tempfile::tempdir().unwrap();
+    let mut command = program(home.path(), &server.url, &["auto", "--watch"]);
+    let mut service = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    poll::until("the end of the single run's tag", || count_runs() == 0);
+    let text = status();
+    terminate(&service);
+    service.wait().unwrap();
+    assert!(!text.contains("Autoscaling last ran "), "{text}");
 }

@@ -1,8 +1,9 @@
 //! The one state of autoscaling, in the header, in the footer and in its dialog.
 
-use dropscale::cluster::{Pause, Presence};
+use dropscale::cluster::{Marker, Pause, Presence};
 use jiff::SignedDuration;
 
+use super::headline::with_targets;
 use super::*;
 
 fn beside_service() -> Screen {
@@ -75,4 +76,77 @@ fn auto_on_never_turns_it_off() {
     screen.keys(":auto on");
     assert_eq!(screen.press(KeyCode::Enter), []);
     assert_eq!(screen.keys("y"), [turn(true)]);
+}
+
+fn minutes_ago(minutes: i64) -> jiff::Timestamp {
+    fixtures::now() - SignedDuration::from_mins(minutes)
+}
+
+fn run_once(seen: &mut Observation, host: &str, minutes: i64) {
+    let at = minutes_ago(minutes).as_second();
+    seen.members[0].droplet.tags.push(format!("dropscale-seen:web:{at}:once:{host}"));
+}
+
+#[test]
+fn a_single_run_says_when_it_was_and_is_not_on() {
+    let mut screen = beside_service();
+    screen.update_observation(|seen| run_once(seen, "bastion", 1));
+    screen.expect("auto ran 1m ago");
+    screen.expect_absent("AUTO ON");
+    // A timer may run it again, so it can still be paused.
+    screen.expect("a pause auto");
+    screen.keys("a");
+    screen.expect("bastion ran `dropscale auto` 1m ago");
+}
+
+#[test]
+fn a_single_run_does_not_hide_a_service() {
+    let mut screen = beside_service();
+    screen.update_observation(|seen| {
+        run_once(seen, "bastion", 10);
+        run_once(seen, "laptop", 1);
+        seen.presences.push(Presence::new(minutes_ago(1), true, (1, 9), "laptop"));
+    });
+    screen.expect("AUTO ON");
+}
+
+/// Three old droplets that bastion claims to scale, after these samples of the CPU.
+fn after_samples(cpu: &[f64], change: fn(&mut Observation)) -> Screen {
+    let samples: Vec<(f64, f64)> = cpu.iter().map(|cpu| (*cpu, 100.0)).collect();
+    let state = with_targets(Fixture::new(3).max(9).manual(), &samples);
+    let mut screen = Screen::with(state, fixtures::options(), (160, 36));
+    screen.update_observation(|seen| {
+        seen.presences = vec![Presence::new(minutes_ago(15), true, (1, 9), "bastion")];
+        for member in &mut seen.members {
+            member.droplet.created_at = minutes_ago(600);
+        }
+        change(seen);
+    });
+    screen
+}
+
+#[test]
+fn a_machine_that_does_not_add_what_is_due_is_not_on() {
+    let screen = after_samples(&[50.0, 100.0, 100.0, 100.0, 100.0], |_| {});
+    screen.expect("AUTO OVERDUE");
+    screen.expect("a scale-up has been due for 5m, but bastion has not acted");
+    screen.expect("too few droplets");
+}
+
+#[test]
+fn a_machine_gets_time_to_act() {
+    let long = [100.0; 8];
+    for screen in [
+        after_samples(&[50.0, 50.0, 100.0, 100.0], |_| {}),
+        after_samples(&[100.0, 100.0, 100.0, 50.0, 100.0], |_| {}),
+        after_samples(&long, |seen| seen.markers = vec![Marker { at: minutes_ago(4) }]),
+        after_samples(&long, |seen| seen.pauses = vec![Pause { until: minutes_ago(1) }]),
+        after_samples(&long, |seen| seen.members[2].droplet.created_at = minutes_ago(5)),
+    ] {
+        screen.expect("AUTO ON");
+        screen.expect_absent("has not acted");
+    }
+
+    after_samples(&long, |seen| run_once(seen, "bastion", 1)).expect("auto ran 1m ago");
+    after_samples(&long, |seen| run_once(seen, "bastion", 9)).expect("AUTO OVERDUE");
 }

@@ -22,7 +22,7 @@ fn small(fixture: Fixture) -> Screen {
 }
 
 /// A cluster with targets, after samples with this CPU usage and response time, two minutes apart.
-fn with_targets(fixture: Fixture, samples: &[(f64, f64)]) -> AppState {
+pub fn with_targets(fixture: Fixture, samples: &[(f64, f64)]) -> AppState {
     let mut state = fixture.build();
     let cluster = &mut state.clusters[0];
     let targets = BTreeMap::from([(Metric::Cpu, 60.0), (Metric::ResponseTime, 250.0)]);

@@ -124,6 +124,7 @@ pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusVal
         usage: session.client.usage(),
         command_flags: &session.command_flags,
         certificates: &[],
+        scales_here: false,
     }
 }
 

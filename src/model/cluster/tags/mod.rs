@@ -24,6 +24,7 @@ pub(super) mod preparation;
 pub(super) mod presence;
 pub(super) mod scalings;
 pub(super) mod series;
+pub(super) mod single_run;
 pub(super) mod table;
 pub(super) mod tag;
 #[cfg(test)]

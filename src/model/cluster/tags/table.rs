@@ -12,7 +12,7 @@ use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
     Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
-    SeriesHold, SnapshotProof, SnapshotRequest, TemporaryLimits,
+    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -464,6 +464,17 @@ const AUTOSCALING: &[TagKind] = &[
         end: "after 45 minutes. The newest one stays",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[Sign::Managed],
+    },
+    TagKind {
+        start: "dropscale-seen:",
+        scope: TagScope::Prefix,
+        fields: "<time>:once:<host>",
+        read: |fields| SingleRun::from_fields(fields).map(TagValue::SingleRun),
+        carrier: Carrier::Base,
+        meaning: "This machine ran `auto` once",
+        end: "after 45 minutes",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
     },
 ];
 

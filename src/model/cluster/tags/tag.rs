@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
     Backoff, BusyRelease, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence,
-    Release, ReleaseRecord, ScalingRecord, SeriesHold, SnapshotProof, SnapshotRequest,
+    Release, ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest,
     TemporaryLimits,
 };
 
@@ -55,6 +55,7 @@ pub(crate) enum TagValue<'a> {
     Limits(TemporaryLimits),
     Backoff(Backoff),
     Presence(Presence),
+    SingleRun(SingleRun),
     Release(Release),
     /// The number with which a running release began, and when.
     Releasing(u32, Timestamp),
@@ -132,6 +133,7 @@ impl TagValue<'_> {
             Self::Lock(Lock { at, .. })
             | Self::Marker(Marker { at })
             | Self::Presence(Presence { at, .. })
+            | Self::SingleRun(SingleRun { at, .. })
             | Self::Releasing(_, at)
             | Self::BusyRelease(BusyRelease { at, .. })
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),

@@ -144,6 +144,7 @@ fn examples(prefix: &str) -> Vec<String> {
         TemporaryLimits { at, until: at, min: 2, max: 0 }.tag(prefix),
         backoff.tag(prefix),
         Presence::new(at, true, (2, 12), "bastion").tag(prefix),
+        SingleRun { at, host: "bastion".to_owned() }.tag(prefix),
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
         ReleaseRecord::implied(&release, at).tag(prefix),
         SnapshotRequest::new(DropletId(7), at, "web-1").tag(prefix),
@@ -180,6 +181,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Limits(limits) => limits.tag(prefix),
             TagValue::Backoff(backoff) => backoff.tag(prefix),
             TagValue::Presence(presence) => presence.tag(prefix),
+            TagValue::SingleRun(run) => run.tag(prefix),
             TagValue::Release(release) => release.tag(prefix),
             TagValue::Releasing(number, at) if text.contains("deploying") => {
                 deploying_tag(prefix, number, at)
@@ -375,6 +377,8 @@ fn the_table_answers_like_the_lists_before_it() {
     let mut rng = fastrand::Rng::with_seed(1);
     let mut examples = ["web", "web", "web-", "we", "web-1"].map(examples).concat();
     examples.retain(|text| HandKept(text).is_reserved() && !HandKept(text).is_unknown());
+    // The tag of a single run is newer than the lists, but starts like a presence.
+    examples.retain(|text| !text.contains(":once:"));
     assert_eq!(examples.len(), 5 * 29);
     for _ in 0..20_000 {
         let mut text = rng.choice(&examples).unwrap().clone();

@@ -1,0 +1,61 @@
+//! Notices a machine that claims to scale, but does not. Its tag only expires after 45 minutes,
+//! which is too late for a cluster that needs droplets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::control::next::{Next, Situation, outlook};
+use crate::model::cluster::{elapsed, format_duration};
+use crate::model::findings::{Finding, FindingKind, Level, Notice, NoticeKind};
+use crate::model::policy::Decision;
+
+/// How long a scale-up may be due. With short steps of the metrics, it is less.
+const ALLOWED_DELAY: Duration = Duration::from_secs(5 * 60);
+const MIN_ALLOWED_DELAY: Duration = Duration::from_secs(30);
+
+/// Returns a warning if a scale-up is overdue. It is only for programs that do not scale themselves.
+pub(super) fn find(
+    decision: &Arc<Decision>,
+    situation: Situation<'_>,
+    findings: &[Finding],
+) -> Option<Notice> {
+    let Situation { observation, spec, policy } = situation;
+    let scaler = observation.main_scaler(observation.presences.iter(), spec)?;
+    let has_other_limits =
+        findings.iter().any(|finding| matches!(finding.kind, FindingKind::OtherLimits { .. }));
+    if has_other_limits && observation.count() >= scaler.max {
+        return None;
+    }
+
+    let due_since = decision.scale_up_due_since(observation, policy, policy.min.min(scaler.min))?;
+    // A pause that was ended by hand leaves no trace, so a single run may have had to wait.
+    let ran_at = observation.last_single_run(scaler, spec);
+    let delay = elapsed(due_since.max(ran_at.unwrap_or_default()), observation.at);
+    if delay < policy.paced(ALLOWED_DELAY).max(MIN_ALLOWED_DELAY) {
+        return None;
+    }
+    if !matches!(outlook(decision, situation), Next::Do(_)) {
+        return None;
+    }
+
+    let host = &scaler.host;
+    let solution = if ran_at.is_some() {
+        "run `dropscale auto` again, or keep it running with --watch".to_owned()
+    } else {
+        "check that dropscale still runs there, with the same configuration".to_owned()
+    };
+    Some(Notice {
+        kind: NoticeKind::Overdue,
+        level: Level::Warning,
+        droplet: None,
+        what: format!("a scale-up has been due for {}, but {host} has not acted", rounded(delay)),
+        consequence: "The cluster stays too small.".to_owned(),
+        solution,
+    })
+}
+
+/// Leaves out the seconds, so that the text rarely changes.
+fn rounded(time: Duration) -> String {
+    let step_s = if time.as_secs() < 60 { 10 } else { 60 };
+    format_duration(Duration::from_secs(time.as_secs() / step_s * step_s))
+}
