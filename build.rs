@@ -7,10 +7,11 @@ use std::process::Command;
 
 /// What some tests need. They are ignored without the `cfg`, which is set if all of its programs
 /// are installed.
-const SERVERS: [(&str, &[&str]); 4] = [
+const SERVERS: [(&str, &[&str]); 5] = [
     ("has_sshd", &["sshd", "/usr/bin/ssh"]),
     ("has_haproxy", &["haproxy"]),
     ("has_queue", &["redis-server", "redis-cli", "prometheus"]),
+    ("has_promtool", &["promtool"]),
     ("has_awks", &["/usr/bin/gawk", "/usr/bin/mawk", "/usr/bin/busybox", "/usr/bin/free"]),
 ];
 

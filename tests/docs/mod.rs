@@ -3,6 +3,7 @@
 
 mod claims;
 mod demo;
+mod prometheus;
 mod screenshots;
 mod svg;
 

@@ -11,6 +11,7 @@ use crate::control::worker::{AppState, ClusterState, ConnectionState};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::findings::CertificateProblem;
+use crate::model::policy::Refusal;
 
 struct LabelledValue {
     /// The name and the text of each label. A family leaves out that of the cluster.
@@ -77,7 +78,7 @@ const ALWAYS: [Family<ClusterState>; 4] = [
 ];
 
 /// Metrics that are absent if the last data is too old.
-const CURRENT: [Family<ClusterState>; 17] = [
+const CURRENT: [Family<ClusterState>; 18] = [
     family("dropscale_droplets", "Droplets in the cluster.", |cluster| {
         seen(cluster, |seen| seen.count() as f64)
     }),
@@ -93,6 +94,11 @@ const CURRENT: [Family<ClusterState>; 17] = [
     family("dropscale_droplets_max", "The maximum that applies now.", |cluster| {
         one(cluster.policy.max as f64)
     }),
+    family(
+        "dropscale_limit_reached",
+        "Whether the maximum, the spending limit or a limit of DigitalOcean prevents a scale-up.",
+        limit_reached,
+    ),
     family("dropscale_autoscaling_paused", "Whether a user has paused autoscaling.", |cluster| {
         seen(cluster, |seen| seen.pause().is_some().into())
     }),
@@ -164,6 +170,20 @@ fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
         }
     }
     samples
+}
+
+fn limit_reached(cluster: &ClusterState) -> Vec<LabelledValue> {
+    let Some(decision) = &cluster.decision else { return Vec::new() };
+    let is_reached = decision.blocked_by.iter().any(|refusal| {
+        matches!(
+            refusal,
+            Refusal::AtMaximum { .. }
+                | Refusal::SpendingLimit { .. }
+                | Refusal::DropletLimit { .. }
+                | Refusal::LoadBalancerFull { .. }
+        )
+    });
+    one(is_reached.into())
 }
 
 fn monthly_cost(cluster: &ClusterState) -> Vec<LabelledValue> {
@@ -300,10 +320,25 @@ mod tests {
 
     use super::*;
     use crate::model::findings::Level;
+    use crate::model::policy::decide;
     use crate::tui::fixtures::Fixture;
 
     fn current(state: &ClusterState) -> CurrentCluster<'_> {
         CurrentCluster { state, certificates: Vec::new() }
+    }
+
+    #[test]
+    fn the_spending_limit_is_only_reached_if_a_droplet_is_needed() {
+        for (load, expected) in [(0.46, 0), (0.95, 1)] {
+            let mut cluster = Fixture::new(3).load(load).build().clusters.remove(0);
+            Arc::make_mut(&mut cluster.policy).max_monthly_cost = Some(20);
+            let observation = cluster.observation.as_ref().unwrap();
+            cluster.decision = Some(decide(observation, &cluster.spec, &cluster.policy).into());
+
+            let page = render(None, &[&cluster], &[current(&cluster)]);
+            let line = format!("\ndropscale_limit_reached{{cluster=\"web\"}} {expected}\n");
+            assert!(page.contains(&line), "{page}");
+        }
     }
 
     #[test]
