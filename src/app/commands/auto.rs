@@ -8,7 +8,7 @@ use super::{scale, status, text};
 use crate::app::program::auto::AutoResult;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::json::{self, StatusValues};
+use crate::app::program::json::{self, DropletHistory, StatusValues};
 use crate::app::program::session::Session;
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::model::policy::Refusal;
@@ -24,6 +24,7 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
 /// An evaluation and its result.
 struct AutoRun {
     evaluation: Evaluation,
+    history: DropletHistory,
     result: AutoResult,
     exit: Exit,
 }
@@ -36,6 +37,8 @@ impl AutoRun {
         session: &Session,
         console: Console,
     ) -> Result<Self, Failure> {
+        let (samples, _) = controller.history();
+        let history = samples.droplets().clone();
         if let Some(refusal) = Refusal::from_flags(session.config.read_only, session.dry_run) {
             let result = AutoResult::plan(&evaluation, session.spec(), refusal);
             let exit = match &result {
@@ -43,7 +46,7 @@ impl AutoRun {
                 AutoResult::Refused(refusal) => Failure::from(refusal.clone()).exit,
                 AutoResult::Planned(..) | AutoResult::Operation(_) => Exit::Done,
             };
-            return Ok(Self { evaluation, result, exit });
+            return Ok(Self { evaluation, history, result, exit });
         }
 
         let mut operator = Operator::new(controller, session, console)?;
@@ -54,14 +57,17 @@ impl AutoRun {
 
         let Some(operation) = operations.pop() else {
             let exit = status::exit_code(&evaluation.observation);
-            return Ok(Self { evaluation, result: AutoResult::NoChange, exit });
+            return Ok(Self { evaluation, history, result: AutoResult::NoChange, exit });
         };
         let exit = operator.exit_code(&operation);
-        Ok(Self { evaluation, result: AutoResult::Operation(Box::new(operation)), exit })
+        Ok(Self { evaluation, history, result: AutoResult::Operation(Box::new(operation)), exit })
     }
 
     fn status<'a>(&'a self, session: &'a Session) -> StatusValues<'a> {
-        StatusValues { scales_here: true, ..status::status(&self.evaluation, session) }
+        StatusValues {
+            scales_here: true,
+            ..status::status(&self.evaluation, &self.history, session)
+        }
     }
 
     fn document(&self, session: &Session) -> Value {

@@ -106,6 +106,7 @@ impl Scene {
         let usage = Usage { hour_left: 4990, ..Usage::default() };
         show(StatusValues {
             evaluation: &evaluation,
+            history: &documents::DropletHistory::new(),
             spec: self.spec(),
             policy: self.policy(),
             usage,
@@ -381,4 +382,21 @@ fn the_table_of_droplets_names_each_stage() {
         let text = squeeze(&scene.text(Style::default()));
         assert!(text.contains(&format!("web001 2 clone {word} ")), "{text}");
     }
+}
+
+#[test]
+fn status_leads_with_the_worst_news_and_counts_serving_droplets() {
+    let mut scene = Scene::new(0.5, 1200.0, 0.25);
+    let mut off = scene.observation.members[1].clone();
+    off.droplet.id = DropletId(3);
+    off.droplet.name = "web002".to_owned();
+    off.droplet.status = crate::model::cluster::DropletStatus::Off;
+    scene.observation.members.push(off);
+    let errors = Reading { value: 12.0, at: ago(45) };
+    scene.observation.cluster_readings.insert(Metric::Errors, errors);
+
+    let text = scene.text(Style::default());
+    let places = ["of all responses", "warning: web002 is off", "\n2 → 3: ", "METRIC"]
+        .map(|part| text.find(part));
+    assert!(places[0].is_some() && places.is_sorted(), "{text}");
 }

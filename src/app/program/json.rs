@@ -12,7 +12,9 @@ use crate::control::next::outlook;
 use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
-use crate::model::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Member, Metric, Observation, Reading, Series, seconds_left,
+};
 use crate::model::findings::{CertificateProblem, ProblemList};
 use crate::model::policy::{Explanation, Policy, ScalingAction, Thresholds};
 use crate::model::release::ReleaseProgress;
@@ -73,10 +75,14 @@ fn readings<'a>(readings: impl Iterator<Item = (Metric, &'a Reading)>) -> Value 
     }))
 }
 
+/// The samples of each metric of each droplet.
+pub type DropletHistory = BTreeMap<DropletId, BTreeMap<Metric, Series>>;
+
 #[derive(Debug, Clone, Copy)]
 pub struct StatusValues<'a> {
     /// The cluster and the decision.
     pub evaluation: &'a Evaluation,
+    pub history: &'a DropletHistory,
     pub spec: &'a ClusterSpec,
     /// The configured scaling policy.
     pub policy: &'a Policy,

@@ -75,6 +75,7 @@ pub fn status(
     let cluster = &state.clusters[0];
     Ok(json::status(StatusValues {
         evaluation: &evaluation(cluster)?,
+        history: &cluster.history.droplets,
         spec: &cluster.spec,
         policy: &config.cluster().policy,
         usage: state.usage,

@@ -13,7 +13,7 @@ use super::text;
 use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json;
-use crate::app::program::json::StatusValues;
+use crate::app::program::json::{DropletHistory, StatusValues};
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
@@ -69,7 +69,11 @@ async fn cluster_status(
 ) -> Result<StatusOutput, CloudError> {
     let evaluation = controller.evaluate().await?;
     let problems = certificates.check(&session.client, &evaluation.observation).await;
-    let values = StatusValues { certificates: &problems, ..status(&evaluation, session) };
+    let (samples, _) = controller.history();
+    let values = StatusValues {
+        certificates: &problems,
+        ..status(&evaluation, samples.droplets(), session)
+    };
     Ok(StatusOutput {
         document: json::status(values),
         text: text::status(values, style),
@@ -116,9 +120,14 @@ async fn show(
     }
 }
 
-pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusValues<'a> {
+pub fn status<'a>(
+    evaluation: &'a Evaluation,
+    history: &'a DropletHistory,
+    session: &'a Session,
+) -> StatusValues<'a> {
     StatusValues {
         evaluation,
+        history,
         spec: session.spec(),
         policy: session.policy(),
         usage: session.client.usage(),

@@ -1,10 +1,9 @@
 //! A decision in `status`: its sentence, and the table of its metrics.
 
-use std::time::Duration;
-
 use super::{Cell, TextTable, age, colored, or_unknown, plain};
 use crate::app::program::console::{Ink, Style, safe};
-use crate::model::cluster::{Metric, Scope, format_duration};
+use crate::app::program::json::DropletHistory;
+use crate::model::cluster::{Metric, Observation, Scope};
 use crate::model::policy::{Decision, Explanation, Rule, ScalingAction, Vote};
 
 /// Returns one line, and a second one if something prevents the change.
@@ -20,31 +19,55 @@ pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) ->
         let cause = safe(&explanation.cause, style);
         return format!("{refusals}\nwould {}: {cause}\n", decision.wanted);
     }
-    format!("{}\n", style.paint(ink, &safe(&decision.sentence(explanation), style)))
+
+    let text = if decision.action == ScalingAction::NoChange || explanation.keeps.is_some() {
+        decision.sentence(explanation)
+    } else {
+        format!("{}: {}", describe_change(decision), explanation.cause)
+    };
+    format!("{}\n", style.paint(ink, &safe(&text, style)))
 }
 
-/// Says why the values of the droplets do not add up to those of the decision, if they don't.
-pub fn note_on_values(decision: &Decision, window: Duration, style: Style) -> String {
-    let rules = || decision.rules.iter().filter(|rule| rule.metric.scope() == Scope::Droplet);
-    let note = if let Some(rule) = rules().find(|rule| rule.serving < decision.serving) {
-        format!(
-            "Metrics are read from a sample of {} of {} droplets.",
-            rule.serving, decision.serving
-        )
-    } else if rules().any(sample_differs_from_mean) {
-        let window = format_duration(window);
-        format!("Droplets show their mean over {window}. The decision uses a single sample.")
-    } else {
+/// Returns the serving droplets before and after, or the action if they do not show it.
+fn describe_change(decision: &Decision) -> String {
+    let Decision { action, serving, desired, .. } = *decision;
+    let is_visible =
+        if action == ScalingAction::Up { desired > serving } else { desired < serving };
+    if is_visible { format!("{serving} → {desired}") } else { action.to_string() }
+}
+
+/// Gives each droplet its value in the sample that a target has decided on. Its mean over several
+/// samples would contradict the decision.
+pub fn with_decisive_readings(
+    observation: &Observation,
+    decision: &Decision,
+    history: &DropletHistory,
+) -> Observation {
+    let mut shown = observation.clone();
+    for member in &mut shown.members {
+        let Some(series) = history.get(&member.droplet.id) else { continue };
+        for need in decision.rules.iter().filter_map(|rule| rule.need) {
+            if let Some(reading) = member.readings.get_mut(&need.metric)
+                && let Some(value) = series.get(&need.metric).and_then(|series| series.at(need.at))
+            {
+                reading.value = value;
+            }
+        }
+    }
+    shown
+}
+
+/// Says so if only some of the droplets are read.
+pub fn note_on_sample(decision: &Decision, style: Style) -> String {
+    let mut rules = decision.rules.iter().filter(|rule| rule.metric.scope() == Scope::Droplet);
+    let Some(rule) = rules.find(|rule| rule.serving < decision.serving) else {
         return String::new();
     };
+    let note = format!(
+        "Metrics are read from a sample of {} of {} droplets.",
+        rule.serving, decision.serving
+    );
     format!("{}\n", style.paint(Ink::Faint, &note))
-}
-
-/// A difference only counts if it shows after rounding.
-fn sample_differs_from_mean(rule: &Rule) -> bool {
-    let Some(need) = rule.need else { return false };
-    let Some(mean) = rule.value else { return false };
-    rule.metric.format(need.value) != rule.metric.format(mean)
 }
 
 pub fn rules(decision: &Decision, style: Style) -> String {
@@ -129,11 +152,11 @@ mod tests {
     use super::*;
     use crate::control::scaling::tests::spec;
     use crate::model::cluster::{
-        Droplet, Estimate, LoadSample, Member, Observation, Reading, Role,
+        Droplet, Estimate, LoadSample, Member, Reading, Role, Sample, Series,
     };
     use crate::model::policy::{Policy, decide};
 
-    /// Returns the table and the note for two droplets whose mean is 69%, after a sample of 51%
+    /// Returns both tables for two droplets whose mean is 69%, after a sample of 51%
     /// with this many.
     fn after_sample(serving: f64) -> String {
         let at = Timestamp::UNIX_EPOCH;
@@ -148,16 +171,18 @@ mod tests {
             &spec(),
             &Policy { targets: [(Metric::Cpu, 60.0)].into(), ..Policy::default() },
         );
-        rules(&decision, Style::default())
-            + &note_on_values(&decision, Duration::from_secs(240), Style::default())
+        let series = Series::new([Sample { at, value: 51.0 }]);
+        let history = [(seen.members[0].droplet.id, [(Metric::Cpu, series)].into())].into();
+        let shown = with_decisive_readings(&seen, &decision, &history);
+        let style = Style::default();
+        rules(&decision, style) + &super::super::members(&shown, &[], style).render(style)
     }
 
     #[test]
-    fn the_table_has_the_value_that_decides() {
+    fn both_tables_have_the_value_that_decides() {
         let [same, detached] = [2.0, 3.0].map(after_sample);
         assert!(
-            same.contains("CPU     51%    60%     no change")
-                && same.contains("their mean over 4m"),
+            same.contains("CPU     51%    60%     no change") && same.matches("51%").count() == 3,
             "{same}"
         );
         assert!(detached.contains("CPU     76% expected  60%     scale up"), "{detached}");

@@ -1,6 +1,7 @@
 //! The human-readable output of commands.
 
 mod decision;
+mod news;
 mod plan;
 mod table;
 
@@ -14,7 +15,6 @@ pub use table::{Cell, TextTable, colored, or_unknown, plain};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::app::program::json::StatusValues;
 use crate::config::{Config, Origin};
-use crate::control::next::outlook;
 use crate::control::worker::Evaluation;
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
@@ -23,7 +23,6 @@ use crate::model::cluster::{
 };
 use crate::model::findings::Level;
 use crate::model::policy::{Policy, Rule};
-use crate::model::release::{NextStep, ReleaseProgress};
 
 /// The age of data, in seconds or more.
 fn age(since: Timestamp, now: Timestamp) -> String {
@@ -41,7 +40,7 @@ pub fn cost(cost: Cost) -> String {
 }
 
 pub fn status(values: StatusValues<'_>, style: Style) -> String {
-    let StatusValues { evaluation, spec, policy, usage, .. } = values;
+    let StatusValues { evaluation, spec, policy, usage, history, .. } = values;
     let Evaluation { observation, decision, .. } = evaluation;
 
     let mut text = headline(&spec.name, evaluation, style);
@@ -50,22 +49,21 @@ pub fn status(values: StatusValues<'_>, style: Style) -> String {
     }
     text.push('\n');
 
+    text += &news::news(values, style);
+    text.push('\n');
+
     text += &decision::rules(decision, style);
     text.push('\n');
 
-    text += &members(observation, &decision.rules, style).render(style);
-    text += &style.wrap(&decision::note_on_values(decision, spec.timing.metrics_window, style));
-    text.push('\n');
-
-    text += &style.wrap(&decision::sentence(decision, &evaluation.explanation(), style));
-    text += &style.wrap(&remarks(values, style));
-    text += &findings(values, style);
+    let shown = decision::with_decisive_readings(observation, decision, history);
+    text += &members(&shown, &decision.rules, style).render(style);
+    text += &style.wrap(&decision::note_on_sample(decision, style));
 
     let has_plenty_of_requests = usage.hour_left > usage.hour_limit / 4;
     if style.width.is_none() || !has_plenty_of_requests {
         let requests =
             format!("{} of {} API requests left this hour", usage.hour_left, usage.hour_limit);
-        let _ = writeln!(text, "{}", style.paint(Ink::Faint, &requests));
+        let _ = writeln!(text, "\n{}", style.paint(Ink::Faint, &requests));
     }
     text
 }
@@ -90,47 +88,6 @@ fn headline(name: &str, evaluation: &Evaluation, style: Style) -> String {
 
     let dot = if style.ascii { "-" } else { "·" };
     format!("{name}  {region} {dot} {size} {dot} {balancer} {dot} {cost}\n")
-}
-
-/// Returns the lines below the decision: its outlook, the forecast, the errors and the release.
-fn remarks(values: StatusValues<'_>, style: Style) -> String {
-    let StatusValues { evaluation, spec, command_flags, .. } = values;
-    let Evaluation { observation, decision, policy, .. } = evaluation;
-    let line = |text: &str| safe(&command_flags.complete(text), style) + "\n";
-
-    let mut text = String::new();
-    let situation = evaluation.situation(spec);
-    if let Some(remark) = outlook(decision, situation).remark(situation) {
-        text += &line(&remark);
-    }
-    if let Some(forecast) = decision.forecast {
-        let _ = writeln!(text, "Forecast: {forecast}");
-    }
-    if let Some((errors, _)) = observation.cluster_reading(Metric::Errors) {
-        let share = Metric::Errors.format(errors.value);
-        let _ = writeln!(text, "{}: {share} of all responses", Metric::Errors.title());
-    }
-
-    if observation.release.is_some() {
-        let release = ReleaseProgress::new(observation, spec, policy);
-        // A blocked release is explained by a finding instead.
-        if !matches!(release.step, NextStep::Blocked(_)) {
-            text += &line(&format!("Release: {}", release.text));
-        }
-        text += &line(&release.serving());
-    }
-    text
-}
-
-fn findings(values: StatusValues<'_>, style: Style) -> String {
-    let line = |level, text: &str| finding_line(level, &values.command_flags.complete(text), style);
-
-    let mut text = String::new();
-    let cause = values.evaluation.explanation().cause;
-    for problem in values.problems().iter() {
-        text += &line(problem.level(), &problem.text_below(&cause));
-    }
-    text
 }
 
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Option<String> {

@@ -1,0 +1,170 @@
+//! The lines of `status` above its tables: problems, the release and the decision, the worst first.
+
+use super::{age, decision, finding_line};
+use crate::app::program::console::{Style, safe};
+use crate::app::program::json::StatusValues;
+use crate::control::next::outlook;
+use crate::control::worker::Evaluation;
+use crate::model::cluster::Metric;
+use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind};
+use crate::model::policy::{Decision, Refusal, ScalingAction};
+use crate::model::release::{NextStep, ReleaseProgress};
+use crate::util::sort::Sort;
+
+/// The order of the lines.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Error,
+    Overload,
+    Release,
+    Operation,
+    /// The cluster needs droplets, and does not get them.
+    Hold,
+    Warning,
+    Next,
+    Note,
+}
+
+struct Item {
+    rank: Rank,
+    /// Whole lines, wrapped and coloured.
+    text: String,
+}
+
+struct News<'a> {
+    values: StatusValues<'a>,
+    style: Style,
+    items: Vec<Item>,
+}
+
+pub fn news(values: StatusValues<'_>, style: Style) -> String {
+    let mut news = News { values, style, items: Vec::new() };
+    news.add_server_errors();
+    news.add_decision_and_problems();
+    news.add_release();
+    news.add_notes();
+
+    news.items.stable_sort_by_key(|item| item.rank);
+    news.items.into_iter().map(|item| item.text).collect()
+}
+
+impl News<'_> {
+    fn add(&mut self, rank: Rank, text: &str) {
+        let text = self.line(text);
+        self.items.push(Item { rank, text });
+    }
+
+    fn line(&self, text: &str) -> String {
+        self.style.wrap(&(safe(&self.values.command_flags.complete(text), self.style) + "\n"))
+    }
+
+    fn problem_line(&self, level: Level, text: &str) -> String {
+        finding_line(level, &self.values.command_flags.complete(text), self.style)
+    }
+
+    fn add_server_errors(&mut self) {
+        let Evaluation { observation, policy, findings, .. } = self.values.evaluation;
+        let Some((errors, _)) = observation.cluster_reading(Metric::Errors) else { return };
+        // The finding has a number of its own.
+        if findings.iter().any(|finding| matches!(finding.kind, FindingKind::ServerErrors { .. })) {
+            return;
+        }
+
+        let is_too_high = policy.warn_errors.is_some_and(|limit| errors.value > limit);
+        let share = Metric::Errors.format(errors.value);
+        let text = format!("{}: {share} of all responses", Metric::Errors.title());
+        self.add(if is_too_high { Rank::Error } else { Rank::Note }, &text);
+    }
+
+    fn add_decision_and_problems(&mut self) {
+        let StatusValues { evaluation, spec, .. } = self.values;
+        let decision = &evaluation.decision;
+        let explanation = evaluation.explanation();
+        let mut rank = rank_of(decision);
+        let mut text = self.style.wrap(&decision::sentence(decision, &explanation, self.style));
+        let situation = evaluation.situation(spec);
+        if let Some(remark) = outlook(decision, situation).remark(situation) {
+            text += &self.line(&remark);
+        }
+
+        let mut others = Vec::new();
+        for problem in self.values.problems().iter() {
+            let level = problem.level();
+            let line = self.problem_line(level, &problem.text_below(&explanation.cause));
+            if continues_decision(problem, &explanation.cause) {
+                text += &line;
+                if level >= Level::Warning {
+                    rank = rank.min(Rank::Hold);
+                }
+            } else {
+                others.push(Item { rank: rank_of_level(level), text: line });
+            }
+        }
+        self.items.push(Item { rank, text });
+        self.items.extend(others);
+    }
+
+    fn add_release(&mut self) {
+        let StatusValues { evaluation, spec, .. } = self.values;
+        let Evaluation { observation, policy, .. } = evaluation;
+        if observation.release.is_none() {
+            return;
+        }
+
+        let rank = if observation.releasing.is_some() { Rank::Release } else { Rank::Note };
+        let release = ReleaseProgress::new(observation, spec, policy);
+        // A blocked release is explained by a finding instead.
+        if !matches!(release.step, NextStep::Blocked(_)) {
+            self.add(rank, &format!("Release: {}", release.text));
+        }
+        self.add(rank, &release.serving());
+    }
+
+    fn add_notes(&mut self) {
+        let StatusValues { evaluation, spec, scales_here, .. } = self.values;
+        let Evaluation { observation, decision, .. } = evaluation;
+        if let Some(forecast) = decision.forecast {
+            self.add(Rank::Next, &format!("Forecast: {forecast}"));
+        }
+
+        if !scales_here
+            && let Some(scaler) = observation.main_scaler(observation.presences.iter(), spec)
+            && let Some(at) = observation.last_single_run(scaler, spec)
+        {
+            let text = format!(
+                "Autoscaling last ran {} ago on {}. Only a timer would run it again.",
+                age(at, observation.at),
+                scaler.host
+            );
+            self.add(Rank::Note, &text);
+        }
+    }
+}
+
+/// Returns true for a problem that only makes sense right below the decision.
+fn continues_decision(problem: &ListedProblem<'_>, cause: &str) -> bool {
+    let ListedProblem::Notice(notice) = problem else { return false };
+    notice.kind == NoticeKind::Overdue || notice.what == cause
+}
+
+fn rank_of(decision: &Decision) -> Rank {
+    let is_operating =
+        decision.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::InFlight { .. }));
+    if decision.is_overloaded() {
+        Rank::Overload
+    } else if is_operating {
+        Rank::Operation
+    } else if decision.wanted == ScalingAction::Up && decision.action != ScalingAction::Up {
+        Rank::Hold
+    } else {
+        Rank::Next
+    }
+}
+
+fn rank_of_level(level: Level) -> Rank {
+    match level {
+        Level::Error => Rank::Error,
+        Level::Warning => Rank::Warning,
+        Level::Info | Level::Done => Rank::Note,
+    }
+}
