@@ -84,17 +84,22 @@ impl Status {
         // In a configured cluster, the others may be starting or leaving.
         let is_known_healthy = healthy == members.len() || (healthy > 0 && cluster.group.is_none());
 
-        if problems.has_error() {
-            Self::new(Level::Error, plural(problems.count(), "problem"))
-        } else if let Some(percent) = error_percent(cluster) {
+        // A count says less than this, so it never replaces it.
+        let is_too_small = needs_droplets(cluster) && (is_stuck(cluster) || problems.count() > 0);
+
+        if let Some(percent) = error_percent(cluster) {
             Self::new(Level::Error, Harm::Errors { percent }.evidence())
+        } else if problems.has_error() && is_too_small {
+            Self::new(Level::Error, "too few droplets")
+        } else if problems.has_error() {
+            Self::new(Level::Error, plural(problems.count(), "problem"))
         } else if outdated_for(cluster, context.now).is_some() {
             Self::new(Level::Warning, "outdated")
         } else if let Some(trouble) = release_trouble(cluster) {
             Self::new(Level::Warning, trouble)
         } else if unhealthy > 0 {
             Self::new(Level::Warning, format!("{unhealthy} unhealthy"))
-        } else if lacks_droplets(cluster) {
+        } else if is_too_small {
             Self::new(Level::Warning, "too few droplets")
         } else if let Some(harm) = Harm::find(context) {
             Self::new(Level::Warning, harm.title().to_lowercase())
@@ -102,6 +107,8 @@ impl Status {
             Self::new(Level::Warning, plural(problems.count(), "warning"))
         } else if is_backing_off(cluster) {
             Self::new(Level::Warning, "scaling failed")
+        } else if needs_droplets(cluster) {
+            Self::new(Level::Info, "growing")
         } else if !is_known_healthy {
             Self::new(Level::Done, "running")
         } else {
@@ -144,16 +151,19 @@ impl Status {
     }
 }
 
-/// Returns true if droplets are needed, and nothing will add them.
-fn lacks_droplets(cluster: &ClusterState) -> bool {
+fn needs_droplets(cluster: &ClusterState) -> bool {
     let Some(decision) = &cluster.decision else { return false };
-    // More droplets would not help.
-    if decision.is_held_by_health_check() {
+    // If the health check holds it, more droplets would not help.
+    decision.wanted == ScalingAction::Up && !decision.is_held_by_health_check()
+}
+
+/// Returns true if nothing will add droplets.
+fn is_stuck(cluster: &ClusterState) -> bool {
+    if cluster.running().is_some_and(|operation| operation.kind.direction == ScalingAction::Up) {
         return false;
     }
-    let is_stuck = !Autoscaling::of(cluster).is_on()
-        || decision.blocked_by.iter().any(Refusal::needs_attention);
-    decision.wanted == ScalingAction::Up && is_stuck && !cluster.is_operating()
+    let mut refusals = cluster.decision.iter().flat_map(|decision| &decision.blocked_by);
+    !Autoscaling::of(cluster).is_on() || refusals.any(Refusal::needs_attention)
 }
 
 fn describe_failure(kind: &CloudErrorKind) -> &'static str {

@@ -150,3 +150,20 @@ fn a_machine_gets_time_to_act() {
     after_samples(&long, |seen| run_once(seen, "bastion", 1)).expect("auto ran 1m ago");
     after_samples(&long, |seen| run_once(seen, "bastion", 9)).expect("AUTO OVERDUE");
 }
+
+#[test]
+fn a_cluster_that_needs_droplets_is_neither_healthy_nor_a_number_of_problems() {
+    let header = |fixture: Fixture| {
+        let state = with_targets(fixture.max(30), &[(100.0, 100.0); 2]);
+        let text = Screen::with(state, fixtures::options(), (160, 36)).text();
+        text.lines().next().unwrap().to_owned()
+    };
+    for fixture in [Fixture::new(6), Fixture::new(6).cooldown(), Fixture::new(6).scaling_up()] {
+        let header = header(fixture);
+        assert!(!header.contains("healthy"), "{header}");
+    }
+    for fixture in [Fixture::new(6).manual().findings(), Fixture::new(6).findings()] {
+        let header = header(fixture);
+        assert!(header.contains("✗ too few droplets"), "{header}");
+    }
+}
