@@ -375,11 +375,15 @@ fn scaled_here<'a>(context: &Context<'a>) -> Option<&'a ClusterState> {
 fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
     let theme = context.theme();
     let state = Autoscaling::of(context.cluster);
+    if form == ModeForm::Bare && matches!(state, Autoscaling::Ran { .. }) {
+        return format!(" {}", state.describe(context)).into();
+    }
     if matches!(state, Autoscaling::Ran { .. } | Autoscaling::Off | Autoscaling::Unknown) {
         return format!(" auto {}", state.describe(context)).into();
     }
     if matches!(state, Autoscaling::Overdue(_)) {
-        return badge(" AUTO OVERDUE ", state.style(theme));
+        let text = if form == ModeForm::Bare { " OVERDUE " } else { " AUTO OVERDUE " };
+        return badge(text, state.style(theme));
     }
     if state == Autoscaling::Here && is_disconnected(context.cluster) {
         return badge(" AUTO WAITS ", theme.warning);
