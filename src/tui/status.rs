@@ -107,8 +107,6 @@ impl Status {
             Self::new(Level::Warning, plural(problems.count(), "warning"))
         } else if is_backing_off(cluster) {
             Self::new(Level::Warning, "scaling failed")
-        } else if needs_droplets(cluster) {
-            Self::new(Level::Info, "growing")
         } else if !is_known_healthy {
             Self::new(Level::Done, "running")
         } else {
