@@ -17,6 +17,7 @@ use crate::util::sort::Sort;
 impl App {
     pub fn draw(&mut self, frame: &mut Frame) {
         self.update_time();
+        self.show_newest_past();
         let now = Instant::now();
         self.toasts.retain(|toast| toast.until > now);
         self.shared.targets.borrow_mut().clear();

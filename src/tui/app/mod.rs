@@ -134,6 +134,8 @@ pub struct App {
     pub(super) pointer: Pointer,
     pub(super) demo: Demo,
     is_too_small: bool,
+    /// What was read of the recording while the overview was frozen.
+    unshown_past: Option<RecordedPast>,
     /// The droplet whose details the control loop fetches, with its cluster.
     inspected: Option<Inspected>,
     visit: AccountVisit,
@@ -170,6 +172,7 @@ impl App {
             pointer: Pointer::default(),
             demo: Demo::default(),
             is_too_small: false,
+            unshown_past: None,
             inspected: None,
             reads_logs: false,
             followed: None,

@@ -15,7 +15,16 @@ impl App {
     /// Shows a newer state of the recording.
     #[doc(hidden)]
     pub fn set_past(&mut self, past: RecordedPast) {
-        self.shared.past = Some(past);
+        self.unshown_past = Some(past);
+        self.show_newest_past();
+    }
+
+    /// A frozen overview keeps its recording, because a newer one would change its charts.
+    pub(super) fn show_newest_past(&mut self) {
+        let is_frozen = self.shared.is_paused && self.tab() == Tab::Overview;
+        if !is_frozen && let Some(past) = self.unshown_past.take() {
+            self.shared.past = Some(past);
+        }
     }
 
     pub(in crate::tui) fn replay_request(&self) -> ReplayRequest {
