@@ -80,6 +80,9 @@ pub(crate) enum KeyAction {
     Keep,
     /// Withdraws the number of droplets that is waiting for its turn.
     Withdraw,
+    /// Changes the number in its dialog by one.
+    Increase,
+    Decrease,
     Digit(usize),
     EraseDigit,
     /// Stands for all digits in the footer.

@@ -144,11 +144,14 @@ impl Keymap {
         event: &KeyEvent,
     ) -> Option<KeyAction> {
         let pressed = Key::from(event);
-        let binding = match self.find(context, demo, pressed) {
-            Some(binding) => binding,
-            None if context == KeyContext::Number => return number::typing_action(pressed),
-            None => return None,
-        };
+        let binding = self.find(context, demo, pressed);
+        if context == KeyContext::Number
+            && binding.is_none_or(|binding| binding.gives_way_to_number(pressed))
+        {
+            return number::typing_action(pressed);
+        }
+
+        let binding = binding?;
         if let KeyAction::Cluster(_) = binding.action {
             // The first key opens the first cluster, and so on.
             let index = binding.keys.iter().position(|key| *key == pressed)?;

@@ -10,6 +10,11 @@ impl Binding {
         self.contexts.contains(&context) || (context == KeyContext::Number && self.is_borrowed())
     }
 
+    /// Returns true for the arrows that scroll elsewhere, unless the user has bound them.
+    pub(super) fn gives_way_to_number(&self, key: Key) -> bool {
+        !self.is_custom && matches!(key.code, KeyCode::Up | KeyCode::Down)
+    }
+
     fn is_borrowed(&self) -> bool {
         (self.contexts.contains(&KeyContext::Dialog) && self.action != KeyAction::PauseAuto)
             || matches!(
@@ -23,6 +28,10 @@ impl Binding {
 pub(super) fn typing_action(key: Key) -> Option<KeyAction> {
     match key.code {
         KeyCode::Backspace => Some(KeyAction::EraseDigit),
+        KeyCode::Up => Some(KeyAction::Increase),
+        KeyCode::Down => Some(KeyAction::Decrease),
+        KeyCode::Char('+' | '=') if key.is_text() => Some(KeyAction::Increase),
+        KeyCode::Char('-') if key.is_text() => Some(KeyAction::Decrease),
         KeyCode::Char(character) if key.is_text() => {
             Some(KeyAction::Digit(character.to_digit(10)? as usize))
         }

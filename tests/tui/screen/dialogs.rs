@@ -124,8 +124,9 @@ fn a_dry_run_shows_the_requests_and_changes_nothing() {
     screen.expect("POST /v2/tags");
     assert!(screen.keys("y").is_empty());
     // The last request can be reached.
-    screen.press(KeyCode::Down);
-    (0..200).for_each(|_| drop(screen.press(KeyCode::Down)));
+    screen.expect("pgdn scroll");
+    screen.keys("j");
+    (0..20).for_each(|_| drop(screen.press(KeyCode::PageDown)));
     screen.expect("DELETE /v2/tags/<lock>");
 }
 

@@ -195,6 +195,7 @@ fn a_removal_that_was_dropped_is_asked_again() {
     assert_eq!(screen.keys("dy"), [down_to(3, &[clone(3)])]);
     drop_change(&mut screen, OperationKind::DOWN, 5);
     screen.expect("Scaling down to 3 droplets was not started: the cluster has changed");
+    screen.press(KeyCode::Down);
     screen.expect("Deletes   web003, web004");
     assert_eq!(screen.keys("y"), [], "the question is new, so it must be read first");
 }
@@ -219,4 +220,41 @@ fn an_arrow_that_opens_the_dialog_then_selects_its_button() {
     screen.press(KeyCode::Right);
     screen.press(KeyCode::Right);
     assert_eq!(screen.press(KeyCode::Enter), [up_to(5)]);
+}
+
+fn with_keys(bindings: &str) -> Screen {
+    let text = format!(
+        "[keys]\n{bindings}\n[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
+         'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n"
+    );
+    let keymap = parse_str(&text, "config.toml").unwrap().keymap;
+    Screen::with(cluster(4).build(), Options { keymap, ..fixtures::options() }, (80, 24))
+}
+
+#[test]
+fn arrows_and_signs_change_the_number() {
+    let signs = (KeyCode::Char('+'), KeyCode::Char('-'));
+    for (more, fewer) in [(KeyCode::Up, KeyCode::Down), signs] {
+        // In the demo, the signs change the traffic on a page.
+        let mut screen = Screen::new(cluster(4).demo());
+        screen.keys("u");
+        for key in [more, more, more, fewer] {
+            assert_eq!(screen.press(key), []);
+        }
+        assert_eq!(screen.keys("y"), [resize(7, Change::Up(3))]);
+
+        screen.keys("u");
+        for _ in 0..3 {
+            screen.press(fewer);
+        }
+        assert_eq!(screen.keys("y"), [], "a dialog that adds never deletes");
+    }
+}
+
+#[test]
+fn arrows_and_signs_that_the_user_has_bound_keep_their_action() {
+    let mut screen = with_keys("yes = '+'\nmove_up = 'up'");
+    screen.keys("u");
+    screen.press(KeyCode::Up);
+    assert_eq!(screen.keys("+"), [up_to(5)]);
 }

@@ -51,6 +51,8 @@ struct Drawn {
     consent: Consent,
     /// Whether names of droplets to delete are further down than the user has scrolled.
     hides_names: bool,
+    /// Whether the text is longer than the dialog.
+    has_more_text: bool,
     height: u16,
     text_height: u16,
 }
@@ -141,6 +143,10 @@ impl ResizeDialog {
         proposal
     }
 
+    fn has_just_changed(&self) -> bool {
+        self.changed_at.is_some_and(|at| at.elapsed() <= TIME_TO_READ)
+    }
+
     /// Handles a key that changes the plan.
     fn adjust(&mut self, action: KeyAction, context: &Context) {
         let Some(proposal) = self.propose(context) else { return };
@@ -149,13 +155,20 @@ impl ResizeDialog {
         let is_too_high = proposal.limit().is_some() && *number > start.count;
         let is_too_low = proposal.limit().is_some() && *number < start.count;
         let lowest = if self.choice.may_delete { 1 } else { start.count };
+        let is_unexpected = self.reason.is_some() && self.has_just_changed();
 
         match action {
             // The user may not have noticed the question, and expects to add a droplet.
             MORE if self.reason.is_some() => self.choice = Choice::new(Wanted::More(1), Vec::new()),
-            MORE if !is_too_high => self.choice.step_to(number + 1, start),
-            FEWER if is_too_high => self.choice.step_to(proposal.count_after(), start),
-            FEWER if !is_too_low && *number > lowest => self.choice.step_to(number - 1, start),
+            // The user may still be moving through the list behind the question.
+            KeyAction::Increase | KeyAction::Decrease if is_unexpected => return,
+            MORE | KeyAction::Increase if !is_too_high => self.choice.step_to(number + 1, start),
+            FEWER | KeyAction::Decrease if is_too_high => {
+                self.choice.step_to(proposal.count_after(), start);
+            }
+            FEWER | KeyAction::Decrease if !is_too_low && *number > lowest => {
+                self.choice.step_to(number - 1, start);
+            }
             KeyAction::Digit(digit) => self.choice.type_digit(digit),
             KeyAction::EraseDigit => self.choice.wanted = Wanted::Typed(number / 10),
             KeyAction::Keep if matches!(proposal.keep, Keep::Possible(_)) => {
@@ -179,7 +192,7 @@ impl ResizeDialog {
         if proposal.button().is_none() || drawn.consent != proposal.consent() {
             return Vec::new();
         }
-        if self.changed_at.is_some_and(|at| at.elapsed() <= TIME_TO_READ) {
+        if self.has_just_changed() {
             return vec![Effect::info("The plan has just changed")];
         }
         if drawn.hides_names {
@@ -236,6 +249,9 @@ impl View for ResizeDialog {
             hints = vec![(KeyAction::Accept, label), (KeyAction::Back, "cancel")];
         }
 
+        if self.drawn.as_ref().is_some_and(|drawn| drawn.has_more_text) {
+            hints.push((KeyAction::PageDown, "scroll"));
+        }
         hints.extend([(MORE, "more"), (FEWER, "fewer"), (KeyAction::AnyDigit, "number")]);
         if proposal.start.waiting.is_some() && proposal.consent() != Consent::Withdrawal {
             hints.push((KeyAction::Withdraw, "withdraw"));
@@ -259,7 +275,13 @@ impl View for ResizeDialog {
             }
             KeyAction::Withdraw => return Some(vec![Effect::info("No change is waiting")]),
 
-            MORE | FEWER | KeyAction::Digit(_) | KeyAction::EraseDigit | KeyAction::Keep => {
+            MORE
+            | FEWER
+            | KeyAction::Increase
+            | KeyAction::Decrease
+            | KeyAction::Digit(_)
+            | KeyAction::EraseDigit
+            | KeyAction::Keep => {
                 self.adjust(action, context);
             }
             KeyAction::SwitchButton => {
@@ -314,7 +336,9 @@ impl View for ResizeDialog {
         let hides_names = proposal.is_some_and(|proposal| proposal.removed() > 0)
             && count_rows(&first_lines, body.width) > last_row
             && unchanged.is_none_or(|drawn| drawn.hides_names);
-        self.drawn = Some(Drawn { consent, hides_names, height, text_height: body.height });
+        let has_more_text = total > usize::from(body.height);
+        self.drawn =
+            Some(Drawn { consent, hides_names, has_more_text, height, text_height: body.height });
     }
 }
 
