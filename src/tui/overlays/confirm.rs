@@ -288,7 +288,23 @@ impl View for Confirm {
         let total = scrolled_text(frame, text, &lines, &mut self.scroll);
         scrollbar(frame, theme, text, self.scroll.into(), text.height.into(), total);
         self.drawn = Some(dialog);
-        draw_buttons(frame, buttons, context, self.button(), self.is_accept_selected);
+        let selected = if self.is_accept_selected { Button::Accept } else { Button::Cancel };
+        draw_buttons(frame, buttons, context, self.button(), Some(selected));
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Button {
+    Accept,
+    Cancel,
+}
+
+impl Button {
+    fn action(self) -> KeyAction {
+        match self {
+            Self::Accept => KeyAction::Accept,
+            Self::Cancel => KeyAction::Back,
+        }
     }
 }
 
@@ -298,7 +314,7 @@ pub(super) fn draw_buttons(
     area: Rect,
     context: &Context,
     button: Option<&str>,
-    is_accept_selected: bool,
+    selected: Option<Button>,
 ) {
     let theme = context.theme();
     let buttons_from_right = match button {
@@ -310,11 +326,10 @@ pub(super) fn draw_buttons(
         }
         None => vec![(KeyAction::Back, "Close".to_owned())],
     };
-    let selected = if is_accept_selected { KeyAction::Accept } else { KeyAction::Back };
 
     let mut right = area.right();
     for (action, label) in buttons_from_right {
-        let is_selected = action == selected;
+        let is_selected = selected.map(Button::action) == Some(action);
         // Brackets show the selected button where colours cannot.
         let text = if is_selected { format!("[ {label} ]") } else { format!("  {label}  ") };
         let width = u16::try_from(text.len()).unwrap_or(0);

@@ -258,3 +258,34 @@ fn arrows_and_signs_that_the_user_has_bound_keep_their_action() {
     screen.press(KeyCode::Up);
     assert_eq!(screen.keys("+"), [up_to(5)]);
 }
+
+#[test]
+fn enter_after_a_typed_number_points_to_the_key_that_confirms() {
+    let mut screen = Screen::new(cluster(4));
+    screen.keys("u9");
+    screen.expect_absent("[ Cancel ]");
+    assert_eq!(screen.press(KeyCode::Enter), []);
+    screen.expect("Press y to ");
+    assert_eq!(screen.keys("y"), [resize(9, Change::Up(5))]);
+
+    let mut screen = with_keys("yes = []");
+    screen.keys("u9");
+    screen.press(KeyCode::Enter);
+    screen.expect("Press tab and enter to ");
+    screen.press(KeyCode::Tab);
+    assert_eq!(screen.press(KeyCode::Enter), [resize(9, Change::Up(5))]);
+}
+
+#[test]
+fn enter_cancels_while_that_button_is_selected() {
+    for (keys, tabs) in [("d", 0), ("u9", 2)] {
+        let mut screen = Screen::new(cluster(4));
+        screen.keys(keys);
+        for _ in 0..tabs {
+            screen.press(KeyCode::Tab);
+        }
+        screen.expect("[ Cancel ]");
+        assert_eq!(screen.press(KeyCode::Enter), []);
+        screen.expect("Cancelled");
+    }
+}

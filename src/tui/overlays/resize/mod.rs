@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::LimitsDialog;
 use super::confirm::{
-    FRAME_COLUMNS, FRAME_ROWS, TIME_TO_READ, WIDTH, WIDTH_WITH_REQUESTS, draw_buttons,
+    Button, FRAME_COLUMNS, FRAME_ROWS, TIME_TO_READ, WIDTH, WIDTH_WITH_REQUESTS, draw_buttons,
 };
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Resize, Selection};
@@ -37,7 +37,9 @@ pub struct ResizeDialog {
     choice: Choice,
     /// Why the dialog has opened by itself, until the user changes the number.
     reason: Option<String>,
-    is_accept_selected: bool,
+    /// The button that Enter presses. There is none after the user has changed the number, because
+    /// Enter then ends the typing, and must neither confirm nor discard it.
+    selected: Option<Button>,
     scroll: u16,
     /// The plan after the last frame or key, to notice changes that the user has not made.
     known: Option<Consent>,
@@ -62,7 +64,7 @@ impl ResizeDialog {
         Self {
             choice: Choice::new(wanted, chosen),
             reason: None,
-            is_accept_selected: false,
+            selected: Some(Button::Cancel),
             scroll: 0,
             known: None,
             changed_at: None,
@@ -137,10 +139,16 @@ impl ResizeDialog {
         let consent = proposal.as_ref().map(Proposal::consent).unwrap_or_default();
         if self.known.as_ref().is_some_and(|known| *known != consent) {
             self.changed_at = Some(Instant::now());
-            self.is_accept_selected = false;
+            self.deselect_accept();
         }
         self.known = Some(consent);
         proposal
+    }
+
+    fn deselect_accept(&mut self) {
+        if self.selected == Some(Button::Accept) {
+            self.selected = Some(Button::Cancel);
+        }
     }
 
     fn has_just_changed(&self) -> bool {
@@ -178,6 +186,7 @@ impl ResizeDialog {
         }
         self.choice.chosen.retain(|id| start.has(*id));
         self.reason = None;
+        self.selected = None;
 
         self.known = None;
         self.propose(context);
@@ -200,6 +209,15 @@ impl ResizeDialog {
             return vec![Effect::info("It also deletes these")];
         }
         send(proposal.resize(), context)
+    }
+
+    fn press_selected(&mut self, context: &Context) -> Vec<Effect> {
+        let button = Proposal::new(&self.choice, context).and_then(|proposal| proposal.button());
+        match (self.selected, button) {
+            (Some(Button::Accept), _) => self.accept(context),
+            (None, Some(label)) => vec![Effect::info(explain_confirmation(label, context))],
+            (Some(Button::Cancel), _) | (None, None) => self.cancel(context),
+        }
     }
 
     fn cancel(&self, context: &Context) -> Vec<Effect> {
@@ -267,8 +285,8 @@ impl View for ResizeDialog {
         let page = self.drawn.as_ref().map_or(0, |drawn| drawn.text_height);
         match action {
             KeyAction::Accept => return Some(self.accept(context)),
-            KeyAction::Open if self.is_accept_selected => return Some(self.accept(context)),
-            KeyAction::Open | KeyAction::Back => return Some(self.cancel(context)),
+            KeyAction::Open => return Some(self.press_selected(context)),
+            KeyAction::Back => return Some(self.cancel(context)),
             KeyAction::Limits => return Some(vec![self.open_limits(context)]),
             KeyAction::Withdraw if context.cluster.waiting_resize().is_some() => {
                 return Some(send(None, context));
@@ -285,7 +303,8 @@ impl View for ResizeDialog {
                 self.adjust(action, context);
             }
             KeyAction::SwitchButton => {
-                self.is_accept_selected = !self.is_accept_selected && self.drawn.is_some();
+                let selects_accept = self.selected != Some(Button::Accept) && self.drawn.is_some();
+                self.selected = Some(if selects_accept { Button::Accept } else { Button::Cancel });
             }
             KeyAction::Up => self.scroll = self.scroll.saturating_sub(1),
             KeyAction::Down => self.scroll = self.scroll.saturating_add(1),
@@ -308,7 +327,7 @@ impl View for ResizeDialog {
         let unchanged = self.drawn.take().filter(|drawn| drawn.consent == consent);
         if unchanged.is_none() {
             self.scroll = 0;
-            self.is_accept_selected = false;
+            self.deselect_accept();
         }
 
         let first_lines = self.first_lines(text, context);
@@ -329,8 +348,10 @@ impl View for ResizeDialog {
         scrollbar(frame, context.theme(), body, self.scroll.into(), body.height.into(), total);
 
         let button = proposal.and_then(Proposal::button);
-        self.is_accept_selected &= button.is_some();
-        draw_buttons(frame, buttons, context, button, self.is_accept_selected);
+        if button.is_none() {
+            self.selected = Some(Button::Cancel);
+        }
+        draw_buttons(frame, buttons, context, button, self.selected);
 
         let last_row = usize::from(self.scroll) + usize::from(body.height);
         let hides_names = proposal.is_some_and(|proposal| proposal.removed() > 0)
@@ -344,6 +365,18 @@ impl View for ResizeDialog {
 
 fn send(resize: Option<Resize>, context: &Context) -> Vec<Effect> {
     vec![Effect::Close, Command::Resize { cluster: context.settings.cluster, resize }.into()]
+}
+
+fn explain_confirmation(label: &str, context: &Context) -> String {
+    let key = |action| context.first_key(KeyContext::Number, action);
+    match key(KeyAction::Accept).as_str() {
+        "" => format!(
+            "Press {} and {} to {label}",
+            key(KeyAction::SwitchButton),
+            key(KeyAction::Open)
+        ),
+        accept => format!("Press {accept} to {label}"),
+    }
 }
 
 fn count_rows(lines: &[Line], width: u16) -> usize {
