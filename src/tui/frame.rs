@@ -26,6 +26,8 @@ pub struct Toast {
     pub text: String,
     /// When it disappears.
     pub until: std::time::Instant,
+    /// Whether it answers a key in a dialog. The next dialog or answer makes it wrong.
+    pub is_of_dialog: bool,
 }
 
 /// Draws the keys that are useful here. Those that do not fit are left out, except for help and

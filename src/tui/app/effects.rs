@@ -8,6 +8,7 @@ use crate::tui::view::{Effect, Task};
 
 impl App {
     pub(super) fn apply(&mut self, effects: Vec<Effect>) {
+        let is_of_dialog = self.overlay.is_some();
         for effect in effects {
             match effect {
                 Effect::Open(view) => self.pages.push(Page::new(self.tab(), view)),
@@ -15,10 +16,10 @@ impl App {
                 Effect::Unpause => self.unpause(),
                 Effect::Home => self.go_home(),
                 Effect::ShowLogs(scope) => self.show_logs(scope),
-                Effect::Show(view) => self.overlay = Some(view),
+                Effect::Show(view) => self.set_overlay(Some(view)),
                 Effect::Close => {
                     if self.overlay.is_some() {
-                        self.overlay = None;
+                        self.set_overlay(None);
                     } else if self.pages.len() > 1 {
                         self.pages.pop();
                     }
@@ -49,7 +50,7 @@ impl App {
                 }
                 Effect::Sort(column) => self.shared.settings.sort_by(column),
                 Effect::ToggleColumn(column) => self.shared.settings.toggle_column(column),
-                Effect::Toast(level, text) => self.toast(level, text),
+                Effect::Toast(level, text) => self.add_toast(level, text, is_of_dialog),
                 Effect::Run(task) => {
                     self.remember_resize(&task);
                     self.tasks.push(*task);

@@ -28,7 +28,7 @@ impl App {
             && self.overlay.is_none()
             && let Some(dialog) = ResizeDialog::again(confirmed, &context)
         {
-            self.overlay = Some(Box::new(dialog));
+            self.set_overlay(Some(Box::new(dialog)));
         }
     }
 }

@@ -7,6 +7,7 @@ use super::App;
 use crate::control::worker::{AppState, Event, EventKind};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
+use crate::tui::view::View;
 
 /// How long a message stays.
 const TOAST_DURATION: Duration = Duration::from_secs(6);
@@ -44,10 +45,17 @@ impl App {
 
     /// Shows a short message.
     pub fn toast(&mut self, level: Level, text: impl Into<String>) {
-        self.toasts.push(Toast {
-            level,
-            text: text.into(),
-            until: Instant::now() + TOAST_DURATION,
-        });
+        self.add_toast(level, text.into(), false);
+    }
+
+    pub(super) fn add_toast(&mut self, level: Level, text: String, is_of_dialog: bool) {
+        let until = Instant::now() + TOAST_DURATION;
+        self.toasts.push(Toast { level, text, until, is_of_dialog });
+    }
+
+    /// Opens or closes an overlay, and removes the messages about the previous one.
+    pub(super) fn set_overlay(&mut self, overlay: Option<Box<dyn View>>) {
+        self.overlay = overlay;
+        self.toasts.retain(|toast| !toast.is_of_dialog);
     }
 }

@@ -289,3 +289,21 @@ fn enter_cancels_while_that_button_is_selected() {
         screen.expect("Cancelled");
     }
 }
+
+#[test]
+fn the_message_of_a_dialog_ends_with_the_next_one() {
+    for (cancelled, confirmed) in [("u", "uy"), ("jb", "uy"), ("u", "jby")] {
+        let mut screen = Screen::new(cluster(4));
+        screen.keys(cancelled);
+        screen.press(KeyCode::Esc);
+        screen.expect("Nothing was changed");
+        assert_eq!(screen.keys(confirmed).len(), 1);
+        screen.expect_absent("Nothing was changed");
+    }
+
+    let mut screen = Screen::new(cluster(4));
+    screen.keys("u9");
+    screen.press(KeyCode::Enter);
+    screen.keys("y");
+    screen.expect_absent("Press y");
+}
