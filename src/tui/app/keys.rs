@@ -113,6 +113,10 @@ impl App {
                 vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
             }
 
+            KeyAction::Page(PageName::Overview) => {
+                self.toggle_tab(Tab::Overview);
+                vec![Effect::SetCursor(None), Effect::Unpause]
+            }
             KeyAction::Page(_) | KeyAction::Logs => {
                 if let Some(tab) = Tab::opened_by(action) {
                     self.toggle_tab(tab);

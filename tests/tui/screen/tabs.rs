@@ -125,12 +125,12 @@ fn selection_and_cursor_carry_over() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("jplew>");
     assert!(matches!(&screen.keys("S")[..], [Task::Ssh(droplet)] if droplet.name == "web002"));
-    screen.keys("ejjji");
+    screen.keys("ejjj>>>");
     screen.expect("Droplets 2 ");
     screen.keys("<<<");
     screen.press(KeyCode::Enter);
     screen.expect("11:35");
-    screen.keys("ni");
+    screen.keys("n>>>");
     screen.press(KeyCode::Esc);
     screen.expect("Droplets 3 ");
 }
@@ -150,4 +150,19 @@ fn the_footer_leads_to_the_tabs_if_the_header_has_no_room_for_their_keys() {
     let screen = Screen::with(state, fixtures::options(), (80, 24));
     screen.expect("Live  Logs  Events");
     screen.expect("< > tabs");
+}
+
+#[test]
+fn the_key_of_the_overview_returns_to_the_present() {
+    for keys in ["chh", "chhw", "chh<", " ", "w "] {
+        let mut screen = Screen::new(Fixture::new(4));
+        screen.keys(keys);
+        let is_past = |screen: &Screen| {
+            let context = screen.app.context();
+            context.settings.cursor.is_some() || context.is_paused
+        };
+        assert!(is_past(&screen), "{keys:?}");
+        screen.keys("i");
+        assert!(!is_past(&screen), "{keys:?}");
+    }
 }
