@@ -2,10 +2,11 @@
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
-use ratatui::text::Line;
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
 
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, Group};
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::account::{configured_cluster, init_line, savings_line};
 use crate::tui::widgets::text_overlay;
@@ -19,6 +20,18 @@ pub struct InitHint {
 impl InitHint {
     pub fn new(group: usize, droplet: Option<DropletId>) -> Self {
         Self { group, droplet }
+    }
+
+    /// Returns the command that asks for a droplet, if the selection names no suitable one.
+    fn general_command(&self, group: &Group, context: &Context) -> Option<Line<'static>> {
+        let resources = &context.state.account.as_ref()?.resources;
+        if resources.init_command(group, self.droplet).is_some() {
+            return None;
+        }
+
+        let label = Span::styled("To choose a droplet for a new cluster: ", context.theme().label);
+        let command = format!("dropscale init{}", context.options.command_flags);
+        Some(Line::from(vec![label, command.bold()]))
     }
 }
 
@@ -47,6 +60,7 @@ impl View for InitHint {
                 lines.extend([savings, Line::default()]);
             }
             lines.push(init_line(context, group, self.droplet));
+            lines.extend(self.general_command(group, context));
         }
 
         let title = format!("{} is only watched here", group.name);
