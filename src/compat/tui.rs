@@ -102,5 +102,7 @@ pub fn run(
         tokio::runtime::Builder::new_current_thread().build().map_err(TuiError::Terminal)?;
     let pass = move || runtime.block_on(convert(received, commands, Command::describing));
     thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
-    show(state, watch::channel(Arc::default()).1, sender, options, None, palette::parse)
+    let (_, reviews) = watch::channel(Arc::default());
+    let (_, config) = watch::channel(None);
+    show(state, reviews, config, sender, options, None, palette::parse)
 }

@@ -64,7 +64,7 @@ pub fn parse_limits(
     limits_until(parse_limit(min)?, parse_limit(max)?, &When::until(until)?, context)
 }
 
-fn parse_limit(text: &str) -> Result<usize, String> {
+pub fn parse_limit(text: &str) -> Result<usize, String> {
     if text.is_empty() {
         return Ok(TemporaryLimits::OPEN);
     }

@@ -19,6 +19,7 @@ use super::replay_feed::ReplayFeed;
 use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
 use super::{App, Options, export};
+use crate::config::Config;
 use crate::control::recording::Recorder;
 use crate::control::worker::{AppState, Command, Reviews};
 use crate::io::logs::LogBatch;
@@ -52,6 +53,7 @@ impl TuiExit {
 pub(crate) fn show(
     state: watch::Receiver<Arc<AppState>>,
     reviews: watch::Receiver<Reviews>,
+    config: watch::Receiver<Option<Arc<Config>>>,
     commands: mpsc::Sender<Command>,
     options: watch::Receiver<Options>,
     recorder: Option<Arc<Recorder>>,
@@ -72,7 +74,7 @@ pub(crate) fn show(
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
-    runtime.block_on(EventLoop { replay, ..event_loop }.run(input, control, reviews))
+    runtime.block_on(EventLoop { replay, ..event_loop }.run(input, control, reviews, config))
 }
 
 /// The name of a saved file, or the error.
@@ -136,7 +138,9 @@ impl EventLoop {
         mut input: mpsc::Receiver<Event>,
         mut control: mpsc::Receiver<Control>,
         mut reviews: watch::Receiver<Reviews>,
+        mut config: watch::Receiver<Option<Arc<Config>>>,
     ) -> Result<TuiExit, TuiError> {
+        self.app.set_config(config.borrow_and_update().clone());
         let commands = self.commands.clone();
         loop {
             if self.is_suspended {
@@ -191,6 +195,7 @@ impl EventLoop {
                     self.app.set_reviews(Arc::clone(&reviews.borrow_and_update()));
                     self.needs_redraw = true;
                 }
+                Ok(()) = config.changed() => self.app.set_config(config.borrow_and_update().clone()),
                 Some(saved) = self.saved.recv() => {
                     self.report_saved(saved);
                     self.needs_redraw = true;

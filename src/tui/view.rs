@@ -16,6 +16,7 @@ use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 pub use super::task::Task;
 use super::{Options, Theme};
+use crate::config::Config;
 use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext, released};
 use crate::control::recording::FinalLogs;
@@ -154,6 +155,8 @@ pub struct Context<'a> {
     pub targets: &'a RefCell<Targets>,
     pub(crate) parse_command: CommandParser,
     pub(crate) reviews: &'a Reviews,
+    /// The configuration as it was last read. The demo has none.
+    pub(crate) config: Option<&'a Config>,
 }
 
 impl<'a> Context<'a> {

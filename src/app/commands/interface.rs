@@ -165,7 +165,7 @@ fn show_clusters(
 
     let runtime = runtime()?;
     session.client.stop_waiting_for_limits();
-    let sources = start(
+    let mut sources = start(
         &runtime,
         Arc::clone(&session.client),
         session.final_logs.clone(),
@@ -173,6 +173,8 @@ fn show_clusters(
         setup,
     );
     repeat_warnings(&sources.handle, config, global, environment);
+    let (config_sender, config_receiver) = watch::channel(Some(Arc::new(config.clone())));
+    sources.config = config_receiver;
     runtime.spawn(follow_configuration(
         config.clone(),
         Flags { any_cluster: true, ..global.flags.clone() },
@@ -180,7 +182,7 @@ fn show_clusters(
         Arc::clone(&session.hooks),
         session.settings.clone(),
         sources.handle.commands.clone(),
-        options_sender,
+        InterfaceUpdates { options: options_sender, config: config_sender },
     ));
     show(runtime, sources, options_receiver, session.recorder.clone())
 }
@@ -201,6 +203,12 @@ fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environmen
     }
 }
 
+/// What the interface learns from a changed configuration.
+struct InterfaceUpdates {
+    options: watch::Sender<Options>,
+    config: watch::Sender<Option<Arc<Config>>>,
+}
+
 /// Applies changes of the configuration file while the interface is open.
 async fn follow_configuration(
     mut config: Config,
@@ -209,7 +217,7 @@ async fn follow_configuration(
     hooks: Arc<ConfiguredHooks>,
     settings: SharedSettings,
     commands: mpsc::Sender<Command>,
-    options: watch::Sender<Options>,
+    updates: InterfaceUpdates,
 ) {
     let mut watch = ConfigWatch::new(&config);
     while !commands.is_closed() {
@@ -222,9 +230,10 @@ async fn follow_configuration(
         if let Ok(loaded) = &loaded {
             hooks.set_ssh(&loaded.config.ssh);
             settings.update(loaded.cluster_settings.clone());
+            updates.config.send_replace(Some(Arc::new(loaded.config.clone())));
         }
         let reloaded = loaded.map(|loaded| loaded.config);
-        for command in apply_configuration(&mut config, reloaded, &options) {
+        for command in apply_configuration(&mut config, reloaded, &updates.options) {
             // Sending only fails while the interface is closing.
             let _ = commands.send(command).await;
         }
@@ -387,6 +396,7 @@ pub fn runtime() -> Result<Runtime, Failure> {
 pub struct Sources {
     pub handle: Handle,
     reviews: watch::Receiver<Reviews>,
+    config: watch::Receiver<Option<Arc<Config>>>,
 }
 
 pub fn start(
@@ -398,13 +408,15 @@ pub fn start(
 ) -> Sources {
     let _context = runtime.enter();
     let handle = worker::start(Arc::clone(&cloud), hooks, settings.clone(), setup);
-    Sources { reviews: start_reviews(cloud, Some(settings), handle.state.clone()), handle }
+    let reviews = start_reviews(cloud, Some(settings), handle.state.clone());
+    let (_, config) = watch::channel(None);
+    Sources { handle, reviews, config }
 }
 
 /// Runs the interface until the user quits, and ends the control loop.
 pub fn show(
     runtime: Runtime,
-    Sources { handle, reviews }: Sources,
+    Sources { handle, reviews, config }: Sources,
     options: watch::Receiver<Options>,
     recorder: Option<Arc<Recorder>>,
 ) -> Result<Exit, Failure> {
@@ -416,6 +428,7 @@ pub fn show(
     let exit = tui::show(
         handle.state.clone(),
         reviews,
+        config,
         handle.commands.clone(),
         options,
         recorder,

@@ -33,6 +33,7 @@ use super::mouse::Pointer;
 use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
+use crate::config::Config;
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
@@ -51,6 +52,7 @@ struct AppShared {
     targets: RefCell<Targets>,
     parse_command: CommandParser,
     reviews: Reviews,
+    config: Option<Arc<Config>>,
 }
 
 impl AppShared {
@@ -77,6 +79,7 @@ impl AppShared {
             targets: RefCell::default(),
             parse_command,
             reviews: Reviews::default(),
+            config: None,
         }
     }
 
@@ -94,6 +97,7 @@ impl AppShared {
             targets: &self.targets,
             parse_command: self.parse_command,
             reviews: &self.reviews,
+            config: self.config.as_deref(),
         }
     }
 }
@@ -194,6 +198,12 @@ impl App {
 
     pub(crate) fn set_reviews(&mut self, reviews: Reviews) {
         self.shared.reviews = reviews;
+    }
+
+    /// Sets the configuration whose lines the interface names.
+    #[doc(hidden)]
+    pub fn set_config(&mut self, config: Option<Arc<Config>>) {
+        self.shared.config = config;
     }
 
     /// Uses changed options from now on.

@@ -13,6 +13,7 @@ mod log_line;
 mod palette;
 mod release;
 mod resize;
+mod setting;
 
 pub use auto::{auto_hint, toggle_auto};
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};

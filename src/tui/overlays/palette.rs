@@ -5,6 +5,7 @@ use super::auto::{AutoDialog, stops_without_asking};
 use super::choices::sortable;
 use super::confirm::{confirm_change, confirm_replacement};
 use super::list::Typed;
+use super::setting::explain_setting;
 use super::{List, ListEntry, ResizeDialog};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
@@ -70,6 +71,9 @@ fn is_command(binding: &Binding, context: &Context) -> bool {
 fn parse_typed(line: &str, context: &Context) -> Typed {
     if let Some(entry) = auto_entry(line, context) {
         return Typed::Command(entry);
+    }
+    if let Some(answer) = explain_setting(line, context) {
+        return Typed::Invalid(answer);
     }
 
     match (context.parse_command)(line, context) {

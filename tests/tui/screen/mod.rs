@@ -35,6 +35,7 @@ mod recording;
 mod release;
 mod resize;
 mod series;
+mod settings;
 mod tabs;
 mod why;
 

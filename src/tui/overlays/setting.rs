@@ -1,0 +1,100 @@
+//! Answers a setting that is typed into the palette, such as `max 12`. The interface never writes
+//! the configuration, so it says where to change it.
+
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::config::{Config, Origin};
+use crate::model::cluster::Metric;
+use crate::tui::autoscaling::other_scaler;
+use crate::tui::command::parse_limit;
+use crate::tui::view::Context;
+
+/// Returns `None` if the line is not a limit or a target with a value.
+pub fn explain_setting(line: &str, context: &Context) -> Option<String> {
+    if context.cluster.group.is_some() {
+        return None;
+    }
+
+    let line = line.to_lowercase().replace('=', " ");
+    let words: Vec<&str> = line.split_whitespace().collect();
+    Some(match words[..] {
+        [key @ ("min" | "max"), value] => explain_limit(key, value, context),
+        ["target", value] if Metric::ALL.iter().any(|metric| metric.key() == value) => return None,
+        ["target", value] => explain_target(main_target(context), value, context),
+        ["target", name, value] => explain_target(find_metric(name, context)?, value, context),
+        [key, value] => {
+            explain_target(find_metric(key.strip_prefix("target.")?, context)?, value, context)
+        }
+        _ => return None,
+    })
+}
+
+fn explain_limit(key: &str, value: &str, context: &Context) -> String {
+    let count = match parse_limit(value) {
+        Ok(count) => count,
+        Err(mistake) => return mistake,
+    };
+
+    let lasting = describe_change(key, &count.to_string(), context);
+    let palette_key = context.first_key(KeyContext::Page, KeyAction::Palette);
+    format!(
+        "{lasting}\n\nTo change it for a while, on every machine:\n\n  {palette_key}limits --{key} \
+         {count} --until 6h"
+    )
+}
+
+fn explain_target(metric: Metric, value: &str, context: &Context) -> String {
+    let Ok(target @ 0.01..=f64::MAX) = value.trim_end_matches('%').parse::<f64>() else {
+        return format!("{value:?} is not a positive number");
+    };
+    if matches!(metric, Metric::Cpu | Metric::Memory) && target > 100.0 {
+        return format!("The target for {} is a percentage, up to 100", metric.title());
+    }
+    describe_change(&format!("target.{}", metric.key()), &target.to_string(), context)
+}
+
+/// Returns the metric that a target without a name means.
+fn main_target(context: &Context) -> Metric {
+    let targets = &context.cluster.policy.targets;
+    if targets.contains_key(&Metric::Cpu) {
+        return Metric::Cpu;
+    }
+    targets.keys().copied().find(|metric| metric.own_kind().is_none()).unwrap_or(Metric::Cpu)
+}
+
+/// Finds a metric that has a target already, or else the CPU usage.
+fn find_metric(name: &str, context: &Context) -> Option<Metric> {
+    let mut metrics = context.cluster.policy.targets.keys().copied().chain([Metric::Cpu]);
+    metrics.find(|metric| metric.own_kind().is_none() && metric.key() == name)
+}
+
+fn describe_change(key: &str, value: &str, context: &Context) -> String {
+    let name = &context.cluster.spec.name;
+    let line = format!("\n\n  {key} = {value}");
+    if let Some(other) = other_scaler(context.cluster) {
+        let host = &other.host;
+        return format!("Autoscaling runs on {host}. Set this in the configuration there:{line}");
+    }
+
+    let Some(config) = context.config else {
+        return format!("Set this in your configuration file, under [clusters.{name}]:{line}");
+    };
+    match (find_origin(key, name, config), &config.file) {
+        (Some(Origin::File(place)), _) => {
+            format!("Change line {} of {}:{line}", place.line, place.file)
+        }
+        (Some(Origin::Variable(variable)), _) => {
+            format!("Start dropscale again with this variable:\n\n  {variable}={value}")
+        }
+        (_, Some(file)) => {
+            format!("Add this to {}, under [clusters.{name}]:{line}", file.display())
+        }
+        (_, None) => {
+            format!("There is no configuration file. Run `dropscale init`, and then set:{line}")
+        }
+    }
+}
+
+fn find_origin<'a>(key: &str, cluster: &str, config: &'a Config) -> Option<&'a Origin> {
+    let cluster = config.clusters.iter().find(|other| other.spec.name == cluster)?;
+    Some(&cluster.settings.iter().find(|setting| setting.key == key)?.origin)
+}
