@@ -168,17 +168,20 @@ async fn the_plan_of_detach_says_when_the_load_needs_the_droplet() {
 
 #[tokio::test(start_paused = true)]
 async fn small_clusters_take_few_rounds_and_the_plan_says_what_would_be_faster() {
-    for (clones, max, rounds, peak, speed) in [
-        (3, 6, 2, 6, "would not be faster"),
-        (3, 5, 3, 5, "with `max = 6`"),
-        (10, 20, 3, 17, "would not be faster"),
-        (10, 14, 4, 14, "with `max = 17`"),
+    for (clones, max, rounds, peak, faster_max) in [
+        (3, 6, 2, 6, None),
+        (3, 5, 3, 5, Some(6)),
+        (10, 20, 3, 17, None),
+        (10, 14, 4, 14, Some(17)),
     ] {
         let mut bench = cluster(clones, "account.droplet_limit = 50\nload_balancer.tag = 'web'");
         bench.configure().max = max;
         let plan = bench.plan_of_release("a").await;
         check(&plan, &format!("at most {peak} droplets at once"));
-        check(&plan, speed);
+        match faster_max {
+            Some(max) => check(&plan, &format!("with `max = {max}`")),
+            None => assert!(!plan.contains("`max"), "{plan}"),
+        }
 
         let extremes = watch(&bench);
         let said = bench.deploy("a").await.succeeds().said;

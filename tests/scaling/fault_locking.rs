@@ -70,7 +70,7 @@ async fn operate(bench: &Bench, is_up: bool) -> OperationState {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fault_23_the_cooldown_is_a_warning_for_manual_operations() {
+async fn fault_23_the_cooldown_only_holds_autoscaling() {
     for is_up in [true, false] {
         let bench = locked();
         let observation = bench.observer(&bench.cloud(1)).read().await.unwrap();
@@ -83,7 +83,7 @@ async fn fault_23_the_cooldown_is_a_warning_for_manual_operations() {
                 .unwrap()
                 .warnings
         };
-        assert!(warnings.iter().any(|w| w.contains("still cooling down")), "{warnings:?}");
+        assert!(warnings.is_empty(), "{warnings:?}");
         let operation = operate(&bench, is_up).await;
         assert!(matches!(operation.outcome, Some(Outcome::Done(_))), "{operation:#?}");
     }

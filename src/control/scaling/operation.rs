@@ -25,7 +25,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// An operation that a person has confirmed. The cooldown and a pause were only warnings.
+    /// An operation that a person has confirmed. It ignores the cooldown and a pause.
     pub fn requested(change: Change) -> Self {
         Self {
             change,

@@ -5,13 +5,9 @@ use serde::Serialize;
 use super::Change;
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, format_duration, plural,
-    short_list,
+    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, plural, short_list,
 };
 use crate::model::policy::{NotChanged, Policy, Refusal};
-
-/// The start of a warning about tags that earlier versions cannot read.
-pub(super) const UPGRADE_OTHERS: &str = "if you run an older dropscale, upgrade it: it may";
 
 /// The effect of an operation.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -27,7 +23,7 @@ pub struct Plan {
     pub droplets: PlannedDroplets,
     /// How many droplets the cluster will have.
     pub count_after: usize,
-    /// Reasons to reconsider, such as a running cooldown.
+    /// Reasons to reconsider, such as a pause.
     pub warnings: Vec<String>,
     /// The API requests that change something, in order.
     pub requests: Vec<ApiRequest>,
@@ -117,8 +113,8 @@ impl Plan {
 pub struct PlanOptions<'a> {
     /// The operation's own lock, which does not count as another operation.
     pub own: Option<&'a Nonce>,
-    /// Turns the cooldown and a mass failure into warnings, because a person confirms the
-    /// operation.
+    /// Ignores the cooldown and turns a mass failure into a warning, because a person confirms
+    /// the operation.
     pub force: bool,
 }
 
@@ -169,12 +165,10 @@ impl<'a> PlanContext<'a> {
             ));
         }
 
-        if let Some(remaining) = observation.cooldown(policy.scaling_interval) {
-            if !options.force {
-                return Err(Refusal::Cooldown { remaining });
-            }
-            let ago = format_duration(policy.scaling_interval.saturating_sub(remaining));
-            warnings.push(format!("the cluster was scaled {ago} ago and is still cooling down"));
+        if !options.force
+            && let Some(remaining) = observation.cooldown(policy.scaling_interval)
+        {
+            return Err(Refusal::Cooldown { remaining });
         }
 
         if let Some(remaining) = observation.pause() {

@@ -21,9 +21,9 @@ fn auto_waits_for_the_cooldown_and_succeeds() {
         "{document}"
     );
     assert_eq!(document["scaleUp"], json!({ "success": false, "msg": "" }));
-    // A requested operation only warns.
+    // A requested operation ignores it.
     let (_, document, _) = run(&server.url, &["up", "--dry-run"]);
-    assert!(document["plan"]["warnings"][0].as_str().unwrap().contains("cool"), "{document}");
+    assert_eq!(document["plan"]["warnings"], json!([]), "{document}");
     assert!(server.is_unchanged());
 }
 

@@ -26,10 +26,10 @@ fn up_adds_a_clone_and_down_removes_it() {
         "no operation is left unfinished"
     );
 
-    // A requested operation only warns about the cooldown.
+    // A requested operation ignores the cooldown.
     let (code, document, err) = quick(&cloud, &["down", "--yes"]);
     assert_eq!((code, &document["success"]), (0, &json!(true)), "{document} {err}");
-    assert!(err.contains("warning: ") && err.contains("cool"), "{err}");
+    assert!(!err.contains("cool"), "{err}");
     assert_eq!(cloud.droplets(), ["base", "web001"]);
     assert_eq!(keys(&document)[..2], ["success", "msg"]);
 }

@@ -95,8 +95,6 @@ fn the_plan_names_snapshot_size_and_price() {
         .says("$48.00/mo each")
         .says("costs $60.00/mo")
         .says("`dropscale deploy snap --size s-4vcpu-8gb`");
-    plan.says("If you run an older dropscale");
-    site.run("limits --max 9 --until 1h --dry-run", 0).says("if you run an older dropscale");
     site.run("deploy --size s-1vcpu-1gb --yes", 3).says("needs a disk of 50 GB");
     site.run("deploy Snap --yes", 2).says("did you mean \"snap\"?");
     site.api.world.with(|world| world.add_built_image("built", Flaw::None));

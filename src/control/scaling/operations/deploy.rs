@@ -1,7 +1,7 @@
 //! Starts a release, or rolls it back: writes the release to the base droplet. `replace` does the
 //! rest, step by step.
 
-use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
+use crate::control::scaling::plan::{PlanContext, format_price};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, Phase, Plan, host_name, release_tags};
@@ -14,7 +14,6 @@ use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
     Deployment, Effort, NOT_TAKEN, ReleaseStart, Rollout, deploy_command, is_replaceable,
 };
-use crate::util::text::capitalize;
 
 impl Deployment {
     /// Returns the title of its confirmation.
@@ -56,9 +55,6 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     let mut plan = context.plan_one(change, base, text, requests);
     plan.warnings.extend(warn_of_rejection(deployment, observation));
     plan.warnings.extend(warnings(deployment, &rollout));
-    if observation.release.is_none() {
-        plan.add_line(&format!("{} create the old version.", capitalize(UPGRADE_OTHERS)));
-    }
 
     if deployment.lacks_snapshot() {
         let name = &deployment.snapshot;
@@ -209,7 +205,7 @@ fn describe_time(effort: Effort, rollout: &Rollout<'_>) -> String {
         Some((max, faster)) => {
             format!("{time}. It would be {} with `max = {max}`.", format_duration(faster.duration))
         }
-        None => format!("{time}. A higher `max` would not be faster."),
+        None => format!("{time}."),
     }
 }
 

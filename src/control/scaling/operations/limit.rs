@@ -1,7 +1,7 @@
 //! Sets limits for a while, or ends them. They apply on every machine. This needs no lock, so that
 //! it also works while the cluster is being scaled: each operation reads the limits again.
 
-use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS};
+use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan};
@@ -92,10 +92,6 @@ fn warnings(limits: TemporaryLimits, context: &PlanContext<'_>) -> Vec<String> {
             "{} takes only {MAX_MEMBERS_BY_ID} droplets, unless it selects them by a tag",
             balancer.name
         ));
-    }
-
-    if observation.limits.is_empty() {
-        warnings.push(format!("{UPGRADE_OTHERS} stop scaling"));
     }
     warnings
 }

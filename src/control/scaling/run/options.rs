@@ -4,8 +4,8 @@
 /// Selects an operation's checks, reads and backoff.
 #[derive(Debug, Clone, Copy)]
 pub struct RunOptions {
-    /// True if a person has confirmed it. Then the cooldown, a pause and a backoff were only
-    /// warnings.
+    /// True if a person has confirmed it. Then the cooldown, a pause and a backoff do not
+    /// stop it.
     pub is_confirmed: bool,
     /// True if its driver has just planned it, so that it can take the lock at once.
     pub is_planned: bool,
