@@ -320,11 +320,13 @@ impl Need {
         }
 
         let limit = self.metric.format(calm_below);
-        let condition = if self.value < calm_below {
-            format!("{measured} must stay below {limit} longer")
-        } else {
-            format!("{measured} must fall below {limit}")
-        };
+        if self.value < calm_below {
+            return first_fitting([
+                format!("{measured}, scaling down if it stays below {limit}"),
+                format!("{measured}, too early to scale down"),
+            ]);
+        }
+        let condition = format!("{measured} must fall below {limit}");
         first_fitting([format!("{condition} to scale down"), condition])
     }
 }

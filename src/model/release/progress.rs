@@ -279,7 +279,12 @@ fn describe_health_checks(observation: &Observation) -> String {
     let names = droplet_names(&ids, observation);
     let fewest = observation.replacements().map(|clone| passed_checks(clone, observation)).min();
     let passed = fewest.unwrap_or_default().min(CHECKS);
-    format!("{names}: {passed} of {CHECKS} health checks passed{}", remark_on_times(observation))
+    let progress = if passed == CHECKS {
+        format!("passed all {CHECKS} health checks")
+    } else {
+        format!("waiting for health check {} of {CHECKS}", passed + 1)
+    };
+    format!("{names}: {progress}{}", remark_on_times(observation))
 }
 
 /// Announces the verdict of a record, if it has one.

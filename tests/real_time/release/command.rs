@@ -216,7 +216,7 @@ fn interrupted(line: &str, text: &str) -> Site {
 
 #[test]
 fn a_renewal_follows_the_interrupted_release_that_it_finishes() {
-    let site = interrupted("deploy a --yes", "health checks passed");
+    let site = interrupted("deploy a --yes", "waiting for health check");
     let older = site.api.id("web002");
     assert_eq!(site.run("deploy --renew --yes", 0).document["success"], true);
     assert_eq!(site.versions(), ["a"]);

@@ -19,7 +19,7 @@ use super::{Screen, clone, run};
 #[test]
 fn droplets_are_only_called_missing_while_they_are() {
     for (cpu, note) in
-        [([90.0, 90.0], "▄ missing"), ([90.0, 20.0], "too few at "), ([20.0, 20.0], " allowed")]
+        [([90.0, 90.0], "▄ too few"), ([90.0, 20.0], "too few at "), ([20.0, 20.0], " allowed")]
     {
         let mut screen = Screen::new(Fixture::new(3));
         screen.update(|state| {

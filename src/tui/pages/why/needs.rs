@@ -111,7 +111,7 @@ fn reserve_rows(decision: &Decision, need: &Need) -> Vec<Row<'static>> {
             Some(forecast) if forecast.later.is_some() => {
                 Row::new("Later", "may be needed soon".to_owned(), kept)
             }
-            Some(_) => Row::new("Patience", "too early to scale down".to_owned(), kept),
+            Some(_) => Row::new("Kept", "too early to scale down".to_owned(), kept),
             None => Row::new(
                 "Recently",
                 format!("needed {} ago", age(elapsed(need.recent_at, decision.at))),

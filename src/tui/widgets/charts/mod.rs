@@ -315,7 +315,7 @@ impl<'a> Charts<'a> {
         let last_shortage =
             raised.iter().zip(serving).rposition(|(raised, serving)| raised != serving)?;
         if self.ends_now && self.is_short_now() {
-            return Some(Span::styled("▄ missing", theme.warning));
+            return Some(Span::styled("▄ too few", theme.warning));
         }
 
         let at = self.period.start_of(last_shortage, serving.len())?;
