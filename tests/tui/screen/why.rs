@@ -134,3 +134,18 @@ fn what_does_not_fit_is_scrolled_to() {
     screen.press(KeyCode::End);
     screen.expect("Always");
 }
+
+#[test]
+fn the_threshold_that_applies_stands_beside_the_target() {
+    let steady = with_target(&[(4.0, 50.0); 10], |_| {});
+    steady.expect_absent("adds above");
+
+    let with_peaks = with_target(&[(4.0, 40.0); 10], |decision| {
+        let need = decision.rules.iter_mut().find_map(|rule| rule.need.as_mut()).unwrap();
+        need.peak = Some(80.0);
+    });
+    let text = with_peaks.text();
+    let (_, rest) = text.split_once("target 60%, adds above ").unwrap_or_else(|| panic!("{text}"));
+    let threshold = rest.split_whitespace().next().unwrap();
+    with_peaks.expect(&format!("CPU above {threshold}"));
+}
