@@ -89,6 +89,6 @@ fn describe(result: &AutoResult, console: Console) -> String {
         AutoResult::Planned(plan) => {
             text::plan(plan, console.style) + &text::requests(&plan.requests, console.style)
         }
-        AutoResult::Refused(refusal) => format!("refused: {refusal}\n"),
+        AutoResult::Refused(refusal) => console.style.wrap(&format!("refused: {refusal}\n")),
     }
 }

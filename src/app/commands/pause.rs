@@ -125,6 +125,7 @@ pub(super) fn show_dry_run(
 }
 
 pub(super) fn report(message: &str, console: Console) -> Result<Exit, Failure> {
-    console.show(|| json!({ "success": true, "msg": message }), || format!("{message}\n"))?;
+    let text = || console.style.wrap(&format!("{message}\n"));
+    console.show(|| json!({ "success": true, "msg": message }), text)?;
     Ok(Exit::Done)
 }

@@ -523,5 +523,5 @@ pub(super) fn outcome_line(outcome: &Outcome, style: Style) -> String {
         Outcome::Refused(_) => ("refused", Ink::Warning),
         Outcome::Failed(_) => ("failed", Ink::Bad),
     };
-    format!("{}: {}\n", style.paint(ink, word), safe(outcome.text(), style))
+    style.wrap(&format!("{}: {}\n", style.paint(ink, word), safe(outcome.text(), style)))
 }

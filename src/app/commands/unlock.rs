@@ -54,7 +54,7 @@ pub async fn run(
         ));
     }
     if console.format == OutputFormat::Text {
-        console.print(&format!("{}.\n", safe(&text, console.style)))?;
+        console.print(&console.style.wrap(&format!("{}.\n", safe(&text, console.style))))?;
     }
     confirm(args.yes, "Release the lock?", console)?;
 

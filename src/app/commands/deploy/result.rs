@@ -188,7 +188,7 @@ impl DeployCommand<'_> {
 
         let lines = [text.clone(), progress.serving()].into_iter().chain(remedy);
         let output: String = lines.map(|line| safe(&line, self.console.style) + "\n").collect();
-        self.console.show(|| document, || output)?;
+        self.console.show(|| document, || self.console.style.wrap(&output))?;
         Ok(exit)
     }
 
