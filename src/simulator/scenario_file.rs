@@ -23,7 +23,7 @@ pub enum ScenarioError {
 }
 
 /// The names and files of the built-in scenarios.
-const EMBEDDED: [(&str, &str); 14] = [
+const EMBEDDED: [(&str, &str); 15] = [
     ("demo", include_str!("../../assets/scenarios/demo.toml")),
     ("shop", include_str!("../../assets/scenarios/shop.toml")),
     ("account", include_str!("../../assets/scenarios/account.toml")),
@@ -37,6 +37,7 @@ const EMBEDDED: [(&str, &str); 14] = [
     ("pages", include_str!("../../assets/scenarios/pages.toml")),
     ("plain", include_str!("../../assets/scenarios/plain.toml")),
     ("guide", include_str!("../../assets/scenarios/guide.toml")),
+    ("busy", include_str!("../../assets/scenarios/busy.toml")),
     ("tutorial", include_str!("../../assets/scenarios/tutorial.toml")),
 ];
 

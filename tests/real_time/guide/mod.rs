@@ -49,12 +49,12 @@ fn account(cluster: &str, requests_per_second: u32) -> Scenario {
     Scenario::parse(&text, "test").unwrap()
 }
 
-/// The account that the guide offers its readers, with the short times of `account`.
-fn practice_account() -> Scenario {
+/// An account that the guide offers its readers, with the short times of `account`.
+fn practice_account(name: &str) -> Scenario {
     let quick = account("plain = true", 0);
-    let mut scenario = Scenario::named("guide").unwrap();
+    let mut scenario = Scenario::named(name).unwrap();
     scenario.snapshot = quick.snapshot;
-    scenario.load_balancer = quick.load_balancer;
+    scenario.load_balancer.healthy_after = quick.load_balancer.healthy_after;
     scenario.limits = quick.limits;
     scenario.boot = quick.boot;
     scenario.metrics = quick.metrics;
@@ -145,7 +145,7 @@ impl Reader {
 
 #[test]
 fn getting_started_and_setting_up_a_cluster() {
-    let reader = Reader::new(practice_account());
+    let reader = Reader::new(practice_account("guide"));
     // The reader fixes the droplet after the first survey.
     let surveys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/surveys");
     let ssh = format!(
@@ -172,11 +172,7 @@ fn scaling_by_hand() {
 
 #[test]
 fn how_autoscaling_decides() {
-    // The commands show the basic rule. It decides alone if the load balancer has counted no
-    // requests.
-    let mut scenario = account("base = 'web-1', clones = 3", 325);
-    scenario.load_balancer.network = true;
-    Reader::with_cluster(scenario).follow("autoscaling");
+    Reader::with_cluster(practice_account("busy")).follow("autoscaling");
 }
 
 #[test]
@@ -197,7 +193,7 @@ fn releasing_and_troubleshooting() {
 
 #[test]
 fn scaling_queue_workers() {
-    let reader = Reader::new(practice_account());
+    let reader = Reader::new(practice_account("guide"));
     reader.install("redis-cli", "echo 6");
     reader.follow("workers");
 }
