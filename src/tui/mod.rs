@@ -15,6 +15,7 @@
 mod app;
 mod autoscaling;
 mod command;
+mod connecting;
 mod demo;
 mod event_loop;
 mod export;

@@ -14,7 +14,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::account::AccountTask;
 use super::cluster_task::{ClusterTask, Inbox, ResizeQueue};
 use super::{
-    AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event,
+    AccountSetup, AccountState, AppState, ClusterState, Command, ConnectionState, DemoCommand,
+    EventKind, event,
 };
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::{Nonces, OperationKind};
@@ -29,6 +30,8 @@ const MAX_WAITING_COMMANDS: usize = 64;
 
 /// How long a crashed task waits before it refreshes again.
 const RESTART_DELAY: Duration = Duration::from_secs(10);
+
+const WAIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The settings of the control loop.
 pub struct Setup {
@@ -174,9 +177,31 @@ fn spawn_tasks(
         tasks.push(spawn_cluster_task(&shared, index, cluster, setup.focus));
     }
 
+    tokio::spawn(report_first_wait(shared));
+
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
     Handle { state, commands, stop }
+}
+
+/// Publishes a wait for the API's limits until the clusters have been read. Later, each refresh does.
+async fn report_first_wait(shared: Arc<Shared>) {
+    while timeout(WAIT_CHECK_INTERVAL, shared.stopped.cancelled()).await.is_err() {
+        let state = Arc::clone(&shared.state.borrow());
+        let mut connections = state.clusters.iter().map(|cluster| &cluster.connection);
+        if !connections.any(|connection| matches!(connection, ConnectionState::Starting)) {
+            return;
+        }
+
+        let usage = shared.cloud.usage();
+        if usage.paused_until.is_some() != state.usage.paused_until.is_some() {
+            shared.state.send_modify(|state| {
+                let state = Arc::make_mut(state);
+                state.usage = usage;
+                state.generation += 1;
+            });
+        }
+    }
 }
 
 fn spawn_account_task(

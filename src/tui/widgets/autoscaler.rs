@@ -17,6 +17,7 @@ use crate::model::cluster::{ReleaseState, Verdict, elapsed};
 use crate::model::findings::{Finding, FindingKind, Level, group_findings};
 use crate::model::policy::Decision;
 use crate::model::release::{NextStep, ReleaseProgress, Waiting};
+use crate::tui::connecting::describe_wait;
 use crate::tui::format::clock;
 use crate::tui::harm::Harm;
 use crate::tui::live::Live;
@@ -194,7 +195,7 @@ impl Autoscaler {
 
         match cluster.decision.as_deref() {
             None => Self {
-                lines: vec!["Reading the cluster …".into()],
+                lines: vec![describe_wait(context).into()],
                 ..Self::titled("Connecting", theme.label)
             },
             Some(decision) => Self::expecting(decision, context),

@@ -201,3 +201,13 @@ fn only_the_footer_of_the_demo_offers_its_keys() {
     assert!(footer(Fixture::new(3).demo()).contains("+ - traffic  K crash"));
     assert!(!footer(Fixture::new(3)).contains("traffic"));
 }
+
+#[test]
+fn connecting_says_what_it_waits_for() {
+    let mut screen = Screen::new(Fixture::new(3).starting());
+    screen.expect("Waiting for droplets and metrics");
+
+    let until = fixtures::now() + jiff::SignedDuration::from_secs(45);
+    screen.update(|state| state.usage.paused_until = Some(until));
+    screen.expect("The token's API requests are used up. Waiting until 12:00:45");
+}

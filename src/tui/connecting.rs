@@ -1,0 +1,14 @@
+//! Says what the first refresh of a cluster is waiting for.
+
+use super::format::clock;
+use super::view::Context;
+
+pub fn describe_wait(context: &Context) -> String {
+    match context.state.usage.paused_until {
+        Some(until) if until > context.now => {
+            let time = clock(until, &context.options.zone);
+            format!("The token's API requests are used up. Waiting until {time}")
+        }
+        _ => "Waiting for droplets and metrics from DigitalOcean's API …".to_owned(),
+    }
+}
