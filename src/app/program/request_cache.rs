@@ -1,6 +1,7 @@
 //! Keeps metrics for the next command: two weeks of requests for the forecast, which take 27
-//! requests to the API, and the displayed metrics of the current step.
+//! requests to the API, and the other metrics of the current step.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufReader, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -11,8 +12,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::control::observe::{CachedMetrics, CachedSeries};
-use crate::model::cluster::{ClusterSpec, DropletId, Metric, Sample, Series, elapsed};
+use crate::control::observe::{
+    CachedMetrics, CachedResponse, CachedSeries, CachedStatus, CreationTime,
+};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, LabelledSeries, LoadBalancerId, Metric, Sample, Series, elapsed,
+};
 use crate::util::hang::{FILE_LIMIT, block_unless_hanging};
 
 /// The file is written again after this time. Until then, the newest samples are read from the API,
@@ -33,6 +38,85 @@ struct CachedRequests {
     complete_until: Option<Timestamp>,
     #[serde(default)]
     shown: Vec<StoredSeries>,
+    status: Option<StoredStatus>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredStatus {
+    at: Timestamp,
+    series: Vec<StoredSeries>,
+    responses: Vec<StoredResponse>,
+    newest_clone: Option<DropletId>,
+    creation_time: Option<Duration>,
+    next_legacy_search: Option<Timestamp>,
+}
+
+impl StoredStatus {
+    fn new(cached: &CachedStatus) -> Self {
+        Self {
+            at: cached.at,
+            series: cached.series.iter().map(StoredSeries::new).collect(),
+            responses: cached.responses.iter().map(StoredResponse::new).collect(),
+            newest_clone: cached.creation_time.clone,
+            creation_time: cached.creation_time.duration,
+            next_legacy_search: cached.next_legacy_search,
+        }
+    }
+
+    fn restore(self) -> CachedStatus {
+        CachedStatus {
+            at: self.at,
+            series: self.series.into_iter().filter_map(StoredSeries::restore).collect(),
+            responses: self.responses.into_iter().filter_map(StoredResponse::restore).collect(),
+            creation_time: CreationTime { clone: self.newest_clone, duration: self.creation_time },
+            next_legacy_search: self.next_legacy_search,
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredResponse {
+    balancer: String,
+    metric: String,
+    since: Timestamp,
+    fetched_at: Timestamp,
+    series: Vec<StoredLabelledSeries>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredLabelledSeries {
+    labels: BTreeMap<String, String>,
+    samples: Vec<(i64, f64)>,
+}
+
+impl StoredResponse {
+    fn new(cached: &CachedResponse) -> Self {
+        let store = |series: &LabelledSeries| StoredLabelledSeries {
+            labels: series.labels.clone(),
+            samples: to_pairs(&series.samples),
+        };
+        Self {
+            balancer: cached.balancer.0.clone(),
+            metric: cached.metric.key().to_owned(),
+            since: cached.since,
+            fetched_at: cached.fetched_at,
+            series: cached.series.iter().map(store).collect(),
+        }
+    }
+
+    fn restore(self) -> Option<CachedResponse> {
+        let restore = |stored: StoredLabelledSeries| LabelledSeries {
+            labels: stored.labels,
+            samples: to_series(stored.samples).samples().to_vec(),
+        };
+        Some(CachedResponse {
+            balancer: LoadBalancerId(self.balancer),
+            metric: find_metric(&self.metric)?,
+            since: self.since,
+            fetched_at: self.fetched_at,
+            series: self.series.into_iter().map(restore).collect(),
+        })
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,23 +133,26 @@ impl StoredSeries {
             droplet: cached.droplet,
             metric: cached.metric.key().to_owned(),
             fetched_at: cached.fetched_at,
-            samples: cached
-                .series
-                .samples()
-                .iter()
-                .map(|sample| (sample.at.as_second(), sample.value))
-                .collect(),
+            samples: to_pairs(cached.series.samples()),
         }
     }
 
     fn restore(self) -> Option<CachedSeries> {
         Some(CachedSeries {
             droplet: self.droplet,
-            metric: Metric::ALL.into_iter().find(|metric| metric.key() == self.metric)?,
+            metric: find_metric(&self.metric)?,
             fetched_at: self.fetched_at,
             series: to_series(self.samples),
         })
     }
+}
+
+fn find_metric(key: &str) -> Option<Metric> {
+    Metric::ALL.into_iter().find(|metric| metric.key() == key)
+}
+
+fn to_pairs(samples: &[Sample]) -> Vec<(i64, f64)> {
+    samples.iter().map(|sample| (sample.at.as_second(), sample.value)).collect()
 }
 
 fn to_series(samples: Vec<(i64, f64)>) -> Series {
@@ -121,21 +208,29 @@ impl RequestCache {
             requests: Arc::new(to_series(cached.samples)),
             complete_until: cached.complete_until,
             shown: cached.shown.into_iter().filter_map(StoredSeries::restore).collect(),
+            status: cached.status.map(StoredStatus::restore),
         })
     }
 
     fn update(&self, metrics: &CachedMetrics) {
-        if !is_worth_writing(metrics, &self.read().unwrap_or_default()) {
+        let stored = self.read().unwrap_or_default();
+        let has_better_requests = has_better_requests(metrics, &stored);
+        if !has_better_requests && !has_newer_series(metrics, &stored) {
             return;
         }
+
+        // What this command has not read stays for the next one that needs it.
+        let forecast = if has_better_requests { metrics } else { &stored };
+        let status = metrics.status.as_ref().or(stored.status.as_ref());
 
         let round =
             |sample: &Sample| (sample.at.as_second(), (sample.value * 100.0).round() / 100.0);
         let cached = CachedRequests {
             source: self.source.clone(),
-            samples: metrics.requests.samples().iter().map(round).collect(),
-            complete_until: metrics.complete_until,
+            samples: forecast.requests.samples().iter().map(round).collect(),
+            complete_until: forecast.complete_until,
             shown: metrics.shown.iter().map(StoredSeries::new).collect(),
+            status: status.map(StoredStatus::new),
         };
         if let Err(error) = self.write(&cached) {
             tracing::debug!("Cannot write {}: {error}", self.path.display());
@@ -160,11 +255,10 @@ impl RequestCache {
     }
 }
 
-fn is_worth_writing(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
+fn has_better_requests(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
     match (fetched.complete_until, stored.complete_until) {
         (Some(fetched_until), Some(stored_until)) => {
-            has_newer_shown_metrics(fetched, stored)
-                || elapsed(stored_until, fetched_until) >= MAX_AGE
+            elapsed(stored_until, fetched_until) >= MAX_AGE
         }
         // Complete requests replace those with gaps, and never the other way round.
         (Some(_), None) => true,
@@ -176,11 +270,17 @@ fn is_worth_writing(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
     }
 }
 
-fn has_newer_shown_metrics(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
-    let last_fetch =
-        |metrics: &CachedMetrics| metrics.shown.iter().map(|series| series.fetched_at).max();
-    let Some(fetched_at) = last_fetch(fetched) else { return false };
-    last_fetch(stored).is_none_or(|stored_at| fetched_at > stored_at)
+fn has_newer_series(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
+    last_fetch(fetched) > last_fetch(stored)
+}
+
+fn last_fetch(metrics: &CachedMetrics) -> Option<Timestamp> {
+    let mut times: Vec<Timestamp> = metrics.shown.iter().map(|series| series.fetched_at).collect();
+    if let Some(status) = &metrics.status {
+        times.extend(status.series.iter().map(|series| series.fetched_at));
+        times.extend(status.responses.iter().map(|response| response.fetched_at));
+    }
+    times.into_iter().max()
 }
 
 #[cfg(test)]

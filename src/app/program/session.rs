@@ -14,7 +14,7 @@ use super::request_cache::RequestCache;
 use crate::app::program::options::Global;
 use crate::config::{self, Config, Environment, Flags, ProgramConfig, Subscription, Token};
 use crate::control::journal::{Author, JournalWriter};
-use crate::control::observe::{ClusterObserver, MetricSelection};
+use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection};
 use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
 use crate::control::scaling::Nonces;
 use crate::control::worker::ClusterController;
@@ -172,6 +172,10 @@ impl Session {
     }
 
     pub fn controller(&self) -> ClusterController {
+        self.controller_with(CacheUse::Display)
+    }
+
+    fn controller_with(&self, cache_use: CacheUse) -> ClusterController {
         let spec = Arc::clone(self.spec());
         let policy = Arc::clone(self.policy());
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
@@ -189,11 +193,10 @@ impl Session {
         .with_journal(self.journal_writer());
         controller.show(&metrics, Duration::ZERO);
 
-        if has_forecast && let Some(cache) = self.request_cache.clone() {
-            let cached = cache.load();
-            return controller.with_cache(cached, Arc::new(move |metrics| cache.save(metrics)));
-        }
-        controller
+        let Some(cache) = self.request_cache.clone() else { return controller };
+        let cached = usable_part(cache.load(), cache_use, has_forecast);
+        let save = move |metrics| cache.save(usable_part(metrics, cache_use, has_forecast));
+        controller.with_cache(cached, Arc::new(save))
     }
 
     /// Returns a controller that also reads what can be a problem.
@@ -201,7 +204,7 @@ impl Session {
         let mut metrics = SCALE_GO_METRICS.map(|(metric, _)| metric).to_vec();
         metrics.extend(Metric::WATCHED);
 
-        let mut controller = self.controller();
+        let mut controller = self.controller_with(CacheUse::Status);
         controller.show(&metrics, Duration::ZERO);
         controller
     }
@@ -223,6 +226,29 @@ impl Session {
     pub fn policy(&self) -> &Arc<Policy> {
         &self.config.cluster().policy
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CacheUse {
+    /// The command may change something, so it reads again what a decision depends on.
+    Display,
+    Status,
+}
+
+/// Returns the part of the cache that a command reads and writes.
+fn usable_part(
+    mut metrics: CachedMetrics,
+    cache_use: CacheUse,
+    has_forecast: bool,
+) -> CachedMetrics {
+    if cache_use != CacheUse::Status {
+        metrics.status = None;
+    }
+    if !has_forecast {
+        metrics.requests = Arc::default();
+        metrics.complete_until = None;
+    }
+    metrics
 }
 
 /// Writes the rest of the journal, even after an error.

@@ -1,13 +1,18 @@
 //! What one command leaves for the next, so that looking twice does not cost twice the requests.
 
+use std::mem;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 
 use super::ClusterObserver;
+use super::creation::CreationTime;
+use super::job::{Fetched, Job, Span};
 use super::schedule::is_same_step;
-use crate::io::cloud::Window;
-use crate::model::cluster::{DropletId, Metric, Observation, Series};
+use crate::io::cloud::{DynCloud, Window};
+use crate::model::cluster::{
+    DropletId, LabelledSeries, LoadBalancerId, Metric, Observation, Series, Timing, elapsed,
+};
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct CachedMetrics {
@@ -15,8 +20,33 @@ pub(crate) struct CachedMetrics {
     pub requests: Arc<Series>,
     /// Up to this time, the API has no other samples of requests.
     pub complete_until: Option<Timestamp>,
-    /// The metrics that are only displayed. Those of the policy are always read again.
+    /// The metrics that are only displayed.
     pub shown: Vec<CachedSeries>,
+    /// What only `status` takes over. A command that changes something reads it again.
+    pub status: Option<CachedStatus>,
+}
+
+/// What a decision depends on, as far as the control loop would not read it twice in a step either.
+/// Droplets, tags and health checks are always read again.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct CachedStatus {
+    pub at: Timestamp,
+    /// The metrics of the policy.
+    pub series: Vec<CachedSeries>,
+    pub responses: Vec<CachedResponse>,
+    pub creation_time: CreationTime,
+    pub next_legacy_search: Option<Timestamp>,
+}
+
+/// The recent samples of a load balancer's metric, as the API has returned them.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct CachedResponse {
+    pub balancer: LoadBalancerId,
+    pub metric: Metric,
+    /// The start of the window that was requested.
+    pub since: Timestamp,
+    pub fetched_at: Timestamp,
+    pub series: Vec<LabelledSeries>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -36,47 +66,117 @@ impl ClusterObserver {
             observer.schedule.set_known_requests(Some(known));
         }
         observer.cached_series = cache.shown;
+        if let Some(status) = cache.status {
+            observer.restore_status(status);
+        }
         observer
     }
 
+    fn restore_status(&mut self, status: CachedStatus) {
+        if is_same_step(status.at, self.cloud.clock().now(), &self.spec.timing) {
+            self.creation_time = status.creation_time;
+            self.next_legacy_search = status.next_legacy_search;
+        }
+        self.cached_policy_series = status.series;
+        self.responses = status.responses;
+    }
+
     pub(crate) fn to_cache(&self, observation: &Observation) -> CachedMetrics {
-        let mut shown = Vec::new();
-        for droplet in observation.members.iter().map(|member| member.droplet.id) {
-            for metric in Metric::ALL {
-                if self.is_only_shown(metric)
-                    && let Some(fetched_at) = self.schedule.droplet_fetched_at(droplet, metric)
-                    && let Some(series) = self.samples.droplet(droplet, metric)
-                    && !series.is_empty()
-                {
-                    shown.push(CachedSeries {
-                        droplet,
-                        metric,
-                        fetched_at,
-                        series: series.clone(),
-                    });
+        let status = CachedStatus {
+            at: observation.at,
+            series: self.fetched_series(observation, |metric| self.is_essential(metric)),
+            responses: self.responses.clone(),
+            creation_time: self.creation_time,
+            next_legacy_search: self.next_legacy_search,
+        };
+        CachedMetrics {
+            requests: Arc::clone(&self.requests),
+            complete_until: self.schedule.forecast_known_until(&self.spec.timing),
+            shown: self.fetched_series(observation, |metric| self.is_only_shown(metric)),
+            status: Some(status),
+        }
+    }
+
+    /// Includes empty series, because a droplet without an agent costs as many requests as others.
+    fn fetched_series(
+        &self,
+        observation: &Observation,
+        is_wanted: impl Fn(Metric) -> bool,
+    ) -> Vec<CachedSeries> {
+        let mut fetched = Vec::new();
+        for metric in Metric::ALL.into_iter().filter(|metric| is_wanted(*metric)) {
+            for droplet in observation.members.iter().map(|member| member.droplet.id) {
+                if let Some(fetched_at) = self.schedule.droplet_fetched_at(droplet, metric) {
+                    let series = self.samples.droplet(droplet, metric).cloned().unwrap_or_default();
+                    fetched.push(CachedSeries { droplet, metric, fetched_at, series });
                 }
             }
         }
-
-        let complete_until = self.schedule.forecast_known_until(&self.spec.timing);
-        CachedMetrics { requests: Arc::clone(&self.requests), complete_until, shown }
+        fetched
     }
 
     /// Takes over the cached series for which the API has no newer sample yet.
     pub(super) fn restore_cached_series(&mut self, now: Timestamp) {
-        for CachedSeries { droplet, metric, fetched_at, series } in
-            std::mem::take(&mut self.cached_series)
-        {
-            if self.is_only_shown(metric) && is_same_step(fetched_at, now, &self.spec.timing) {
-                self.samples.add_droplet(droplet, metric, series.samples().to_vec(), fetched_at);
-                self.schedule.set_droplet_fetched_at(droplet, metric, fetched_at);
-            }
+        let mut usable = mem::take(&mut self.cached_series);
+        usable.retain(|cached| self.is_only_shown(cached.metric));
+        let of_policy = mem::take(&mut self.cached_policy_series);
+        usable.extend(of_policy.into_iter().filter(|cached| self.is_essential(cached.metric)));
+        usable.retain(|cached| cached.is_current(now, &self.spec.timing));
+
+        for CachedSeries { droplet, metric, fetched_at, series } in usable {
+            self.samples.add_droplet(droplet, metric, series.samples().to_vec(), fetched_at);
+            self.schedule.set_droplet_fetched_at(droplet, metric, fetched_at);
         }
     }
 
-    fn is_only_shown(&self, metric: Metric) -> bool {
-        let has_source =
-            |metrics: &[Metric]| metrics.iter().any(|other| other.source() == metric.source());
-        has_source(&self.selection.shown) && !has_source(&self.selection.essential)
+    /// Returns the response to a job and its time, if the API has no newer sample yet.
+    pub(super) fn cached_response(
+        &self,
+        job: &Job,
+        now: Timestamp,
+    ) -> Option<(Fetched, Timestamp)> {
+        let Job::LoadBalancer { id, metric, window, span: Span::Recent, .. } = job else {
+            return None;
+        };
+        let cached = self.responses.iter().find(|cached| cached.metric == *metric)?;
+        let covers_job = cached.balancer == *id && cached.since <= window.start;
+        if !covers_job || !is_same_step(cached.fetched_at, now, &self.spec.timing) {
+            return None;
+        }
+        Some((Fetched::of_balancer(cached.series.clone()), cached.fetched_at))
     }
+
+    pub(super) fn keep_response(&mut self, job: &Job, response: &Fetched, now: Timestamp) {
+        let Job::LoadBalancer { id, metric, window, span: Span::Recent, .. } = job else { return };
+        self.responses.retain(|cached| cached.metric != *metric);
+        self.responses.push(CachedResponse {
+            balancer: id.clone(),
+            metric: *metric,
+            since: window.start,
+            fetched_at: now,
+            series: response.balancer().to_vec(),
+        });
+    }
+
+    fn is_essential(&self, metric: Metric) -> bool {
+        has_source(&self.selection.essential, metric)
+    }
+
+    fn is_only_shown(&self, metric: Metric) -> bool {
+        has_source(&self.selection.shown, metric) && !self.is_essential(metric)
+    }
+}
+
+impl CachedSeries {
+    fn is_current(&self, now: Timestamp, timing: &Timing) -> bool {
+        // Disks fill slowly and take the most requests, so a new step does not outdate them at once.
+        let is_recent_disk = self.metric == Metric::Disk
+            && self.fetched_at <= now
+            && elapsed(self.fetched_at, now) < timing.metrics_step / 2;
+        is_recent_disk || is_same_step(self.fetched_at, now, timing)
+    }
+}
+
+fn has_source(metrics: &[Metric], metric: Metric) -> bool {
+    metrics.iter().any(|other| other.source() == metric.source())
 }

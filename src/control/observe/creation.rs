@@ -29,10 +29,10 @@ pub(super) fn has_new_queue_workers(observation: &Observation, spec: &ClusterSpe
 }
 
 /// The last known duration, and the clone that it was read from.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct CreationTime {
-    clone: Option<DropletId>,
-    duration: Option<Duration>,
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(crate) struct CreationTime {
+    pub clone: Option<DropletId>,
+    pub duration: Option<Duration>,
 }
 
 impl CreationTime {

@@ -60,6 +60,10 @@ pub struct Fetched {
 }
 
 impl Fetched {
+    pub fn of_balancer(balancer: Vec<LabelledSeries>) -> Self {
+        Self { droplet: Vec::new(), balancer }
+    }
+
     /// Returns a series of a droplet, or nothing if it was not fetched.
     pub fn droplet(&self, kind: DropletSeries) -> &[LabelledSeries] {
         match self.droplet.iter().find(|(fetched, _)| *fetched == kind) {

@@ -103,10 +103,21 @@ impl ClusterObserver {
     }
 
     async fn fetch(&mut self, jobs: Vec<Job>, observation: &Observation) -> Vec<FailedJob> {
+        let mut requested = Vec::new();
+        for job in jobs {
+            match self.cached_response(&job, observation.at) {
+                Some((series, fetched_at)) => self.store(&job, &series, observation, fetched_at),
+                None => requested.push(job),
+            }
+        }
+
         let mut failures = Vec::new();
-        for FinishedJob { job, response, .. } in fetch_all(&*self.cloud, jobs).await {
+        for FinishedJob { job, response, .. } in fetch_all(&*self.cloud, requested).await {
             match response {
-                Ok(series) => self.store(&job, &series, observation, observation.at),
+                Ok(series) => {
+                    self.store(&job, &series, observation, observation.at);
+                    self.keep_response(&job, &series, observation.at);
+                }
                 Err(error) => failures.push(FailedJob { job, error }),
             }
         }

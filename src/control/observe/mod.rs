@@ -53,9 +53,9 @@ pub(crate) use account::{Gap, listing_requests, read_account};
 use account_tags::AccountTags;
 pub(crate) use allowance::Allowance;
 pub use budget::{detail_interval, steps_per_reading};
-pub(crate) use cached::{CachedMetrics, CachedSeries};
+pub(crate) use cached::{CachedMetrics, CachedResponse, CachedSeries, CachedStatus};
 pub(crate) use certificates::CertificateWatch;
-use creation::CreationTime;
+pub(crate) use creation::CreationTime;
 use futures::future::BoxFuture;
 use health::Checked;
 pub(crate) use imbalance::Imbalance;
@@ -118,6 +118,9 @@ pub(crate) struct ClusterObserver {
     requests: Arc<Series>,
     /// From an earlier command, until the first refresh.
     cached_series: Vec<CachedSeries>,
+    cached_policy_series: Vec<CachedSeries>,
+    /// The last response for each metric of the load balancer, also from an earlier command.
+    responses: Vec<CachedResponse>,
     memory: MemoryTotals,
     health: BTreeMap<DropletId, Checked>,
     own_checks: OwnChecks,
@@ -145,6 +148,8 @@ impl ClusterObserver {
             samples: Samples::default(),
             requests: Arc::default(),
             cached_series: Vec::new(),
+            cached_policy_series: Vec::new(),
+            responses: Vec::new(),
             memory: MemoryTotals::default(),
             names: NameCache::default(),
             tags: AccountTags::default(),
@@ -169,6 +174,8 @@ impl ClusterObserver {
     pub fn fork(&self) -> Self {
         Self {
             cached_series: Vec::new(),
+            cached_policy_series: Vec::new(),
+            responses: Vec::new(),
             cloud: Arc::clone(&self.cloud),
             hooks: Arc::clone(&self.hooks),
             settings: self.settings.clone(),

@@ -8,6 +8,7 @@ mod errors;
 mod habits;
 mod hosts;
 mod init;
+mod looking;
 mod output;
 mod progress;
 mod reboot;

@@ -1,0 +1,53 @@
+//! Looking at a cluster leaves requests for changing it.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::release::site::Site;
+use crate::simulated_api::scenario;
+
+const MINUTE_LIMIT: u64 = 250;
+
+fn ten_droplets(settings: &str) -> Site {
+    let mut account = scenario(9, 0.4);
+    account.metrics.step = Duration::from_secs(120);
+    account.history = Duration::from_secs(1200);
+    let site = Site::unconfigured(account);
+    site.configure(&format!(
+        "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = \
+         'web'\nload_balancer = 'lb'\nmax = 20\n{settings}\n"
+    ));
+    site
+}
+
+fn sent(status: &Value) -> u64 {
+    status["usage"]["sent"].as_u64().unwrap()
+}
+
+#[test]
+fn ten_looks_at_ten_droplets_fit_into_a_minute() {
+    for settings in ["", "target.cpu = 60", "target.cpu = 60\nforecast = 'full'"] {
+        let site = ten_droplets(settings);
+        let requests: Vec<u64> = (0..10).map(|_| sent(&site.run("status", 0).document)).collect();
+        // This also holds if the API gets new samples in between.
+        assert!(requests.iter().sum::<u64>() < MINUTE_LIMIT, "{settings}: {requests:?}");
+    }
+}
+
+#[test]
+fn a_cached_status_decides_alike_and_a_change_reads_again() {
+    let site = ten_droplets("target.cpu = 60");
+    let mut fresh = site.run("status", 0).document;
+    let mut cached = site.run("status", 0).document;
+    if sent(&cached) > 10 {
+        // The API has new samples, which happens once in two minutes.
+        fresh = cached;
+        cached = site.run("status", 0).document;
+    }
+    assert!(sent(&cached) <= 10, "{cached}");
+    assert_eq!(cached["recommendation"], fresh["recommendation"]);
+
+    let change = site.run("auto --dry-run -vvv", 0);
+    assert_eq!(change.text.matches("/metrics/droplet/cpu").count(), 10, "{}", change.text);
+}
