@@ -1,6 +1,8 @@
 //! The cluster as it will be after the running operation, so that a person can confirm the next
 //! change already. The operation that makes that change checks it against the real cluster.
 
+use std::collections::BTreeSet;
+
 use super::ClusterState;
 use crate::control::scaling::{
     Change, CloneProgress, Kind, OperationState, Outcome, Plan, PlanOptions, Selection,
@@ -61,22 +63,18 @@ impl<'a> ExpectedCluster<'a> {
     /// Plans to remove up to this many clones, starting with the preferred ones.
     pub fn plan_removal(&self, clones: usize, preferred: &[DropletId]) -> Result<Plan, Refusal> {
         let mut ids: Vec<DropletId> = preferred.iter().copied().take(clones).collect();
-        let mut rest = self.observation.clone();
-        rest.members.retain(|member| !ids.contains(&member.droplet.id));
-
-        let is_requested = true;
-        while ids.len() < clones {
-            let Some(next) = rest.next_to_remove(self.spec, is_requested) else { break };
-            let id = next.droplet.id;
-            ids.push(id);
-            rest.members.retain(|member| member.droplet.id != id);
+        if ids.len() < clones {
+            let chosen: BTreeSet<DropletId> = ids.iter().copied().collect();
+            let order = self.observation.removal_order(self.spec);
+            let further = order.into_iter().filter(|id| !chosen.contains(id));
+            ids.extend(further.take(clones - ids.len()));
         }
 
         let found = ids.len();
         let mut plan = self.plan(&Change::Down(Selection::Droplets(ids)))?;
         if found < clones && plan.limit.is_none() {
             plan.warnings.push(format!("only {} can be removed", plural(found, "clone")));
-            plan.limit = Some(Refusal::NoClone { guests: rest.count_guests() });
+            plan.limit = Some(Refusal::NoClone { guests: self.observation.count_guests() });
         }
         Ok(plan)
     }

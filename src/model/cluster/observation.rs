@@ -344,18 +344,29 @@ impl Observation {
     /// one that is off, then the one that has failed its health check for longest, then a detached
     /// one. Among serving clones it is the newest of an old version, or the newest of all.
     pub fn next_to_remove(&self, spec: &ClusterSpec, is_requested: bool) -> Option<&Member> {
-        self.removable(spec, is_requested).max_by_key(|member| {
-            let failing_since = member.failing_since.map(Reverse);
-            let is_outdated = self.is_outdated(member, spec);
-            (
-                member.is_off(),
-                failing_since,
-                !member.attached,
-                is_outdated,
-                member.droplet.created_at,
-                member.droplet.id,
-            )
-        })
+        self.removable(spec, is_requested).max_by_key(|member| self.removal_rank(member, spec))
+    }
+
+    /// The clones in the order in which [`Self::next_to_remove`] chooses them on request.
+    pub(crate) fn removal_order(&self, spec: &ClusterSpec) -> Vec<DropletId> {
+        let is_requested = true;
+        let by_rank: BTreeMap<_, DropletId> = self
+            .removable(spec, is_requested)
+            .map(|member| (self.removal_rank(member, spec), member.droplet.id))
+            .collect();
+        by_rank.into_values().rev().collect()
+    }
+
+    /// The clone with the highest rank is removed first. No two clones have the same.
+    fn removal_rank(&self, member: &Member, spec: &ClusterSpec) -> impl Ord + use<> {
+        (
+            member.is_off(),
+            member.failing_since.map(Reverse),
+            !member.attached,
+            self.is_outdated(member, spec),
+            member.droplet.created_at,
+            member.droplet.id,
+        )
     }
 
     /// The machine that scales the cluster: of several, the one that was seen last.

@@ -1,12 +1,13 @@
 //! What confirming a number would do. It is planned on known data, without a request to the API.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use super::choice::{Choice, Start, Wanted};
 use super::keep::Keep;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Kind, Plan, PlannedDroplets, Resize};
-use crate::model::cluster::{Member, TemporaryLimits, plural};
+use crate::model::cluster::{DropletId, Member, TemporaryLimits, plural};
 use crate::model::policy::Refusal;
 use crate::tui::view::Context;
 use crate::tui::widgets::RunningOperation;
@@ -44,6 +45,8 @@ pub struct Proposal<'a> {
     pub waits_for: Option<RunningOperation<'a>>,
     /// Why the plan cannot be confirmed.
     pub obstacle: Option<String>,
+    /// The clones that the plan deletes.
+    deleted: BTreeSet<DropletId>,
 }
 
 impl<'a> Proposal<'a> {
@@ -60,8 +63,11 @@ impl<'a> Proposal<'a> {
             kept: None,
             waits_for: operation_before(is_addition, context),
             obstacle: None,
+            deleted: BTreeSet::new(),
         };
 
+        let clones = proposal.plan().map(Plan::existing).unwrap_or_default();
+        proposal.deleted = clones.iter().map(|clone| clone.droplet).collect();
         proposal.obstacle = proposal.find_obstacle(context);
         if proposal.added() > 0 {
             proposal.keep = Keep::of(proposal.serving_after(), context);
@@ -92,8 +98,7 @@ impl<'a> Proposal<'a> {
     }
 
     pub fn removes(&self, member: &Member) -> bool {
-        let clones = self.plan().map(Plan::existing).unwrap_or_default();
-        clones.iter().any(|clone| clone.droplet == member.droplet.id)
+        self.deleted.contains(&member.droplet.id)
     }
 
     pub fn count_after(&self) -> usize {
