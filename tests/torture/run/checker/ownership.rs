@@ -98,7 +98,9 @@ impl Checker {
         let prefix = &self.spec.clone_prefix;
         let is_for_base = |tag: &str| {
             self.spec.is_base_tag(tag)
-                || tag.starts_with("dropscale:prepare:")
+                || ["dropscale:prepare:", "dropscale-series:", "dropscale-busy:"]
+                    .iter()
+                    .any(|start| tag.starts_with(start))
                 || ReleaseRecord::parse(prefix, tag).is_some()
                 || Backoff::parse(&format!("{prefix}_release"), tag).is_some()
         };

@@ -31,7 +31,9 @@ impl Checker {
         self.check_count(world)?;
         let is_used = |tag: &str| self.droplets.values().any(|d| d.tags.contains(tag));
         let is_stray = |tag: &str| {
-            tag.starts_with("dropscale:claim:")
+            ["dropscale:claim:", "dropscale-series:", "dropscale-busy:"]
+                .iter()
+                .any(|start| tag.starts_with(start))
                 || is_check_tag(tag)
                 || (is_operation_tag(tag) && !is_used(tag))
         };
