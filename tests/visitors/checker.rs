@@ -18,7 +18,6 @@ const LATE_RESPONSES: u64 = 3;
 /// Machines differ by 6%, so the mean of the others is only known to within a few points.
 const OVERLOADED_SHARE: f64 = 1.03;
 const TOO_TIGHT_FOR_RELEASE: f64 = 0.96;
-const BUSY_AT_START: f64 = 0.86;
 
 const LONGEST_WAIT_S: u64 = 3600;
 
@@ -33,22 +32,10 @@ pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
         faults.extend(checker.check_departure(&pair[0], &pair[1]));
     }
     for attempt in &outcome.attempts {
-        faults.extend(check_result(attempt));
+        faults.extend(checker.check_result(attempt));
         faults.extend(checker.check_room(attempt));
     }
     faults
-}
-
-fn check_result(attempt: &Attempt) -> Option<String> {
-    let Attempt { task, from_second, .. } = attempt;
-    let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra);
-    let fault = match &attempt.result {
-        None => "does not end",
-        Some(Err(ReleaseError::NotInUse)) if is_good_release => "rejects a good version",
-        Some(Err(_)) if is_good_release => "fails",
-        Some(_) => return None,
-    };
-    Some(format!("{task:?} from minute {} {fault}", from_second / 60))
 }
 
 struct Checker<'a> {
@@ -57,6 +44,30 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
+    fn check_result(&self, attempt: &Attempt) -> Option<String> {
+        let Attempt { task, from_second, .. } = attempt;
+        let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra);
+        let fault = match attempt.result.as_ref() {
+            None => "does not end",
+            Some(Ok(())) => return None,
+            Some(Err(_)) if !is_good_release => return None,
+            Some(Err(ReleaseError::NotInUse)) if self.has_traffic_hit_canary(attempt) => {
+                return None;
+            }
+            Some(Err(ReleaseError::NotInUse)) => "rejects a good version",
+            Some(Err(_)) => "fails",
+        };
+        Some(format!("{task:?} from minute {} {fault}", from_second / 60))
+    }
+
+    /// Returns true if the cluster was overloaded before we took any droplet out. Nothing tells
+    /// those errors from a canary's.
+    fn has_traffic_hit_canary(&self, attempt: &Attempt) -> bool {
+        let ticks = self.between(attempt.from_second, attempt.until_second).windows(2);
+        let trial = ticks.take_while(|pair| pair[0].serving.is_subset(&pair[1].serving));
+        trial.map(|pair| &pair[1]).any(Tick::is_busy)
+    }
+
     fn check_departure(&self, before: &Tick, after: &Tick) -> Option<String> {
         if after.serving.len() >= before.serving.len() {
             return None;
@@ -85,7 +96,7 @@ impl Checker<'_> {
     }
 
     fn is_exception(&self, release: &Attempt, before: &Tick, after: &Tick) -> bool {
-        let is_rollback = release.task == Task::Rollback || before.is_rolled_back;
+        let is_rollback = release.task == Task::Rollback || after.is_rolled_back;
         let is_swap_of_extra = before.droplets > self.shift.max;
         if is_rollback || is_swap_of_extra {
             return true;
@@ -95,8 +106,7 @@ impl Checker<'_> {
             release.from_second.saturating_sub(OLDEST_SAMPLE_S + STEP_S),
             release.from_second + STEP_S,
         );
-        let was_busy =
-            at_start.iter().any(|it| it.demand >= BUSY_AT_START * it.serving.len() as f64);
+        let was_busy = at_start.iter().any(Tick::is_busy);
         let has_waited = after.second - release.from_second >= LONGEST_WAIT_S;
         let recent = self.between(after.second.saturating_sub(OLDEST_SAMPLE_S), after.second);
         let is_one_at_a_time = recent.iter().all(|it| it.serving.len() <= after.serving.len() + 1);

@@ -50,10 +50,10 @@ fn draw(seed: u64) -> Shift {
         let add = shift.rate() * between(rng, -0.3, 0.5);
         shift.ramps.push(Ramp { at_minute: rng.u32(0..50), minutes: rng.u32(0..15), add });
     }
-    if rng.bool() {
-        let serving = droplets + rng.usize(1..=3);
-        let factor = between(rng, 70.0, 92.0) * serving as f64 / shift.rate();
-        shift.surge = Some(Surge { serving, factor: factor.min(2.5), minutes: rng.u32(5..100) });
+    if rng.u8(0..3) > 0 {
+        let cpu_percent = between(rng, 70.0, 95.0);
+        let successors = rng.usize(1..=3);
+        shift.surge = Some(Surge { successors, cpu_percent, minutes: rng.u32(5..100) });
     }
     shift
 }
@@ -69,6 +69,12 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 fn our_own_work_costs_no_request() {
     try_seeds(sample(21, 0..84).collect(), try_seed, "thousands_of_random_shifts");
+}
+
+/// The service had just scaled down, and the readings were still those of more droplets.
+#[test]
+fn a_series_knows_the_load_whatever_the_policy_measures() {
+    assert_eq!(try_seed(199), None);
 }
 
 #[test]

@@ -15,9 +15,8 @@ fn passes(shift: &Shift) -> Outcome {
 
 /// Five droplets, whose traffic takes all eight to 85% as soon as the first batch serves.
 fn surging(max: usize, minutes: u32) -> Shift {
-    let shift = Shift::new(5, 50.0, max, Task::Release);
-    let factor = 8.0 * 83.0 / shift.rate();
-    Shift { surge: Some(Surge { serving: 8, factor, minutes }), ..shift }
+    let surge = Surge { successors: 3, cpu_percent: 85.0, minutes };
+    Shift { surge: Some(surge), ..Shift::new(5, 50.0, max, Task::Release) }
 }
 
 fn minutes(outcome: &Outcome) -> u64 {
@@ -47,7 +46,7 @@ fn a_waiting_release_lets_the_cluster_scale_up() {
 #[test]
 fn only_as_many_leave_as_the_rest_can_spare() {
     let mut shift = surging(8, 30);
-    shift.surge.as_mut().unwrap().factor *= 0.85;
+    shift.surge.as_mut().unwrap().cpu_percent = 73.0;
     let outcome = passes(&shift);
     assert!(outcome.counts().ends_with(&[8, 7, 5]), "{outcome}");
 }
@@ -66,7 +65,7 @@ fn after_an_hour_a_release_keeps_the_droplets_and_swaps_one_at_a_time() {
 #[test]
 fn errors_of_an_overload_do_not_reject_an_accepted_version() {
     let mut shift = surging(8, 600);
-    shift.surge.as_mut().unwrap().factor *= 1.15;
+    shift.surge.as_mut().unwrap().cpu_percent = 97.0;
     let outcome = passes(&shift);
     assert!(outcome.failed_requests() > 1000.0, "{outcome}");
 }
@@ -92,9 +91,9 @@ fn steady_traffic_never_slows_a_release_down() {
 
 #[test]
 fn the_swap_of_extra_and_a_rollback_never_wait() {
-    let surge = |serving| Some(Surge { serving, factor: 2.2, minutes: 600 });
-    let extra = Shift { surge: surge(5), ..Shift::new(4, 50.0, 4, Task::ReleaseWithExtra) };
-    let rejected = Shift { surge: surge(5), ..Shift::new(4, 50.0, 8, Task::BadRelease) };
+    let surge = Some(Surge { successors: 1, cpu_percent: 88.0, minutes: 600 });
+    let extra = Shift { surge, ..Shift::new(4, 50.0, 4, Task::ReleaseWithExtra) };
+    let rejected = Shift { surge, ..Shift::new(4, 50.0, 8, Task::BadRelease) };
     for shift in [extra, rejected] {
         let outcome = passes(&shift);
         assert!(!outcome.says(WAITING) && outcome.counts().last() == Some(&4), "{outcome}");

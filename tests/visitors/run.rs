@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{Nonce, Release, ReleaseState, Role};
-use dropscale::control::worker::RebootSeries;
+use dropscale::cluster::{Nonce, Release, ReleaseState, Role, parse_replaces};
+use dropscale::control::worker::{RebootSeries, Replacement};
 use dropscale::scaling::{Deployment, Nonces};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup, start};
@@ -22,6 +22,8 @@ use super::shift::{Shift, Task};
 const EPOCH_S: i64 = 1_780_000_080;
 pub const TICK_S: u64 = 10;
 
+const IDLE_SHARE: f64 = 0.02;
+
 const LONGEST_TASK: Duration = Duration::from_secs(6 * 3600);
 const PAUSE_BETWEEN_TASKS: Duration = Duration::from_secs(150);
 
@@ -31,11 +33,20 @@ pub struct Tick {
     pub second: u64,
     pub droplets: usize,
     pub serving: BTreeSet<u64>,
+    /// How many of them are new in a release.
+    pub successors: usize,
     /// How many droplets the requests would keep fully busy.
     pub demand: f64,
     /// The sum since the start.
     pub failed_requests: f64,
     pub is_rolled_back: bool,
+}
+
+impl Tick {
+    /// Returns true if a sample can show 90% CPU.
+    pub fn is_busy(&self) -> bool {
+        self.demand >= 0.86 * self.serving.len() as f64
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -149,8 +160,11 @@ impl Stage {
         let mut calm_from_second = None;
         loop {
             let tick = self.world.with(|world| truth(world, self.second()));
-            if let Some(due) = surge.take_if(|surge| tick.serving.len() >= surge.serving) {
-                self.world.with(|world| world.set_load_factor(due.factor));
+            if let Some(due) = surge.take_if(|surge| tick.successors >= surge.successors) {
+                let count = tick.serving.len() as f64;
+                let idle = count * IDLE_SHARE;
+                let factor = (count * due.cpu_percent / 100.0 - idle) / (tick.demand - idle);
+                self.world.with(|world| world.set_load_factor(factor));
                 calm_from_second = Some(tick.second + u64::from(due.minutes) * 60);
             }
             if calm_from_second.is_some_and(|second| tick.second >= second) {
@@ -194,13 +208,11 @@ impl Stage {
     async fn release(&self, flaw: Flaw, has_extra: bool) -> Result<(), ReleaseError> {
         let name = format!("v{}", self.second());
         let id = self.world.with(|world| world.add_built_image(&name, flaw));
-        let deployment = loop {
-            let seen = self.controller().read_for_release().await.unwrap();
-            if let Some(image) = seen.snapshots.iter().find(|image| image.id == id) {
-                break Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
-            }
-            sleep(Duration::from_secs(TICK_S)).await;
-        };
+        // Late reads need this long to show it.
+        sleep(Duration::from_secs(60)).await;
+        let seen = self.controller().read_for_release().await.unwrap();
+        let image = seen.snapshots.iter().find(|image| image.id == id).unwrap();
+        let deployment = Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
         self.deploy(deployment.with_options(has_extra, None)).await
     }
 
@@ -246,10 +258,12 @@ impl Stage {
     async fn replace(&self) -> Result<(), ReleaseError> {
         let mut controller = self.controller();
         let observation = controller.evaluate().await.unwrap().observation;
-        let Some(_clone) = observation.serving().find(|member| member.role == Role::Clone) else {
+        let Some(clone) = observation.serving().find(|member| member.role == Role::Clone) else {
             return Ok(());
         };
-        Ok(())
+        let may_remove_first = true;
+        let mut replacement = Replacement::new(clone.droplet.clone(), may_remove_first);
+        controller.replace_clone(&mut replacement, Arc::new(|_| {})).await
     }
 }
 
@@ -263,6 +277,10 @@ fn truth(world: &World, second: u64) -> Tick {
         second,
         droplets: world.droplets().count(),
         serving: serving.iter().map(|droplet| droplet.id).collect(),
+        successors: serving
+            .iter()
+            .filter(|droplet| droplet.tags.iter().any(|tag| parse_replaces(tag).is_some()))
+            .count(),
         demand: serving.iter().map(|droplet| droplet.machine.demand()).sum(),
         failed_requests: world.totals().failed_requests,
         is_rolled_back: release.is_some_and(|release| release.state == ReleaseState::Rejected),

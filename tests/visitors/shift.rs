@@ -30,9 +30,9 @@ pub struct Ramp {
 /// Traffic that fills the droplets of a release as soon as they serve.
 #[derive(Debug, Clone, Copy)]
 pub struct Surge {
-    /// It starts when this many droplets serve.
-    pub serving: usize,
-    pub factor: f64,
+    /// It starts when this many new droplets serve beside their predecessors.
+    pub successors: usize,
+    pub cpu_percent: f64,
     pub minutes: u32,
 }
 
@@ -75,11 +75,13 @@ impl Shift {
     }
 
     pub fn scenario(&self) -> Scenario {
+        // A load balancer takes at most ten droplets by their IDs.
+        let selection = if self.max < 10 { "" } else { ", tag = 'web'" };
         let mut text = format!(
             "description = 'a shift'\n\
              history = '30m'\n\
              cluster = {{ size = 's-1vcpu-2gb', clones = {} }}\n\
-             load_balancer = {{ name = 'web-lb', tag = 'web' }}\n\
+             load_balancer = {{ name = 'web-lb'{selection} }}\n\
              boot = {{ time = '50s', ready_after = '20s' }}\n\
              metrics = {{ lag = '45s', past = '7h' }}\n\
              consistency = {{ lag = '{}s', late_share = 0.5, lag_jitter = 0.5 }}\n\

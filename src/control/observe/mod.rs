@@ -269,6 +269,13 @@ impl ClusterObserver {
         true
     }
 
+    /// Adds a metric to those that decisions depend on, so that the history has it.
+    pub fn add_essential(&mut self, metric: Metric) {
+        if !self.selection.essential.contains(&metric) {
+            self.selection.essential.push(metric);
+        }
+    }
+
     /// Looks up load balancer and snapshot by name again at the next refresh.
     pub fn clear_name_cache(&mut self) {
         self.names = NameCache::default();

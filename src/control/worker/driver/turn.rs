@@ -98,7 +98,10 @@ impl Driver<'_> {
     }
 
     pub(super) async fn evaluate_when_idle(&mut self) -> Result<Evaluation, DriverError> {
-        self.controller.observer.add_shown(Metric::Cpu);
+        // Unlike the readings, the history knows how many droplets have shared the load.
+        if self.controller.spec.has_load_balancer() {
+            self.controller.observer.add_essential(Metric::Cpu);
+        }
         let mut failing_since = None;
         loop {
             let (end, _operations) = self.pursue(&Goal::Idle).await;
