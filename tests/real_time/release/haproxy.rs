@@ -59,6 +59,8 @@ struct Backend {
     is_on: bool,
     is_member: bool,
     is_broken: bool,
+    /// Of a hundred requests, how many the simulated processors have no time for.
+    dropped_percent: f64,
 }
 
 struct Shared {
@@ -78,6 +80,7 @@ pub struct Proxy {
 impl Proxy {
     /// A server cuts its requests while its droplet is off, or has a file `down` in its subfolder.
     /// With the snapshot `faulty`, every fifth response is an error, and with a flaw, every one.
+    /// If the scenario's traffic overloads the droplet, the excess fails.
     pub fn start(world: &SharedWorld, clock: &Arc<TrafficClock>, folder: &Path) -> Self {
         let shared = Arc::new(Shared {
             folder: folder.to_owned(),
@@ -186,7 +189,9 @@ impl Shared {
         let backend = backend.filter(|backend| {
             backend.is_on && !self.folder.join(&backend.name).join("down").exists()
         })?;
-        let fails = backend.is_broken || (backend.image == "faulty" && number.is_multiple_of(5));
+        let is_dropped = ((number * 37 % 100 + 1) as f64) <= backend.dropped_percent;
+        let is_faulty = backend.image == "faulty" && number.is_multiple_of(5);
+        let fails = backend.is_broken || is_faulty || is_dropped;
         let status = if fails { 500 } else { 200 };
         stream
             .write_all(format!("HTTP/1.0 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes())
@@ -237,6 +242,8 @@ impl Shared {
             backend.is_on =
                 world.droplet(*id).is_ok_and(|droplet| droplet.is_ready(world.now_ms()));
             backend.is_broken = world.droplet(*id).is_ok_and(|droplet| droplet.answers_errors);
+            let demand = world.droplet(*id).map_or(0.0, |droplet| droplet.machine.demand());
+            backend.dropped_percent = 100.0 - 100.0 / demand.max(1.0);
             let is_member =
                 world.balancers()[0].members.get(id).is_some_and(|member| member.healthy);
             if std::mem::replace(&mut backend.is_member, is_member) != is_member {

@@ -1,5 +1,6 @@
 //! Releases, through the program.
 
+mod busy;
 mod command;
 mod haproxy;
 mod late;

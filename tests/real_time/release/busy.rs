@@ -1,0 +1,55 @@
+//! The program on a busy cluster, while clients send real requests.
+
+use dropscale::simulator::{Flaw, SharedWorld};
+
+use super::haproxy::{Proxy, TrafficClock};
+use super::site::{NAMES, Site, TIMING};
+use crate::poll;
+use crate::simulated_api::{Api, scenario};
+
+fn start(droplets: u32, load: f64) -> (Site, Proxy) {
+    let clock = TrafficClock::new();
+    let world = SharedWorld::new(&scenario(droplets - 1, load), 1, clock.clone()).unwrap();
+    world.with(|world| world.add_built_image("good", Flaw::None));
+
+    let site = Site { api: Api::serve(world), home: tempfile::tempdir().unwrap() };
+    site.configure(&format!("{NAMES}max = 8\n{}", TIMING.replace("drain = 0", "drain = 3")));
+    let proxy = Proxy::start(&site.api.world, &clock, site.home.path());
+    (site, proxy)
+}
+
+#[track_caller]
+fn assert_none_failed(proxy: Proxy) {
+    let (all, failed) = proxy.count();
+    println!("{failed} of {all} requests failed");
+    assert!(all > 100 && failed == 0);
+}
+
+#[test]
+#[ignore = "slow, and needs Linux and haproxy: .ci/run runs it"]
+fn a_release_loses_no_request_when_the_traffic_fills_its_new_droplets() {
+    let (site, proxy) = start(5, 0.5);
+    let set_load = |factor| site.api.world.with(|world| world.set_load_factor(factor));
+    let mut deploy = site.start("deploy good --yes");
+
+    poll::until("eight droplets", || site.api.members().len() == 8);
+    set_load(8.0 * 0.83 / (5.0 * 0.48));
+    deploy.wait_for("Waiting for less load");
+    site.run("status", 0).says("Waiting for less load before taking out web002");
+    assert_eq!(site.api.members().len(), 8);
+
+    set_load(1.0);
+    assert_eq!(deploy.end().says("good runs on all clones").code, Some(0));
+    assert_none_failed(proxy);
+}
+
+#[test]
+#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
+fn reboots_that_would_overload_the_rest_lose_no_request() {
+    for (droplets, load) in [(2, 0.59), (3, 0.75)] {
+        let (site, proxy) = start(droplets, load);
+        site.run("reboot --all --yes", 1).says("would be overloaded").says("`dropscale up");
+        poll::until("requests", || proxy.responses().0 > 100.0);
+        assert_none_failed(proxy);
+    }
+}
