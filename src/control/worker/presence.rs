@@ -1,9 +1,14 @@
 //! Tells other machines that this one scales a cluster.
 
+use std::time::Duration;
+
 use crate::control::scaling::{delete_each_tag, host_name};
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun};
+use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
 use crate::model::policy::Policy;
+
+/// The time of the last single run is shown in minutes, so a repeated one writes nothing.
+const RUN_PRECISION: Duration = Duration::from_secs(60);
 
 /// What a machine announces about its autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,9 +58,14 @@ async fn write(
         observation.single_runs(spec).filter(|run| run.host == current.host).collect();
     // This tag comes first, or the presence would look like a service for a moment.
     if autoscaling == Autoscaling::Once {
-        let run = SingleRun { at: current.at, host: current.host.clone() };
-        cloud.add_tag(&run.tag(prefix), base).await?;
-        outdated_runs.retain(|earlier| *earlier != run);
+        let is_recent =
+            |run: &SingleRun| run.at <= current.at && elapsed(run.at, current.at) < RUN_PRECISION;
+        if let Some(recent) = outdated_runs.iter().position(is_recent) {
+            outdated_runs.remove(recent);
+        } else {
+            let run = SingleRun { at: current.at, host: current.host.clone() };
+            cloud.add_tag(&run.tag(prefix), base).await?;
+        }
     }
     let mut outdated_tags: Vec<String> = outdated_runs.iter().map(|run| run.tag(prefix)).collect();
 

@@ -324,10 +324,11 @@ fn a_single_run_is_told_from_a_service() {
         let tags = server.tags("base", "dropscale-seen:");
         tags.iter().filter(|tag| tag.contains(":once:")).count()
     };
-    for _ in 0..2 {
-        assert_eq!(run(&server.url, &["auto"]).0, 0);
-    }
-    assert_eq!(count_runs(), 1);
+    let count_writes = || server.requests().iter().filter(|it| !it.starts_with("GET ")).count();
+    assert_eq!(run(&server.url, &["auto"]).0, 0);
+    let writes = count_writes();
+    assert_eq!(run(&server.url, &["auto"]).0, 0);
+    assert_eq!((count_runs(), count_writes()), (1, writes));
     assert!(status().contains("Autoscaling last ran "), "{}", status());
 
     let home = tempfile::tempdir().unwrap();
