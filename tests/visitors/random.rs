@@ -71,10 +71,12 @@ fn our_own_work_costs_no_request() {
     try_seeds(sample(21, 0..84).collect(), try_seed, "thousands_of_random_shifts");
 }
 
-/// The service had just scaled down, and the readings were still those of more droplets.
+/// Droplets had just left, and the readings were still those of the larger cluster.
 #[test]
 fn a_series_knows_the_load_whatever_the_policy_measures() {
-    assert_eq!(try_seed(199), None);
+    for seed in [199, 350] {
+        assert_eq!(try_seed(seed), None);
+    }
 }
 
 #[test]
