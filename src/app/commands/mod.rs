@@ -180,7 +180,9 @@ impl Invocation<'_> {
         use CliCommand as C;
         let Self { global, environment, console } = self;
         let operate = |kind, name, yes| {
-            self.change(async |session| scale::run(kind, name, yes, session, console).await)
+            self.change(async |session| {
+                Box::pin(scale::run(kind, name, yes, session, console)).await
+            })
         };
 
         match command {
@@ -198,11 +200,11 @@ impl Invocation<'_> {
             C::Up(args) => operate(Kind::Up, None, args.yes),
             C::Down(args) => operate(Kind::Down, args.name.as_deref(), args.yes),
             C::Detach(args) => {
-                self.change(async |session| detach::run(args, session, console).await)
+                self.change(async |session| Box::pin(detach::run(args, session, console)).await)
             }
-            C::Attach(args) if args.all => {
-                self.change(async |session| scale::attach_all(args.yes, session, console).await)
-            }
+            C::Attach(args) if args.all => self.change(async |session| {
+                Box::pin(scale::attach_all(args.yes, session, console)).await
+            }),
             C::Attach(args) => operate(Kind::Attach, args.name.as_deref(), args.yes),
             C::PowerOn(args) => operate(Kind::PowerOn, Some(&args.name), args.yes),
             C::Reboot(args) => {
@@ -218,9 +220,8 @@ impl Invocation<'_> {
             C::Hosts(args) => {
                 self.watch(args.target(), async |subject| hosts::run(args, subject, console).await)
             }
-            C::Scale(args) => {
-                self.change(async |session| scale::set_count(args, session, console).await)
-            }
+            C::Scale(args) => self
+                .change(async |session| Box::pin(scale::set_count(args, session, console)).await),
             C::Auto(args) if args.watch => {
                 block_on(service::run(args, global, environment, console))
             }

@@ -118,8 +118,8 @@ async fn read(
     let now = observation.at;
     let step = spec.timing.metrics_step;
     let window = Window { start: before(now, step * LOOKBACK_STEPS), end: now };
-    let sampled = Observation { members: choose(observation), ..observation.clone() };
-    let droplets: Vec<&Droplet> = sampled.members.iter().map(|member| &member.droplet).collect();
+    let chosen = Observation { members: choose(observation), ..observation.clone() };
+    let droplets: Vec<&Droplet> = chosen.members.iter().map(|member| &member.droplet).collect();
 
     // The health checks tell how many droplets have shared the load at each time.
     let mut samples = Samples::default();
@@ -148,7 +148,7 @@ async fn read(
         samples.add_droplet(droplet.id, Metric::Cpu, usage, now);
     }
 
-    let history = load::calculate(&sampled, &samples, &[Metric::Cpu], step, window);
+    let history = load::calculate(&chosen, &samples, &[Metric::Cpu], step, window);
     Ok(CpuUsage { read_at: now, history, readings })
 }
 

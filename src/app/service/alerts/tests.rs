@@ -273,8 +273,10 @@ fn one_mistake_in_the_setup_does_not_hide_another() {
             problems.push(balancer.clone());
         }
         let findings = problems.into_iter().map(FindingKind::Problem).map(Finding::for_cluster);
-        let state =
-            ClusterState { findings: Vec::from_iter(findings).into(), ..cluster(Fixture::new(3)) };
+        let state = ClusterState {
+            findings: findings.collect::<Vec<_>>().into(),
+            ..cluster(Fixture::new(3))
+        };
         let new = alerts.update(&state, now() + Duration::from_secs(minute * 60));
         sent.extend(new.into_iter().map(|notification| (minute, notification.text)));
     }
