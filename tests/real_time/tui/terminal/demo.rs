@@ -198,7 +198,7 @@ fn start_night() -> (Pty, tempfile::TempDir) {
 #[test]
 fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
     let (mut pty, folder) = start_night();
-    for text in ["CPU of each droplet", "✗", "│ convert ", "no free worker"] {
+    for text in ["│ web-base ", "✗", "│ convert ", "no free worker"] {
         pty.expect(text);
     }
     pty.keys("\x03");
