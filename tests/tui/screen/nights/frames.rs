@@ -32,7 +32,7 @@ static CHART_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("╭ CPU ([0-9]+)%"
 static CHART_COUNT: LazyLock<Regex> = LazyLock::new(|| pattern("╭ Droplets ~?([0-9]+)"));
 static TABLE_COUNT: LazyLock<Regex> = LazyLock::new(|| pattern("─ ([0-9]+) serving"));
 static CHANGE: LazyLock<Regex> = LazyLock::new(|| pattern("([0-9]+ → [0-9]+)"));
-static QUOTED_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("CPU ([0-9]+)%( expected)?"));
+static QUOTED_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("(has )?CPU ([0-9]+)%( expected)?"));
 static DIALOG_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("CPU +([0-9]+)% →"));
 static HARM: LazyLock<Regex> =
     LazyLock::new(|| pattern("^(Down|Requests fail|Overloaded|Slow responses)  "));
@@ -168,8 +168,10 @@ fn check_values(screen: &mut Screen, headline: &[&str], text: &str) {
     let current = headline.iter().take_while(|row| !row.starts_with(['✗', '!']));
     let current = current.copied().collect::<Vec<_>>().join(" ");
     if !current.contains("(at") && !current.contains('…') {
-        for quoted in QUOTED_CPU.captures_iter(&current).filter(|it| it.get(2).is_none()) {
-            assert_eq!(&quoted[1], cpu, "{text}");
+        for quoted in QUOTED_CPU.captures_iter(&current) {
+            let is_of_one_droplet = quoted.get(1).is_some();
+            let is_expected = quoted.get(3).is_some();
+            assert!(is_of_one_droplet || is_expected || &quoted[2] == cpu, "{text}");
         }
     }
 
