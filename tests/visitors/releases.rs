@@ -37,6 +37,12 @@ fn old_droplets_stay_while_the_load_needs_them() {
 }
 
 #[test]
+fn a_large_cluster_that_was_calm_notices_the_surge() {
+    let outcome = passes(&Shift { droplets: 12, max: 15, ..surging(8, 20) });
+    assert!(outcome.failed_requests() < 1.0 && outcome.says(WAITING), "{outcome}");
+}
+
+#[test]
 fn a_waiting_release_lets_the_cluster_scale_up() {
     let outcome = passes(&Shift { has_service: true, ..surging(14, 300) });
     assert!(outcome.failed_requests() < 1.0 && minutes(&outcome) < 40, "{outcome}");

@@ -12,7 +12,7 @@ use super::{Samples, convert, load};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletSeries, LoadBalancerSeries, LoadSample, Member, Metric,
-    Observation, Reading, elapsed,
+    Observation, Reading, Sample, elapsed,
 };
 use crate::model::policy::Policy;
 use crate::model::policy::target::LOOKBACK_STEPS;
@@ -21,10 +21,15 @@ use crate::model::release::Rollout;
 /// This many droplets stand for all, so that a long wait leaves requests for scaling.
 const MOST_DROPLETS: usize = 8;
 
+/// If two droplets of a large cluster would stay below this CPU usage, the others are not read.
+/// Such a release is as fast as its requests allow.
+const SURELY_CALM_PERCENT: f64 = 80.0;
+
 /// Operations get a copy, so that they plan with the load that has led to them.
 #[derive(Debug, Clone, Default)]
 pub struct ReleaseLoadReader {
     last: Option<CpuUsage>,
+    calm_at: Option<Timestamp>,
     failing_since: Option<Timestamp>,
 }
 
@@ -57,9 +62,19 @@ impl ReleaseLoadReader {
         }
 
         let interval = spec.timing.metrics_step / 2;
+        if self.last.is_none() && observation.serving().count() > MOST_DROPLETS {
+            if self.calm_at.is_some_and(|at| elapsed(at, now) < interval) {
+                return Ok(());
+            }
+            if is_surely_calm(cloud, observation, spec).await {
+                self.calm_at = Some(now);
+                return Ok(());
+            }
+        }
+
         if self.last.as_ref().is_none_or(|last| elapsed(last.read_at, now) >= interval) {
             match read(cloud, observation, spec).await {
-                Ok(usage) => *self = Self { last: Some(usage), failing_since: None },
+                Ok(usage) => *self = Self { last: Some(usage), ..Self::default() },
                 Err(error) => self.tolerate(error, now)?,
             }
         }
@@ -129,19 +144,9 @@ async fn read(
         samples.checks.add(&checks, &droplets);
     }
 
-    let reads = droplets.iter().map(|droplet| async {
-        let job = Job::Droplet {
-            id: droplet.id,
-            metrics: Vec::new(),
-            series: &[DropletSeries::Cpu],
-            window,
-            span: Span::Recent,
-        };
-        job::fetch(cloud, &job).await
-    });
+    let reads = droplets.iter().map(|droplet| read_cpu(cloud, droplet, window));
     let mut readings = BTreeMap::new();
-    for (droplet, fetched) in droplets.iter().zip(future::try_join_all(reads).await?) {
-        let usage = convert::droplet(Metric::Cpu, &fetched, &droplet.size);
+    for (droplet, usage) in droplets.iter().zip(future::try_join_all(reads).await?) {
         if let Some(newest) = usage.last() {
             readings.insert(droplet.id, Reading { value: newest.value, at: newest.at });
         }
@@ -150,6 +155,46 @@ async fn read(
 
     let history = load::calculate(&chosen, &samples, &[Metric::Cpu], step, window);
     Ok(CpuUsage { read_at: now, history, readings })
+}
+
+/// Returns true if the oldest and the newest droplet, which stand for both versions, would be far
+/// from tight without the droplets that the release replaces now.
+async fn is_surely_calm(
+    cloud: &dyn DynCloud,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> bool {
+    let now = observation.at;
+    let window = Window { start: before(now, spec.timing.metrics_step * 3), end: now };
+    let serving = observation.serving().count();
+    let remaining = serving.saturating_sub(observation.replacements().count());
+    let limit_percent = SURELY_CALM_PERCENT * remaining as f64 / serving as f64;
+
+    let oldest = observation.serving().next();
+    let newest = observation.replacements().last().or_else(|| observation.serving().last());
+    for member in oldest.into_iter().chain(newest) {
+        let Ok(usage) = read_cpu(cloud, &member.droplet, window).await else { return false };
+        if usage.last().is_none_or(|sample| sample.value >= limit_percent) {
+            return false;
+        }
+    }
+    true
+}
+
+async fn read_cpu(
+    cloud: &dyn DynCloud,
+    droplet: &Droplet,
+    window: Window,
+) -> Result<Vec<Sample>, CloudError> {
+    let job = Job::Droplet {
+        id: droplet.id,
+        metrics: Vec::new(),
+        series: &[DropletSeries::Cpu],
+        window,
+        span: Span::Recent,
+    };
+    let fetched = job::fetch(cloud, &job).await?;
+    Ok(convert::droplet(Metric::Cpu, &fetched, &droplet.size))
 }
 
 /// Returns serving droplets of all ages. The old ones know the load before the release.
