@@ -79,6 +79,12 @@ fn a_series_knows_the_load_whatever_the_policy_measures() {
     }
 }
 
+/// The release had left the rest at 89%, where responses are slow.
+#[test]
+fn slow_responses_of_a_crowded_cluster_reject_no_version() {
+    assert_eq!(try_seed(1193), None);
+}
+
 #[test]
 #[ignore = "takes many minutes"]
 fn thousands_of_random_shifts() {

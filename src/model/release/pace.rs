@@ -21,6 +21,9 @@ use crate::model::policy::{Policy, RemainingLoad, TIGHT_CPU_PERCENT, usage_of_sm
 
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
+/// From this mean CPU usage on, the busiest droplet can be full, which makes responses slow.
+const CROWDED_CPU_PERCENT: f64 = 85.0;
+
 /// Samples of a steady load differ by this much.
 const NOISE_PERCENT: f64 = 3.0;
 
@@ -244,7 +247,7 @@ impl Rollout<'_> {
         let step = self.spec.timing.metrics_step;
         let history = self.observation.history.iter();
         let overloads: Vec<Timestamp> = history
-            .filter(|sample| cpu(sample).is_some_and(|percent| percent >= TIGHT_CPU_PERCENT))
+            .filter(|sample| cpu(sample).is_some_and(|percent| percent >= CROWDED_CPU_PERCENT))
             .map(|sample| sample.at)
             .collect();
         let is_near = |at: Timestamp, overload: Timestamp| {
