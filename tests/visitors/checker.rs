@@ -21,7 +21,7 @@ const TOO_TIGHT_FOR_RELEASE: f64 = 0.96;
 
 const LONGEST_WAIT_S: u64 = 3600;
 
-/// A removal that autoscaling has begun before a series may end within this time.
+/// A removal that autoscaling started before a series may finish within this time.
 const REMOVAL_S: u64 = 300;
 
 /// Returns the faults.

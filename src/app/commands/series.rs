@@ -41,7 +41,7 @@ pub struct Offer {
 }
 
 impl Offer {
-    /// Returns `None` if nobody can be asked, or if no clone is needed or possible.
+    /// Returns `None` without a terminal, or if no clone is needed or possible.
     pub async fn find(
         batches: &[Vec<DropletId>],
         yes: bool,

@@ -207,7 +207,7 @@ fn turn_without_cpu(step: SeriesStep<'_>, decision: &Decision, situation: Situat
         return Turn::Go;
     }
 
-    // Readings start anew with each scaling, also those that the policy does not wait for.
+    // Each scaling resets the readings, including those that the policy does not wait for.
     let is_recent = |at| elapsed(at, observation.at) < spec.timing.metrics_window;
     if spec.has_load_balancer() && observation.last_scaled_at().is_some_and(is_recent) {
         return Turn::AwaitSamples;

@@ -37,7 +37,7 @@ impl Decision {
             return None;
         }
 
-        // Nobody knows when a series ends.
+        // The end of a series is unknown.
         if observation.series_hold(spec).is_some() {
             return None;
         }

@@ -76,7 +76,7 @@ impl PacedStep {
     }
 }
 
-/// The released type has no word for a hold, which it shows as a removal that is awaited.
+/// The released type has no variant for a hold, so it reports a pending removal.
 impl From<PacedStep> for NextStep {
     fn from(paced: PacedStep) -> Self {
         match paced {

@@ -309,7 +309,7 @@ fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
     titled_line(harm.title().to_owned(), style, &[&text])
 }
 
-/// Returns the problems, except for the one that the harm has told with a newer number.
+/// Returns the problems, except for the one that the harm reports with a newer number.
 fn other_problems(harm: Option<Harm>, context: &Context) -> Vec<(Level, String)> {
     if !matches!(harm, Some(Harm::Errors { .. })) {
         return problems(context);

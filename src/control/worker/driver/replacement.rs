@@ -11,7 +11,7 @@ use crate::control::scaling::{
 use crate::model::cluster::{Droplet, DropletId, Member, Observation, Role};
 use crate::util::advice;
 
-/// Is told the plan of each step when that begins.
+/// Receives the plan of each step when the step starts.
 pub(crate) type StepSink<'a> = &'a (dyn Fn(&Plan) + Sync);
 
 /// The progress of a replacement.
