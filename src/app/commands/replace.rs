@@ -87,7 +87,7 @@ fn report(
     }
 
     let identify = |droplet: &Droplet| json!({ "id": droplet.id, "name": droplet.name });
-    let removed = Some(&replacement.droplet).filter(|_| replacement.is_removed);
+    let removed = if replacement.is_removed { Some(&replacement.droplet) } else { None };
     let document = || {
         json!({
             "success": exit == Exit::Done,

@@ -125,8 +125,11 @@ impl Rollout<'_> {
         depart: fn(Vec<DropletId>) -> StepAction,
     ) -> PacedStep {
         let spared = self.spared(leaving);
+        if !spared.is_empty() {
+            return PacedStep::Go(NextStep::Do(depart(spared)));
+        }
         let first = leaving.get(..1).unwrap_or_default();
-        let Some(load) = self.shortage_without(first).filter(|_| spared.is_empty()) else {
+        let Some(load) = self.shortage_without(first) else {
             return PacedStep::Go(NextStep::Do(depart(spared)));
         };
 

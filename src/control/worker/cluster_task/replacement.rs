@@ -111,7 +111,7 @@ impl ClusterTask<'_> {
 
                 if is_new {
                     let kind = operation.kind;
-                    let droplet = droplet.filter(|_| kind.id().is_scale_down());
+                    let droplet = if kind.id().is_scale_down() { droplet } else { None };
                     self.log(EventKind::OperationStarted { kind, droplet, reason });
                 }
                 self.show_step(operation);

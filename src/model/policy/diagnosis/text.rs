@@ -145,7 +145,7 @@ impl Diagnosis {
         let is_kept = decision.wanted == ScalingAction::NoChange
             && decision.reason.can_be_low_load()
             && needed < decision.current;
-        self.series_hold.as_ref().filter(|_| is_kept)
+        if is_kept { self.series_hold.as_ref() } else { None }
     }
 
     /// Returns the adjustment that is the reason for a decision. One that has only made a change
