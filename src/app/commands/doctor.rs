@@ -324,9 +324,8 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     let warnings =
         session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
     let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
-    for report in evaluation.diagnosis.reports(&evaluation.decision) {
-        found.push(Diagnosis::of_notice(report.into()));
-    }
+    let notices = evaluation.notices_of_load(facts.spec, false);
+    found.extend(notices.into_iter().map(Diagnosis::of_notice));
     found.extend(check_capacity(observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
 

@@ -49,7 +49,9 @@ impl Evaluation {
     }
 
     pub(crate) fn notices(&self) -> Vec<Notice> {
-        Notice::find_all(&self.observation, &self.decision, &self.diagnosis, &self.policy)
+        let mut notices = Notice::of_load(&self.diagnosis, &self.decision);
+        notices.extend(Notice::of_setup(&self.observation, &self.policy));
+        notices
     }
 
     /// Returns what is wrong. A program that `scales_here` acts at once, so nothing is overdue.
@@ -63,11 +65,17 @@ impl Evaluation {
     }
 
     pub(super) fn listed_notices(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
+        let mut notices = self.notices_of_load(spec, scales_here);
+        notices.extend(Notice::of_setup(&self.observation, &self.policy));
+        notices
+    }
+
+    pub(crate) fn notices_of_load(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
         let mut notices = Vec::new();
         if !scales_here {
             notices.extend(overdue::find(&self.decision, self.situation(spec), &self.findings));
         }
-        notices.extend(self.notices());
+        notices.extend(Notice::of_load(&self.diagnosis, &self.decision));
         notices
     }
 

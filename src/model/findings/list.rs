@@ -93,6 +93,15 @@ impl ListedProblem<'_> {
         }
     }
 
+    /// Says what is wrong, without the advice.
+    pub fn what(&self) -> String {
+        match self {
+            Self::Findings(group) => group.what(),
+            Self::Certificate(certificate) => certificate.what.clone(),
+            Self::Notice(notice) => notice.what.clone(),
+        }
+    }
+
     /// Like [`Self::text`], without repeating a cause that stands right above it.
     pub fn text_below(&self, cause: &str) -> String {
         match self {

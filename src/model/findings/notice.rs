@@ -51,16 +51,9 @@ impl From<Report> for Notice {
 }
 
 impl Notice {
-    pub fn find_all(
-        observation: &Observation,
-        decision: &Decision,
-        diagnosis: &Diagnosis,
-        policy: &Policy,
-    ) -> Vec<Self> {
-        let reports = diagnosis.reports(decision);
-        let mut notices: Vec<Self> = reports.into_iter().map(Self::from).collect();
-        notices.extend(Self::of_setup(observation, policy));
-        notices
+    /// Finds those that depend on the load.
+    pub fn of_load(diagnosis: &Diagnosis, decision: &Decision) -> Vec<Self> {
+        diagnosis.reports(decision).into_iter().map(Self::from).collect()
     }
 
     /// Finds those that do not depend on the load.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::release::site::Site;
+use crate::release::site::{NAMES, Site};
 use crate::simulated_api::scenario;
 
 const MINUTE_LIMIT: u64 = 250;
@@ -50,4 +50,19 @@ fn a_cached_status_decides_alike_and_a_change_reads_again() {
 
     let change = site.run("auto --dry-run -vvv", 0);
     assert_eq!(change.text.matches("/metrics/droplet/cpu").count(), 10, "{}", change.text);
+}
+
+#[test]
+fn doctor_and_status_both_name_a_machine_that_does_not_scale() {
+    let mut account = scenario(1, 0.4);
+    account.metrics.step = Duration::from_secs(120);
+    account.history = Duration::from_secs(1200);
+    let site = Site::unconfigured(account);
+    site.configure(&format!("{NAMES}min = 3\n"));
+    let seen_at = jiff::Timestamp::now().as_second() - 900;
+    site.api.tag("base", &format!("dropscale-seen:web:{seen_at}:on:3:5:bastion"));
+
+    for command in ["status", "doctor"] {
+        site.start(command).end().says("but bastion has not acted");
+    }
 }

@@ -12,7 +12,7 @@ use ratatui::widgets::Paragraph;
 use crate::control::backtest::savings::Savings;
 use crate::control::observe::Gap;
 use crate::model::cluster::{Cost, DropletId, Group, GroupId, dollars, plural, short_list};
-use crate::model::findings::{FindingGroup, group_findings};
+use crate::model::findings::ListedProblem;
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
@@ -38,8 +38,8 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
     }
 
     lines.extend(notes(context));
-    let problems: Vec<String> =
-        group_findings(cluster.findings.iter()).iter().map(FindingGroup::what).collect();
+    let problems = cluster.problems(context.certificate_problems());
+    let problems: Vec<String> = problems.iter().map(ListedProblem::what).collect();
     if !problems.is_empty() {
         lines.push(Line::from(vec![Span::styled("! ", theme.warning), problems.join("; ").into()]));
     }
