@@ -1,11 +1,12 @@
 //! The first row: the cluster, the tabs, its health, and whether it scales. The places of the tabs
-//! depend only on the width and on the cluster's name. The other parts get shorter, or move to the
-//! footer.
+//! depend only on the width and on the cluster's name. The other parts, and a long name, get
+//! shorter or move to the footer.
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
-use ratatui::style::{Style, Stylize};
+use ratatui::style::{Modifier, Style, Stylize};
 use ratatui::text::{Line, Span};
+use unicode_width::UnicodeWidthStr;
 
 use super::autoscaling::Autoscaling;
 use super::format::{age, fit, fit_name, monthly};
@@ -152,7 +153,9 @@ fn status_and_mode(
     }
 
     let mut mode = describe_mode(context, ModeForm::Bare);
-    if health.width() + mode.width() > room {
+    // Only a badge stands apart from the health without a space.
+    let is_badge = mode.style.add_modifier.contains(Modifier::REVERSED);
+    if is_badge && health.width() + mode.width() > room {
         mode.content = mode.content.trim().to_owned().into();
     }
     let text = fit(&health.content, room.saturating_sub(mode.width()));
@@ -377,6 +380,9 @@ fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
     let state = Autoscaling::of(context.cluster);
     if form == ModeForm::Bare && matches!(state, Autoscaling::Ran { .. }) {
         return format!(" {}", state.describe(context)).into();
+    }
+    if form == ModeForm::Bare && state == Autoscaling::Off {
+        return " no auto".into();
     }
     if matches!(state, Autoscaling::Ran { .. } | Autoscaling::Off | Autoscaling::Unknown) {
         return format!(" auto {}", state.describe(context)).into();

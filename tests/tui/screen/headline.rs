@@ -189,6 +189,13 @@ fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
 }
 
 #[test]
+fn a_long_health_stands_apart_from_autoscaling_that_is_off() {
+    let state = with_targets(Fixture::new(3).max(3).manual(), &[(100.0, 150.0); 8]);
+    let screen = Screen::with(state, fixtures::options(), SMALL);
+    assert!(row(&screen, 0).ends_with("too few droplets no auto"), "{}", screen.text());
+}
+
+#[test]
 fn full_cpus_come_before_what_holds_autoscaling_back() {
     let state = with_targets(Fixture::new(3).max(3), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
