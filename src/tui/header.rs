@@ -24,6 +24,9 @@ use crate::model::findings::Level;
 /// The columns of a name at most.
 const MAX_NAME: usize = 20;
 
+/// A name is not shortened to fewer columns than this for the sake of the tabs.
+const MIN_NAME: usize = 8;
+
 const MIN_STATUS: usize = 10;
 
 /// Below this width, the parts beside the tabs are short.
@@ -78,7 +81,11 @@ pub fn draw_header(
     let is_narrow = area.width < NARROW;
     // Without room for both, the DEMO badge matters more than the name of the cluster.
     let demo_replaces_name = is_narrow && context.state.demo && context.cluster.group.is_none();
-    let name = describe_name(context, demo_replaces_name);
+    let name = if demo_replaces_name {
+        badge(" DEMO ", context.theme().capacity).into()
+    } else {
+        describe_name(context, room_for_name(context, location, area.width))
+    };
     let form = widest_form(context, location, usize::from(area.width).saturating_sub(name.width()));
     let mut links = vec![Link { line: name, target: level_above(context, location) }];
     links.extend(tab_links(context, location, form));
@@ -177,6 +184,23 @@ fn draw_links(frame: &mut Frame, mut area: Rect, context: &Context, links: Vec<L
     }
 }
 
+/// Returns the columns that the name can have without taking the keys from the tabs, or else
+/// without hiding the tabs.
+fn room_for_name(context: &Context, location: &Location, width: u16) -> usize {
+    const PADDING: usize = 2;
+    for (form, beside) in TAB_FORMS {
+        if matches!(form, TabForm::Spaced | TabForm::Tight) {
+            continue;
+        }
+        let used = total_width(&tab_links(context, location, form)) + beside + PADDING;
+        let room = usize::from(width).saturating_sub(used);
+        if room >= MIN_NAME {
+            return room;
+        }
+    }
+    usize::from(width)
+}
+
 fn widest_form(context: &Context, location: &Location, room: usize) -> TabForm {
     for (form, beside) in TAB_FORMS {
         if total_width(&tab_links(context, location, form)) + beside <= room {
@@ -265,21 +289,15 @@ fn describe_detail(context: &Context, location: &Location) -> Option<Span<'stati
     Some(Span::styled(format!("› {name} "), context.theme().selected).bold())
 }
 
-fn describe_name(context: &Context, demo_replaces_name: bool) -> Line<'static> {
-    let theme = context.theme();
+fn describe_name(context: &Context, room: usize) -> Line<'static> {
     let cluster = context.cluster;
-    let name = match &cluster.group {
-        Some(group) if group.id != GroupId::Account => {
-            format!("account / {}", fit(&group.name, MAX_NAME))
-        }
-        Some(group) => fit(&group.name, MAX_NAME),
-        None => fit(&cluster.spec.name, MAX_NAME),
-    };
-    if demo_replaces_name {
-        badge(" DEMO ", theme.capacity).into()
-    } else {
-        format!(" {name} ").bold().reversed().into()
-    }
+    let full_name = cluster.group.as_ref().map_or(&cluster.spec.name, |group| &group.name);
+    let name = fit_name(full_name, room.min(MAX_NAME));
+
+    let is_below_account = cluster.group.as_ref().is_some_and(|group| group.id != GroupId::Account);
+    let path = format!("account / {name}");
+    let text = if is_below_account && path.width() <= room { path } else { name };
+    format!(" {text} ").bold().reversed().into()
 }
 
 /// Returns the trouble of other clusters, and why the data may be outdated.

@@ -144,10 +144,19 @@ fn keys_act_on_what_is_selected_on_the_screen() {
 }
 
 #[test]
-fn the_footer_leads_to_the_tabs_if_the_header_has_no_room_for_their_keys() {
+fn a_long_name_is_shortened_before_the_tabs_lose_their_keys() {
     let mut state = Fixture::new(3).build();
     "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
-    let screen = Screen::with(state, fixtures::options(), (80, 24));
+    for (width, name) in [(80, " sh…uction "), (100, " shop-production ")] {
+        let screen = Screen::with(state.clone(), fixtures::options(), (width, 24));
+        assert!(screen.text().starts_with(name), "{}", screen.text());
+        screen.expect("p Live T Logs e Events R Release w Why");
+    }
+}
+
+#[test]
+fn the_footer_leads_to_the_tabs_if_the_header_has_no_room_for_their_keys() {
+    let screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (70, 24));
     screen.expect("Live  Logs  Events");
     screen.expect("< > tabs");
 }
