@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::cluster::{Image, Membership, Release, ReleaseRecord, ReleaseState, Version};
+use dropscale::cluster::{
+    Image, Lock, Membership, Nonce, Release, ReleaseRecord, ReleaseState, Version,
+};
 use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::Command;
 use dropscale::findings::{Finding, FindingKind};
@@ -71,6 +73,14 @@ fn versions_are_shown_while_they_differ() {
     });
     screen.expect("VERSION");
     screen.expect("Releasing web-next");
+
+    screen.update_observation(|seen| {
+        let at = seen.at - jiff::SignedDuration::from_secs(21);
+        seen.locks = vec![Lock::new(at, Nonce::new(7)).with_host("bastion")];
+    });
+    screen.expect("bastion is working on this cluster\n");
+    screen.update_observation(|seen| seen.locks.clear());
+
     for line in [":auto on", ":pause 2h"] {
         screen.keys(line);
         screen.press(KeyCode::Enter);
