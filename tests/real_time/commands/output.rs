@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{in_terminal, keys, program, run, written_to_terminal};
+use super::{in_terminal, keys, program, quick_config, run, written_to_terminal};
 use crate::simulated_api::Api;
 
 #[test]
@@ -95,6 +95,22 @@ fn a_terminal_gets_coloured_text_unless_that_is_turned_off() {
     assert!(!shown.contains("API requests left"), "{shown}");
     let (_, shown) = written(&["status", "--color", "never", "--ascii"]);
     assert!(shown.is_ascii() && !shown.contains('\u{1b}'), "{shown}");
+}
+
+#[test]
+fn a_terminal_breaks_no_word_of_a_result() {
+    let api = Api::new(1, 0.1);
+    let home = tempfile::tempdir().unwrap();
+    for arguments in [&["pause", "1h"][..], &["resume"], &["up", "--yes"]] {
+        let mut command = program(home.path(), &api.url, arguments);
+        command.args(["--config", &quick_config(home.path(), "5s"), "--color", "never", "-q"]);
+        let (code, written) = written_to_terminal(&command, "", 40);
+        assert_eq!(code, 0, "{written}");
+        assert!(written.lines().count() > 1, "{written}");
+        // A command stays on one line, so that it can be copied.
+        let mut prose = written.lines().filter(|line| !line.starts_with('`'));
+        assert!(prose.all(|line| line.chars().count() <= 40), "{written}");
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
+use dropscale::control::worker::AppState;
 use dropscale::recording::{FinalLogs, LiveRecorder, Playback, find_incidents, read_live};
 use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
@@ -14,7 +15,7 @@ use crate::recording::{key, read};
 use crate::sample::sample;
 
 /// The recording has started 40 minutes ago. The last clone was lost 20 minutes ago.
-fn night(droplets: usize, size: (u16, u16)) -> Screen {
+fn recorded_night(droplets: usize) -> (AppState, RecordedPast) {
     let (folder, now) = (tempfile::tempdir().unwrap(), fixtures::now().as_second());
     let mut cluster =
         RecordedCluster::new(droplets, now - 2400, folder.path(), "service", RETENTION);
@@ -47,8 +48,13 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let live = Arc::new(read_live(&[folder.path().to_owned()], key(), [now - 2000, now - 1200]));
     let incidents =
         Arc::new(find_incidents(&recording, &replay, &state.clusters[0].policy, fixtures::now()));
+    (state, RecordedPast { cluster: 0, replay, incidents, live, problem: None })
+}
+
+fn night(droplets: usize, size: (u16, u16)) -> Screen {
+    let (state, past) = recorded_night(droplets);
     let mut screen = Screen::with(state, fixtures::options(), size);
-    screen.app.set_past(RecordedPast { cluster: 0, replay, incidents, live, problem: None });
+    screen.app.set_past(past);
     screen.keys("e");
     screen
 }
@@ -150,4 +156,22 @@ fn the_kept_lines_of_a_deleted_clone_open_without_a_login_and_lead_back_to_its_e
     screen.resize(80, 24);
     screen.press(KeyCode::Esc);
     assert_eq!(screen.text(), before);
+}
+
+/// The terminal only receives the cells that differ, so an equal frame costs no bytes.
+#[test]
+fn a_newer_recording_changes_no_cell_of_a_frozen_overview() {
+    let (state, past) = recorded_night(3);
+    let mut screen = Screen::with(state, fixtures::options(), (120, 36));
+    let without_recording = screen.buffer().clone();
+    screen.keys(" ");
+    let frozen = screen.buffer().clone();
+
+    screen.app.set_past(past);
+    screen.draw();
+    assert_eq!(*screen.buffer(), frozen);
+
+    screen.keys(" ");
+    screen.expect_absent("FROZEN");
+    assert_ne!(*screen.buffer(), without_recording, "the recording is shown afterwards");
 }
