@@ -53,16 +53,32 @@ impl Operation {
         self.decision.as_ref().map(|decision| decision.explain(None))
     }
 
+    /// Returns the cause, after the counts if autoscaling has decided on them.
     pub(crate) fn reason(&self) -> String {
+        match self.explanation() {
+            Some(why) if self.fixed_cause().is_none() => why.to_string(),
+            _ => self.cause(),
+        }
+    }
+
+    pub(crate) fn cause(&self) -> String {
+        if let Some(cause) = self.fixed_cause() {
+            return cause.to_owned();
+        }
+        match self.explanation() {
+            Some(why) => why.cause,
+            None => "requested by hand".to_owned(),
+        }
+    }
+
+    /// Returns the cause of a change that does not follow from the load.
+    fn fixed_cause(&self) -> Option<&'static str> {
         match self.change {
-            Change::Recover => "an earlier operation is unfinished".to_owned(),
-            Change::RemoveIdle => "no jobs are left".to_owned(),
+            Change::Recover => Some("an earlier operation is unfinished"),
+            Change::RemoveIdle => Some("no jobs are left"),
             // The decision only says that scaling can wait.
-            Change::Replace => "a new version is being released".to_owned(),
-            _ => match self.explanation() {
-                Some(why) => why.to_string(),
-                None => "requested by hand".to_owned(),
-            },
+            Change::Replace => Some("a new version is being released"),
+            _ => None,
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
     Droplet, DropletId, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
 };
-use crate::model::policy::{Explanation, ScalingAction};
+use crate::model::policy::ScalingAction;
 use crate::model::release::Rollout;
 use crate::tui::Theme;
 use crate::tui::format::clock;
@@ -92,8 +92,7 @@ impl<'a> RunningOperation<'a> {
             "" => String::new(),
             // The title says it all.
             _ if self.state.kind.id().is_of_release() => String::new(),
-            reason => {
-                let cause = Explanation::without_counts(reason);
+            cause => {
                 format!("{cause} (at {})", clock(self.state.started_at, &context.options.zone))
             }
         }

@@ -247,10 +247,24 @@ impl ClusterTask<'_> {
             });
         }
 
-        let running = self.run_operation(operation, Arc::clone(&self.reporter));
+        let reporter = self.reporter_with_cause(operation.cause());
+        let running = self.run_operation(operation, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
         self.schedule();
+    }
+
+    /// Returns a reporter that publishes only the cause of a running operation. The screen counts
+    /// the droplets itself, because those of the decision get outdated.
+    fn reporter_with_cause(&self, cause: String) -> Reporter {
+        let report = Arc::clone(&self.reporter);
+        Arc::new(move |state: &OperationState| {
+            if state.outcome.is_some() {
+                report(state);
+            } else {
+                report(&OperationState { reason: cause.clone(), ..state.clone() });
+            }
+        })
     }
 
     pub(super) fn handle_progress(&mut self, operation: OperationState) {
