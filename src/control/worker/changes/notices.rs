@@ -23,6 +23,8 @@ struct Reported {
     /// The highest level so far.
     level: Level,
     seen_at: Timestamp,
+    /// The name of its droplet, which may have left the cluster when the notice ends.
+    name: Option<String>,
 }
 
 impl ReportedNotices {
@@ -45,7 +47,9 @@ impl ReportedNotices {
                 });
             }
             let level = level_before.unwrap_or(notice.level).max(notice.level);
-            self.by_subject.insert(subject, Reported { level, seen_at: now });
+            let droplet = notice.droplet.and_then(|id| evaluation.observation.droplet(id));
+            let name = droplet.map(|droplet| droplet.name.clone());
+            self.by_subject.insert(subject, Reported { level, seen_at: now, name });
         }
 
         events.extend(self.find_ended(evaluation));
@@ -66,9 +70,7 @@ impl ReportedNotices {
             }
 
             if reported.level >= Level::Warning {
-                let name =
-                    droplet.and_then(|id| observation.droplet(id)).map(|it| it.name.as_str());
-                let text = describe_end(cause, name);
+                let text = describe_end(cause, reported.name.as_deref());
                 events.push(EventKind::FindingResolved { droplet, text });
             }
             false
@@ -80,7 +82,6 @@ impl ReportedNotices {
 fn describe_end(cause: Cause, droplet: Option<&str>) -> String {
     match (cause, droplet) {
         (Cause::OneDroplet, Some(name)) => format!("{name} no longer stands out"),
-        (Cause::OneDroplet, None) => "the busiest droplet is gone".to_owned(),
         (Cause::UnevenWork, _) => "the droplets share the work again".to_owned(),
         _ => "autoscaling follows the load again".to_owned(),
     }

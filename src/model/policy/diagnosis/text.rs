@@ -245,6 +245,7 @@ impl Diagnosis {
         let usage = format!("{} {}", metric.title(), metric.format(busiest.value));
         let compared = |guess| format!("{}. It may {guess}", compare(busiest));
         let find_program = "find the busy program with `dropscale top`";
+        let is_kept = decision.wanted == ScalingAction::NoChange;
 
         let report = Report {
             cause: Cause::OneDroplet,
@@ -274,7 +275,14 @@ impl Diagnosis {
                 advice: "find the waiting programs with `dropscale top`, or reboot it".to_owned(),
                 ..report
             },
-            // Equal machines differ a little, too.
+            // Equal machines differ a little, too, which is no reason to name one.
+            Work::Extra if !busiest.is_notable() && is_kept => Report {
+                needs_attention: false,
+                evidence: describe_recent_load(decision),
+                effect: "Autoscaling scales down once the load has stayed low.".to_owned(),
+                advice: String::new(),
+                ..report
+            },
             Work::Extra if !busiest.is_notable() => Report {
                 needs_attention: false,
                 evidence: compare(busiest),
@@ -437,11 +445,20 @@ fn extra_droplets(busiest: &Busiest, decision: &Decision) -> usize {
     busiest.droplets_needed(planned).saturating_sub(needed.max(1))
 }
 
-fn describe_noise(decision: &Decision) -> String {
-    let load = if matches!(decision.reason, Reason::Target { .. }) {
+fn quote_load(decision: &Decision) -> String {
+    if matches!(decision.reason, Reason::Target { .. }) {
         decision.quote_load()
     } else {
         decision.why()
-    };
+    }
+}
+
+fn describe_recent_load(decision: &Decision) -> String {
+    let fewer = plural(decision.current.saturating_sub(1), "droplet");
+    format!("{}, but the recent load was too high for {fewer}", quote_load(decision))
+}
+
+fn describe_noise(decision: &Decision) -> String {
+    let load = quote_load(decision);
     format!("{load}, but the load is steady and only varies by chance")
 }
