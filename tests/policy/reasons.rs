@@ -81,13 +81,13 @@ fn lost_droplets_are_the_cause_and_not_the_load() {
     };
     assert_eq!(
         with(|all| all[2].droplet.status = DropletStatus::Off),
-        "4 → 5: web002 is off, CPU 77% expected"
+        "3 → 4: web002 is off, CPU 77% expected"
     );
     assert_eq!(
         with(|all| all[2].health = Health::Unhealthy),
-        "4 → 5: web002 failed, CPU 77% expected"
+        "3 → 4: web002 failed, CPU 77% expected"
     );
-    assert_eq!(with(|all| all[2].attached = false), "4 → 5: web002 is detached, CPU 77% expected");
+    assert_eq!(with(|all| all[2].attached = false), "3 → 4: web002 is detached, CPU 77% expected");
     assert_eq!(
         with(|all| all.truncate(3)),
         "3 → 4: the load of 4 droplets is now on 3, CPU 77% expected"
@@ -154,10 +154,11 @@ proptest! {
         let decision = decide(&seen, &spec(), &policy);
         // A refusal comes with advice of any length.
         let text = if decision.action == decision.wanted { decision.describe(&seen) } else { format!("no change: {}", decision.why()) };
+        let serving = seen.serving().count();
         let start = match decision.action {
-            ScalingAction::Up => format!("{} → {}: ", seen.count(), seen.count() + decision.change()),
-            ScalingAction::Down => format!("{} → {}: ", seen.count(), seen.count() - decision.change()),
-            ScalingAction::NoChange => "no change: ".to_owned(),
+            ScalingAction::Up => format!("{serving} → {}: ", decision.desired),
+            ScalingAction::Down if decision.target().is_none() => format!("{serving} → {}: ", decision.desired),
+            action => format!("{action}: "),
         };
         prop_assert!(text.starts_with(&start) && text.matches('→').count() <= 1, "{text}");
         prop_assert!(text.chars().count() <= 80 && !text.ends_with('…') && !STATISTICS.is_match(&text), "{text}");

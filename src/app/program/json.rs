@@ -107,8 +107,10 @@ pub fn status(values: StatusValues<'_>) -> Value {
     let cooldown = observation.cooldown(policy.scaling_interval);
     let situation = evaluation.situation(spec);
     let next = outlook(decision, situation);
-    // Scripts may look for the action at the start of this text, where it has always been.
-    let sentence = decision.sentence(&Explanation { keeps: None, ..evaluation.explanation() });
+    // Scripts may read this text, so it starts with the action, and counts like `dropletCount`.
+    let counts = decision.total_counts(observation);
+    let explanation = Explanation { counts, keeps: None, ..evaluation.explanation() };
+    let sentence = decision.sentence(&explanation);
     let recommendation = match decision.action {
         ScalingAction::NoChange => sentence,
         action => format!("{action}: {sentence}"),

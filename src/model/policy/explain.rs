@@ -22,24 +22,12 @@ pub(super) const NAME_WIDTH: usize = 24;
 /// What a decision changes and why, in words and for its scaling record.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Explanation {
-    /// The numbers of droplets before and after. As in a scaling record, they include droplets that
-    /// do not serve.
+    /// The serving droplets before and after. They are equal if they would not show the change.
     pub counts: [usize; 2],
     pub cause: String,
     pub recorded: RecordedReason,
     /// The droplets that stay because of the diagnosis, although the rule asks for a change.
     pub keeps: Option<usize>,
-}
-
-impl Explanation {
-    /// Undoes `Display`. A running operation only has that text, because its type is released.
-    pub fn without_counts(text: &str) -> &str {
-        let is_counts = |start: &str| start.split(" → ").all(|it| it.parse::<usize>().is_ok());
-        match text.split_once(": ") {
-            Some((start, cause)) if is_counts(start) => cause,
-            _ => text,
-        }
-    }
 }
 
 impl fmt::Display for Explanation {
@@ -86,17 +74,7 @@ impl Decision {
     /// With the observation, the cause can be a change of the traffic, or a droplet that has
     /// stopped serving.
     pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
-        let members = observation.iter().flat_map(|observation| &observation.members);
-        let leaving = members.filter(|member| member.is_draining()).count();
-        let from = self.count.saturating_sub(leaving);
-        let change = self.change();
-        let to = if self.action == ScalingAction::Up {
-            from + change
-        } else {
-            from.saturating_sub(change)
-        };
-        let counts = [from, to];
-
+        let counts = self.serving_counts();
         if let Some(observation) = observation
             && let Some((cause, recorded)) = self.explain_loss(observation)
         {
@@ -104,6 +82,26 @@ impl Decision {
         }
         let cause = self.cause(observation, &Metric::format);
         Explanation { counts, cause, recorded: self.logged_reason(), keeps: None }
+    }
+
+    fn serving_counts(&self) -> [usize; 2] {
+        let is_visible = match self.action {
+            ScalingAction::Up => self.desired > self.serving,
+            ScalingAction::Down => self.desired < self.serving,
+            ScalingAction::NoChange => false,
+        };
+        [self.serving, if is_visible { self.desired } else { self.serving }]
+    }
+
+    /// Returns the numbers of droplets before and after, including those that do not serve.
+    pub(crate) fn total_counts(&self, observation: &Observation) -> [usize; 2] {
+        let leaving = observation.members.iter().filter(|member| member.is_draining()).count();
+        let from = self.count.saturating_sub(leaving);
+        if self.action == ScalingAction::Up {
+            [from, from + self.change()]
+        } else {
+            [from, from.saturating_sub(self.change())]
+        }
     }
 
     fn cause(
@@ -215,10 +213,11 @@ impl Decision {
         if let Some(droplets) = explanation.keeps {
             return format!("Keeping {droplets}: {}", explanation.cause);
         }
+        let [from, to] = explanation.counts;
         match self.explain_refusals() {
             // What prevents the action comes first, because narrow screens cut off the end.
             Some(refusals) => format!("{refusals} (would {}: {})", self.wanted, explanation.cause),
-            None if self.action == ScalingAction::NoChange => {
+            None if from == to => {
                 format!("{}: {}", self.action, explanation.cause)
             }
             None => explanation.to_string(),

@@ -20,20 +20,7 @@ pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) ->
         return format!("{refusals}\nwould {}: {cause}\n", decision.wanted);
     }
 
-    let text = if decision.action == ScalingAction::NoChange || explanation.keeps.is_some() {
-        decision.sentence(explanation)
-    } else {
-        format!("{}: {}", describe_change(decision), explanation.cause)
-    };
-    format!("{}\n", style.paint(ink, &safe(&text, style)))
-}
-
-/// Returns the serving droplets before and after, or the action if they do not show it.
-fn describe_change(decision: &Decision) -> String {
-    let Decision { action, serving, desired, .. } = *decision;
-    let is_visible =
-        if action == ScalingAction::Up { desired > serving } else { desired < serving };
-    if is_visible { format!("{serving} → {desired}") } else { action.to_string() }
+    format!("{}\n", style.paint(ink, &safe(&decision.sentence(explanation), style)))
 }
 
 /// Gives each droplet its value in the sample that a target has decided on. Its mean over several

@@ -14,7 +14,9 @@ use std::time::Duration;
 use dropscale::cluster::{ClusterSpec, Nonce};
 use dropscale::config::parse_str;
 use dropscale::control::scaling::{Change, Operation};
-use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
+use dropscale::control::worker::{
+    AppState, ClusterSetup, ClusterState, Command, Event, Handle, Setup, start,
+};
 use dropscale::hook::{ClusterSettings, Processes, SharedSettings};
 use dropscale::recording::{
     Incident, Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live,
@@ -293,6 +295,60 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     }
     screen.expect("before the trouble");
     screen.expect("not for a low load");
+}
+
+/// Returns the state of the service's cluster, and the overview that shows it.
+fn overview(night: &Night) -> (ClusterState, String) {
+    let state = AppState::clone(&night.service.as_ref().unwrap().0.state.borrow());
+    let options = Options { clock: Arc::clone(night.world.clock()), ..fixtures::options() };
+    (state.clusters[0].clone(), Screen::with(state, options, (120, 36)).text())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slightly_busier_droplet_is_not_the_reason_for_keeping_the_others() {
+    let job = "base = 150.0, troubles = [{ kind = 'job', cpu = 0.06, droplet = 'web-base' }]";
+    let scenario = SCENARIO.replace("clones = 3", "clones = 2").replace("base = 170.0", job);
+    let night = Night::new(&scenario, &CONFIG.replace("min = 4", "min = 1"), 1);
+    night.pass(20).await;
+    night.world.with(|world| world.set_load_factor(0.55));
+
+    let mut headlines = Vec::new();
+    for _ in 0..12 {
+        night.pass(1).await;
+        headlines.push(overview(&night).1.lines().nth(1).unwrap().trim().to_owned());
+    }
+    let keeping = headlines.iter().find(|row| row.starts_with("Keeping 3  CPU "));
+    let reason = "but the recent load was too high for 2 droplets";
+    assert!(keeping.is_some_and(|row| row.ends_with(reason)), "{headlines:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_notice_names_a_droplet_that_has_left() {
+    let job = "base = 170.0, troubles = [{ kind = 'job', cpu = 0.55, droplet = 'web002' }]";
+    let night = Night::new(&SCENARIO.replace("base = 170.0", job), CONFIG, 1);
+    night.pass(25).await;
+    night.change("web002", 25, World::delete_by_hand).await;
+
+    let (cluster, _) = overview(&night);
+    let texts: Vec<String> = cluster.events.iter().map(Event::text).collect();
+    assert!(texts.iter().any(|text| text == "web002 no longer stands out"), "{texts:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_headline_and_the_event_of_a_scale_up_count_serving_droplets() {
+    let night = Night::start("").await;
+    night.change("web002", 0, |world, id| assert!(world.power_off(id))).await;
+    let mut state = night.service.as_ref().unwrap().0.state.clone();
+    let is_adding = |state: &Arc<AppState>| {
+        state.clusters[0].running().is_some_and(|operation| operation.droplets().next().is_some())
+    };
+    tokio::time::timeout(MINUTE * 15, state.wait_for(is_adding)).await.unwrap().unwrap();
+
+    let (cluster, text) = overview(&night);
+    assert!(text.contains("Scaling up 3 → 4  web002 is off"), "{text}");
+    let texts: Vec<String> = cluster.events.iter().map(Event::text).collect();
+    let start = "Scale-up started: 3 → 4: web002 is off";
+    assert!(texts.iter().any(|text| text.starts_with(start)), "{texts:#?}");
 }
 
 #[tokio::test(start_paused = true)]
