@@ -174,15 +174,7 @@ fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
 
 fn limit_reached(cluster: &ClusterState) -> Vec<LabelledValue> {
     let Some(decision) = &cluster.decision else { return Vec::new() };
-    let is_reached = decision.blocked_by.iter().any(|refusal| {
-        matches!(
-            refusal,
-            Refusal::AtMaximum { .. }
-                | Refusal::SpendingLimit { .. }
-                | Refusal::DropletLimit { .. }
-                | Refusal::LoadBalancerFull { .. }
-        )
-    });
+    let is_reached = decision.blocked_by.iter().any(Refusal::is_lack_of_room);
     one(is_reached.into())
 }
 

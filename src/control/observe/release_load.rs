@@ -181,7 +181,7 @@ async fn is_surely_calm(
     true
 }
 
-async fn read_cpu(
+pub(super) async fn read_cpu(
     cloud: &dyn DynCloud,
     droplet: &Droplet,
     window: Window,

@@ -6,14 +6,12 @@ use std::time::Duration;
 use futures::{TryFutureExt, future};
 use jiff::Timestamp;
 
-use super::convert;
 use super::health::{self, HealthChecks, OUTAGE_PATIENCE};
-use super::job::{self, Job, Span};
-use super::release_load::ReleaseLoadReader;
+use super::release_load::{ReleaseLoadReader, read_cpu};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletSeries, Health, LabelledSeries, LoadBalancerSeries,
-    Member, Metric, Observation, Problem, Responses, Role, Sample, Series, Trial, elapsed, last,
+    ClusterSpec, Droplet, DropletId, Health, LabelledSeries, LoadBalancerSeries, Member,
+    Observation, Problem, Responses, Role, Sample, Series, Trial, elapsed, last,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{JUDGED_STEPS, Rollout};
@@ -415,15 +413,7 @@ async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f6
 
     let mut values = Vec::new();
     for Member { droplet, .. } in good {
-        let job = Job::Droplet {
-            id: droplet.id,
-            metrics: Vec::new(),
-            series: &[DropletSeries::Cpu],
-            window,
-            span: Span::Recent,
-        };
-        let fetched = job::fetch(cloud, &job).await.ok()?;
-        values.extend(convert::droplet(Metric::Cpu, &fetched, &droplet.size));
+        values.extend(read_cpu(cloud, droplet, window).await.ok()?);
     }
     values.into_iter().map(|sample| sample.value).max_by(f64::total_cmp)
 }

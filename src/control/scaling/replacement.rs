@@ -81,7 +81,7 @@ impl ReplacementPlan {
                 let removal = remove_from(&after_addition(&addition, observation, spec))?;
                 return Ok(Self { order: ReplacementOrder::AddFirst, addition, removal });
             }
-            Err(refusal) if is_lack_of_room(&refusal) => refusal,
+            Err(refusal) if refusal.is_lack_of_room() => refusal,
             Err(refusal) => return Err(refusal.into()),
         };
 
@@ -128,16 +128,6 @@ impl ReplacementPlan {
         }
         plan
     }
-}
-
-fn is_lack_of_room(refusal: &Refusal) -> bool {
-    matches!(
-        refusal,
-        Refusal::AtMaximum { .. }
-            | Refusal::SpendingLimit { .. }
-            | Refusal::DropletLimit { .. }
-            | Refusal::LoadBalancerFull { .. }
-    )
 }
 
 /// Returns the cluster once the clones of a plan serve. Its load is not known yet.

@@ -278,12 +278,16 @@ impl Refusal {
 
     /// Returns true if the cluster cannot grow until a user does something.
     pub fn needs_attention(&self) -> bool {
+        self.is_lack_of_room()
+            || matches!(self, Self::Incomplete { .. } | Self::SnapshotElsewhere { .. })
+    }
+
+    /// Returns true if a limit leaves no room for another droplet.
+    pub(crate) fn is_lack_of_room(&self) -> bool {
         matches!(
             self,
             Self::AtMaximum { .. }
                 | Self::SpendingLimit { .. }
-                | Self::Incomplete { .. }
-                | Self::SnapshotElsewhere { .. }
                 | Self::LoadBalancerFull { .. }
                 | Self::DropletLimit { .. }
         )
