@@ -134,7 +134,7 @@ async fn neither_a_wild_past_nor_more_traffic_excuses_a_version_that_always_fail
 async fn errors_that_start_while_the_new_droplet_boots_are_not_its_fault() {
     for (new, words) in [
         (0.0, "no more errors than before (2.3%)"),
-        (0.15, "of all responses are server errors, 2.3% before"),
+        (0.15, "of all responses were server errors, 2.3% before"),
     ] {
         let bench = cluster(2, "boot.time = '75s'");
         answer(&bench, 400.0, |_, _| 0.0);

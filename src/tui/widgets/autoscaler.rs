@@ -76,6 +76,9 @@ impl Autoscaler {
         if summary.rank != Rank::ReleaseStep {
             summary.release = release_news(context);
         }
+        if matches!(harm, Some(Harm::Errors { .. })) && !is_releasing(context) {
+            summary.release = summary.release.or_else(|| recent_rollback(context));
+        }
         summary.waiting = waiting_change(context);
         summary.errors.extend(last_failure(context));
 
@@ -356,6 +359,20 @@ fn release_news(context: &Context) -> Option<Line<'static>> {
         NextStep::Wait(Waiting::Lock(_)) => titled_line(title, theme.capacity, &[&clock]),
         _ => titled_line(title, theme.capacity, &[&text, &clock]),
     })
+}
+
+/// Names a rollback that has just ended, because the errors of its version are reported late.
+fn recent_rollback(context: &Context) -> Option<Line<'static>> {
+    let observation = context.cluster.observation.as_ref()?;
+    let why = rejection(context)?;
+    let record = observation.release_record()?;
+    let duration = Duration::from_secs(u64::from(record.minutes?) * 60);
+    if elapsed(record.at, context.now) > duration + SHOW_FAILURE {
+        return None;
+    }
+
+    let title = format!("{} was rolled back", observation.version_name(&record.version));
+    Some(titled_line(title, context.theme().warning, &[&why]))
 }
 
 /// Says why the version of the last release was rejected.

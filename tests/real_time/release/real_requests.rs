@@ -66,7 +66,7 @@ fn a_plain_restart_loses_requests() {
 #[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
 fn a_version_with_a_fifth_of_errors_is_taken_back() {
     let (fleet, proxy) = start(3);
-    run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses are server errors");
+    run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses were server errors");
     assert_eq!(fleet.api.members(), ["base", "web001", "web002", "web003"]);
     assert_eq!(
         fleet.api.requests().iter().filter(|request| *request == "POST /v2/droplets").count(),

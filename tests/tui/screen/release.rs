@@ -163,8 +163,9 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
     screen.keys("R");
     for (width, height) in [(80, 24), (200, 60), (120, 36)] {
         screen.resize(width, height);
-        screen
-            .expect("web-next was rejected  6.7% of all responses are server errors, 0.1% before.");
+        screen.expect(
+            "web-next was rejected  6.7% of all responses were server errors, 0.1% before.",
+        );
         screen.expect("✓ snapshot  ✓ booted  ✓ healthy  ✗ canary  ○ all  ✓ rolled back");
         assert_eq!(screen.text().matches("6.7%").count(), 1);
         screen.expect("--retire-base");
@@ -188,4 +189,19 @@ fn a_release_and_its_reasons_are_drawn_at_any_size() {
             }
         }
     }
+}
+
+#[test]
+fn errors_that_outlast_a_rollback_are_shown_with_it() {
+    let mut screen = after_release(ReleaseState::Rejected, "5xx-10-670");
+    screen.expect_absent("was rolled back");
+
+    screen.update_observation(|seen| {
+        let (at, all, server_errors) = (seen.at, 1000.0, 250.0);
+        let failing =
+            dropscale::cluster::Responses { at, all, server_errors, ..Default::default() };
+        seen.responses = Some(vec![failing]);
+    });
+    screen.expect("Requests fail");
+    screen.expect("web-next was rolled back  6.7% of all responses were server errors");
 }

@@ -60,7 +60,7 @@ pub enum ReleaseFailure {
     Worker { name: String },
     /// The load balancer answers more requests with an error.
     #[error(
-        "{:.1}% of all responses are server errors, {:.1}% before",
+        "{:.1}% of all responses were server errors, {:.1}% before",
         since * 100.0,
         before * 100.0
     )]
@@ -72,7 +72,7 @@ pub enum ReleaseFailure {
     },
     /// Many requests that succeeded are refused now.
     #[error(
-        "{:.0}% of all responses have a status of 4xx, {:.0}% before",
+        "{:.0}% of all responses had a status of 4xx, {:.0}% before",
         since * 100.0,
         before * 100.0
     )]
@@ -83,7 +83,7 @@ pub enum ReleaseFailure {
         since: f64,
     },
     /// Responses take much longer.
-    #[error("responses take {since_ms:.0} ms, {before_ms:.0} ms before (p95)")]
+    #[error("responses took {since_ms:.0} ms, {before_ms:.0} ms before (p95)")]
     Slow {
         /// The 95th percentile before.
         before_ms: f64,
