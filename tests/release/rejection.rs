@@ -86,7 +86,7 @@ async fn a_rejection_outlasts_other_releases_and_ends_when_the_version_is_releas
     bench.deploy("b").await.succeeds();
     let warning = bench.warnings_of("a").await;
     assert!(
-        warning.starts_with("a was rejected ") && warning.contains("are server errors"),
+        warning.starts_with("a was rejected ") && warning.contains("were server errors"),
         "{warning}"
     );
     answer(&bench, 200.0, |_, _| 0.0);

@@ -109,7 +109,7 @@ async fn response_times_that_cannot_be_read_are_not_checked() {
             .fails()
             .says("--strict requires. Response times are not checked")
             .says(&error);
-        bench.deploy("bad").await.fails().says("are server errors");
+        bench.deploy("bad").await.fails().says("were server errors");
         bench
             .deploy("a")
             .await

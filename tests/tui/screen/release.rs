@@ -163,9 +163,7 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
     screen.keys("R");
     for (width, height) in [(80, 24), (200, 60), (120, 36)] {
         screen.resize(width, height);
-        screen.expect(
-            "web-next was rejected  6.7% of all responses were server errors, 0.1% before.",
-        );
+        screen.expect("web-next was rejected  6.7% of all responses were server errors, 0.1%");
         screen.expect("✓ snapshot  ✓ booted  ✓ healthy  ✗ canary  ○ all  ✓ rolled back");
         assert_eq!(screen.text().matches("6.7%").count(), 1);
         screen.expect("--retire-base");
