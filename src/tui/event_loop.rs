@@ -3,16 +3,17 @@
 //! nothing else.
 
 use std::collections::VecDeque;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::{io, iter};
+use std::time::Instant;
 
-use crossterm::event::Event;
 use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use super::command::CommandParser;
+use super::keyboard::{Input, Keyboard};
 use super::live_feed::{LiveFeed, LiveRequest};
 use super::log_feed::{self, LogRequest};
 use super::replay_feed::ReplayFeed;
@@ -83,6 +84,7 @@ type Saved = Result<String, String>;
 struct EventLoop {
     app: App,
     session: TerminalSession,
+    keyboard: Keyboard,
     state: watch::Receiver<Arc<AppState>>,
     commands: mpsc::Sender<Command>,
     /// Commands that wait until the control loop accepts them.
@@ -118,6 +120,7 @@ impl EventLoop {
         Self {
             app,
             session,
+            keyboard: Keyboard::default(),
             state,
             commands,
             unsent: VecDeque::new(),
@@ -135,7 +138,7 @@ impl EventLoop {
 
     async fn run(
         mut self,
-        mut input: mpsc::Receiver<Event>,
+        mut input: mpsc::Receiver<Input>,
         mut control: mpsc::Receiver<Control>,
         mut reviews: watch::Receiver<Reviews>,
         mut config: watch::Receiver<Option<Arc<Config>>>,
@@ -152,12 +155,10 @@ impl EventLoop {
                 continue;
             }
 
-            if self.needs_redraw {
-                self.needs_redraw = false;
-                // A terminal that is gone may only be noticed by this error.
-                if self.session.draw(|frame| self.app.draw(frame)).is_err() {
-                    return Ok(TuiExit::Hangup);
-                }
+            let frame_at = self.keyboard.frame_waits_until(Instant::now());
+            // A terminal that is gone may only be noticed by this error.
+            if self.needs_redraw && frame_at.is_none() && self.draw().is_err() {
+                return Ok(TuiExit::Hangup);
             }
             self.request_what_is_shown();
 
@@ -171,11 +172,16 @@ impl EventLoop {
                 Some(control) = control.recv() => if let Some(exit) = self.handle_control(control) {
                     return Ok(exit);
                 },
-                Some(event) = input.recv() => {
-                    if let Some(exit) = self.handle_queued_input(event, &mut input) {
+                Some(()) = wait_until(self.keyboard.due_at()) => {
+                    if let Some(exit) = self.handle_input(&mut input) {
                         return Ok(exit);
                     }
-                    self.needs_redraw = true;
+                }
+                Some(read) = input.recv() => {
+                    self.keyboard.receive(read);
+                    if let Some(exit) = self.handle_input(&mut input) {
+                        return Ok(exit);
+                    }
                 }
                 Ok(permit) = commands.reserve(), if !self.unsent.is_empty() => {
                     if let Some(command) = self.unsent.pop_front() {
@@ -185,7 +191,7 @@ impl EventLoop {
                 changed = self.state.changed() => {
                     changed.map_err(|_| self.control_loop_stopped())?;
                     let state = Arc::clone(&self.state.borrow_and_update());
-                    self.needs_redraw = self.app.set_state(state);
+                    self.needs_redraw |= self.app.set_state(state);
                 }
                 Ok(()) = self.options.changed() => {
                     self.app.set_options(self.options.borrow_and_update().clone());
@@ -212,6 +218,7 @@ impl EventLoop {
                     self.app.set_past(past);
                     self.needs_redraw = true;
                 }
+                Some(()) = wait_until(frame_at) => {}
                 () = sleep(redraw_after) => self.needs_redraw = true,
             }
         }
@@ -226,23 +233,23 @@ impl EventLoop {
         }
     }
 
-    /// Handles an event and those queued behind it, so that they need only one frame.
-    fn handle_queued_input(
-        &mut self,
-        first: Event,
-        input: &mut mpsc::Receiver<Event>,
-    ) -> Option<TuiExit> {
-        let queued = iter::from_fn(|| input.try_recv().ok());
-        for event in iter::once(first).chain(queued) {
-            let tasks = self.app.handle_input(&event);
-            if let Some(exit) = self.run_tasks(tasks) {
-                return Some(exit);
-            }
-            if self.app.take_frame_request() {
-                break;
-            }
+    fn draw(&mut self) -> io::Result<()> {
+        self.needs_redraw = false;
+        let bytes = self.session.draw(|frame| self.app.draw(frame))?;
+        self.keyboard.record_frame(bytes, Instant::now());
+        Ok(())
+    }
+
+    /// Handles all input that has arrived, so that it needs only one frame.
+    fn handle_input(&mut self, input: &mut mpsc::Receiver<Input>) -> Option<TuiExit> {
+        // The time comes first, so that no input from before it is missed.
+        let now = Instant::now();
+        while let Ok(read) = input.try_recv() {
+            self.keyboard.receive(read);
         }
-        None
+        let tasks = self.keyboard.handle(&mut self.app, now);
+        self.needs_redraw = true;
+        self.run_tasks(tasks)
     }
 
     fn report_saved(&mut self, saved: Saved) {
@@ -383,6 +390,16 @@ impl EventLoop {
                 .toast(Level::Error, format!("Cannot start a thread to save the file: {error}"));
         }
     }
+}
+
+/// Returns `None` at once if there is nothing to wait for.
+async fn wait_until(at: Option<Instant>) -> Option<()> {
+    let at = at?;
+    // Even a timer that is due may take a tick.
+    if at > Instant::now() {
+        sleep_until(at.into()).await;
+    }
+    Some(())
 }
 
 #[cfg(test)]

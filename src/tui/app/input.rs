@@ -43,11 +43,16 @@ impl App {
         self.overlay.as_mut().is_some_and(|overlay| overlay.take_frame_request())
     }
 
-    fn handle_key(&mut self, key: &KeyEvent) {
-        self.pointer.release();
+    /// Returns where a key would be pressed now, and what it would do there.
+    pub(in crate::tui) fn meaning_of(&mut self, key: &KeyEvent) -> (KeyContext, Option<KeyAction>) {
         let (view, _) = self.front();
         let context = view.key_context();
-        let action = self.shared.options.keymap.action_of(context, self.shared.state.demo, key);
+        (context, self.shared.options.keymap.action_of(context, self.shared.state.demo, key))
+    }
+
+    fn handle_key(&mut self, key: &KeyEvent) {
+        self.pointer.release();
+        let (context, action) = self.meaning_of(key);
 
         if let Some(action) = action {
             if self.is_too_small {

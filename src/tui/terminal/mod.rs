@@ -74,12 +74,11 @@ impl TerminalSession {
         }
     }
 
-    /// Draws a frame. If nothing has changed, nothing is written. Any error means that the terminal
-    /// is gone.
-    pub fn draw<T>(&mut self, draw: impl FnOnce(&mut Frame) -> T) -> io::Result<T> {
-        let mut drawn = None;
-        self.terminal.draw(|frame| drawn = Some(draw(frame)))?;
-        drawn.ok_or_else(|| io::Error::other("the frame was not drawn"))
+    /// Draws a frame, and returns its size in bytes. If nothing has changed, nothing is written. Any
+    /// error means that the terminal is gone.
+    pub fn draw(&mut self, draw: impl FnOnce(&mut Frame)) -> io::Result<usize> {
+        self.terminal.draw(draw)?;
+        Ok(self.terminal.backend_mut().take_written_bytes())
     }
 
     /// Copies a text to the terminal's clipboard with the next frame.

@@ -21,6 +21,7 @@ pub struct Screen<O> {
     frame: String,
     cursor: Position,
     cursor_shown: bool,
+    written_bytes: usize,
 }
 
 impl<O: TerminalOutput> Screen<O> {
@@ -31,7 +32,13 @@ impl<O: TerminalOutput> Screen<O> {
             frame: String::with_capacity(64 * 1024),
             cursor: Position::ORIGIN,
             cursor_shown: false,
+            written_bytes: 0,
         }
+    }
+
+    /// Returns how much was written since the last call.
+    pub fn take_written_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.written_bytes)
     }
 
     /// Call this after the cursor was hidden by others.
@@ -239,6 +246,7 @@ impl<O: TerminalOutput> Backend for Screen<O> {
             return Ok(());
         }
         self.frame.push_str(END);
+        self.written_bytes += self.frame.len();
         let result = self.output.write_frame(self.frame.as_bytes());
         self.frame.clear();
         result

@@ -3,10 +3,9 @@
 //! ended from here, after the terminal's modes are restored.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, process, thread};
 
-use crossterm::event::Event;
 use nix::unistd::{getppid, getsid};
 use rustix::process::{Signal, getpid, kill_current_process_group, kill_process};
 use tokio::runtime::Builder;
@@ -16,6 +15,7 @@ use tokio::sync::mpsc::Sender;
 use super::Tty;
 use super::input::InputParser;
 use super::tty::INPUT_POLL;
+use crate::tui::keyboard::Input;
 
 /// How long the main thread may take to end the process.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);
@@ -96,14 +96,14 @@ pub fn watch_hangup(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> {
 }
 
 /// Reads input, except while another program uses the terminal.
-pub fn read_input(tty: Arc<Tty>, input: Sender<Event>, control: Sender<Control>) -> io::Result<()> {
+pub fn read_input(tty: Arc<Tty>, input: Sender<Input>, control: Sender<Control>) -> io::Result<()> {
     thread::Builder::new().name("input".to_owned()).spawn(move || {
         let mut parser = InputParser::default();
         while let Ok(bytes) = Tty::read(parser.timeout().unwrap_or(INPUT_POLL)) {
-            for event in parser.parse(&bytes) {
-                if input.blocking_send(event).is_err() {
-                    return;
-                }
+            let at = Instant::now();
+            let events = parser.parse(&bytes);
+            if !events.is_empty() && input.blocking_send(Input { events, at }).is_err() {
+                return;
             }
             tty.wait_for_input();
         }

@@ -30,6 +30,7 @@ pub mod live;
 mod logs;
 mod nights;
 mod pages;
+mod paste;
 mod reboot;
 mod recording;
 mod release;

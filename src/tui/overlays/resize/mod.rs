@@ -61,15 +61,17 @@ struct Drawn {
 
 impl ResizeDialog {
     fn new(wanted: Wanted, chosen: Vec<DropletId>) -> Self {
+        let choice = Choice::new(wanted, chosen);
         Self {
-            choice: Choice::new(wanted, chosen),
+            // A slow link delivers `u` and `y` together.
+            needs_frame: !choice.may_delete,
+            choice,
             reason: None,
             selected: Some(Button::Cancel),
             scroll: 0,
             known: None,
             changed_at: None,
             drawn: None,
-            needs_frame: false,
         }
     }
 

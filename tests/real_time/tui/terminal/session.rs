@@ -340,3 +340,11 @@ fn without_a_terminal_there_is_an_error() {
     );
     assert!(!String::from_utf8_lossy(&output.stdout).contains('\x1b'));
 }
+
+#[test]
+fn enter_on_the_keypad_may_be_a_line_feed() {
+    let (mut pty, journal) = start(Role::Calm);
+    pty.keys(":refresh\n");
+    pty.wait_for("the command", |_| !lines(&journal).is_empty());
+    assert_eq!(lines(&journal), ["Refresh { cluster: 0 }"]);
+}

@@ -1,0 +1,229 @@
+//! Pasted text that the terminal does not mark, and the quick keys that resemble it.
+
+use std::time::{Duration, Instant};
+
+use dropscale::tui::keyboard::{Input, Keyboard};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::*;
+
+/// About the size of a whole page.
+const FRAME_BYTES: usize = 8000;
+
+/// Feeds the keyboard like the event loop, on a clock of its own.
+struct Session {
+    screen: Screen,
+    keyboard: Keyboard,
+    now: Instant,
+    frames: usize,
+    tasks: Vec<Task>,
+}
+
+impl Session {
+    fn new(fixture: Fixture, keys: &str) -> Self {
+        let mut screen = Screen::with(fixture.max(9).build(), fixtures::options(), (80, 24));
+        screen.keys(keys);
+        let keyboard = Keyboard::default();
+        Self { screen, keyboard, now: Instant::now(), frames: 0, tasks: Vec::new() }
+    }
+
+    fn turn(&mut self) {
+        self.tasks.extend(self.keyboard.handle(&mut self.screen.app, self.now));
+        if self.keyboard.frame_waits_until(self.now).is_none() {
+            self.screen.draw();
+            self.keyboard.record_frame(FRAME_BYTES, self.now);
+            self.frames += 1;
+        }
+    }
+
+    /// Delivers one read, and lets this much time pass.
+    fn send(&mut self, text: &str, pause_ms: u64) -> &mut Self {
+        let key = |character| match character {
+            '\r' => KeyCode::Enter.into(),
+            '\t' => KeyCode::Tab.into(),
+            '\n' => KeyEvent::new(KeyCode::Char('j'), KeyModifiers::CONTROL),
+            _ => KeyCode::Char(character).into(),
+        };
+        let events = text.chars().map(key).map(Event::Key).collect();
+        self.keyboard.receive(Input { events, at: self.now });
+        self.turn();
+
+        let end = self.now + Duration::from_millis(pause_ms);
+        while let Some(at) = self.keyboard.due_at().filter(|at| *at <= end) {
+            self.now = self.now.max(at);
+            self.turn();
+        }
+        self.now = end;
+        self
+    }
+
+    fn type_keys(&mut self, text: &str, pause_ms: u64) -> &mut Self {
+        for key in text.chars() {
+            self.send(&key.to_string(), pause_ms);
+        }
+        self
+    }
+
+    /// Returns everything but what only reads, after the input has ended.
+    fn changes(&mut self) -> Vec<Task> {
+        self.now += Duration::from_secs(1);
+        self.turn();
+        let is_change = |task: &Task| match task {
+            Task::Send(command) => !matches!(
+                command,
+                Command::Refresh { .. }
+                    | Command::Focus { .. }
+                    | Command::Show { .. }
+                    | Command::Range { .. }
+                    | Command::Inspect { .. }
+            ),
+            other => matches!(other, Task::Ssh(_)),
+        };
+        self.tasks.drain(..).filter(is_change).collect()
+    }
+}
+
+const TEXTS: [&str; 40] = [
+    "kubectl rollout history",
+    "apt update -y",
+    "sudo systemctl restart caddy",
+    "SELECT * FROM users;",
+    "yq .spec deploy.yaml",
+    "docker compose up -d",
+    "/usr/bin/ruby -v",
+    "ap-south-1",
+    "uuidgen",
+    "dynamodb",
+    "Are you ready?",
+    "No, by all means",
+    "größer als 5",
+    "a\tb\t",
+    "yes",
+    "way",
+    "pay",
+    "day",
+    "guy",
+    "buy",
+    "bye",
+    "dye",
+    "aye",
+    "any",
+    "and",
+    "add",
+    "apt",
+    "gap",
+    "map",
+    "jay",
+    "key",
+    "tty",
+    "july",
+    "body",
+    "lady",
+    "area",
+    "handy",
+    "query",
+    "study",
+    "today",
+];
+
+/// The keys that open every page, select a clone, or leave a confirmation open.
+const PLACES: [&str; 14] = ["", "j", "p", "T", "e", "R", "w", "o", "c", "fj", "0", "u", "d", "a"];
+
+fn cluster(scales_here: bool) -> Fixture {
+    if scales_here { Fixture::new(4) } else { Fixture::new(4).manual() }
+}
+
+proptest! {
+    #[test]
+    fn pasted_text_changes_nothing(
+        texts in prop::collection::vec(select(&TEXTS), 1..4),
+        separator in select(&[" ", "\r", "\n", "\r\n"]),
+        ending in select(&["", "\r", "\n"]),
+        place in select(&PLACES),
+        scales_here: bool,
+        pieces in prop::collection::vec((1..12_usize, 0..=50_u64), 0..12),
+    ) {
+        let mut session = Session::new(cluster(scales_here), place);
+        let text = texts.join(separator) + ending;
+        let mut rest = text.chars();
+        for (length, pause_ms) in pieces {
+            session.send(&rest.by_ref().take(length).collect::<String>(), pause_ms);
+        }
+        prop_assert_eq!(session.send(rest.as_str(), 0).changes(), []);
+    }
+}
+
+#[test]
+fn no_single_word_changes_anything_when_its_letters_arrive_one_by_one() {
+    for (text, scales_here) in pairs(TEXTS.to_vec(), [false, true]) {
+        let mut session = Session::new(cluster(scales_here), "j");
+        assert_eq!(session.type_keys(text, 50).changes(), [], "{text}");
+    }
+}
+
+#[test]
+fn a_dropped_change_is_reported() {
+    let mut session = Session::new(cluster(true), "");
+    assert_eq!(session.send("apt", 0).changes(), []);
+    session.screen.expect("Ignored what looked like pasted text");
+}
+
+#[test]
+fn pasted_text_does_not_confirm_quitting() {
+    let mut session = Session::new(cluster(true), "");
+    session.type_keys("query", 20).changes();
+    session.screen.expect("Ignored what looked like pasted text");
+
+    session.type_keys("qy", 100);
+    assert!(session.tasks.contains(&Task::Quit));
+}
+
+#[test]
+fn only_an_addition_is_confirmed_in_the_read_that_opens_its_dialog() {
+    for (keys, clones) in [("uy", 1), ("uuy", 2), ("u7y", 3), ("uuy\r", 2)] {
+        let changes = Session::new(cluster(false), "").send(keys, 0).changes();
+        assert_eq!(changes, [resize(4 + clones, Change::Up(clones))], "{keys}");
+    }
+    for keys in ["dy", "ddy", "ay", "by", ":scale 2\ry"] {
+        assert_eq!(Session::new(cluster(false), "j").send(keys, 0).changes(), [], "{keys}");
+    }
+}
+
+#[test]
+fn quick_keys_work() {
+    for (keys, pause_ms) in [("uuy", 5), ("jjdy", 5), ("ay", 5), ("jby", 5), ("way", 70)] {
+        let changes = Session::new(cluster(false), "").type_keys(keys, pause_ms).changes();
+        assert_eq!(changes.len(), 1, "{keys}: {changes:?}");
+    }
+}
+
+#[test]
+fn a_script_that_waits_for_each_frame_is_no_paste() {
+    let mut session = Session::new(cluster(false), "");
+    for key in ["e", "w", "a", "y", "e"] {
+        let frames = session.frames;
+        session.send(key, 1);
+        while session.frames == frames {
+            session.send("", 1);
+        }
+    }
+    assert_eq!(session.changes(), [Task::Send(Command::Auto { cluster: 0, on: true })]);
+}
+
+#[test]
+fn a_line_feed_is_enter_and_does_not_double_a_carriage_return() {
+    for ending in ["\r", "\n", "\r\n"] {
+        let mut session = Session::new(cluster(false), ":add dro");
+        session.send(ending, 100).screen.expect("[ Cancel ]");
+    }
+}
+
+#[test]
+fn a_held_key_draws_no_more_than_a_slow_link_carries() {
+    const LINK_BYTES_PER_SECOND: usize = 256_000 / 8;
+    let mut session = Session::new(cluster(false), "");
+    session.type_keys(&">".repeat(100), 30);
+    assert!(session.frames >= 6, "the screen follows the key");
+    assert!(session.frames * FRAME_BYTES <= 3 * LINK_BYTES_PER_SECOND, "{}", session.frames);
+}
