@@ -32,8 +32,9 @@ const MOUSE: &[u8] = b"\x1b[?1000h\x1b[?1006h";
 /// Undoes [`MOUSE`].
 const NO_MOUSE: &[u8] = b"\x1b[?1006l\x1b[?1000l";
 
-/// Ends an unfinished frame and undoes [`MODES`] and [`ENTER`].
-const LEAVE: &[u8] = b"\x1b[?2026l\x1b[0m\x1b[?2004l\x1b[?25h\x1b[?1049l";
+/// Ends an unfinished frame and undoes [`MODES`] and [`ENTER`]. It clears the screen first, because
+/// mosh and GNU screen have only one, and the prompt would appear amid the last frame.
+const LEAVE: &[u8] = b"\x1b[?2026l\x1b[0m\x1b[H\x1b[J\x1b[?2004l\x1b[?25h\x1b[?1049l";
 
 /// The size of terminals that do not report it, such as serial lines.
 const UNKNOWN_SIZE: Size = Size::new(80, 24);
