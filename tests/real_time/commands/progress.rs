@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use crate::poll;
 use crate::release::site::{NAMES, Site, TIMING};
 use crate::simulated_api::scenario;
-use crate::tui::terminal::pty::Pty;
+use crate::tui::terminal::pty::{Pty, builder};
 
 impl Site {
     fn watch(&self, line: &str, columns: u16) -> Pty {
@@ -207,6 +207,46 @@ fn forty_droplets_fit_the_screen_without_colours_and_in_ascii() {
 
     assert_eq!(terminal.text().matches("0 of 40").count(), 1, "{}", terminal.text());
     assert!(terminal.is_ascii() && terminal.styles().is_empty());
+}
+
+#[test]
+fn ctrl_z_gives_the_place_of_the_steps_to_the_shell_until_fg() {
+    let site = Site::of(booting_for_ever(1), "");
+    let command = site.command("scale 4 --yes");
+    let mut shell = builder(&command);
+    *shell.get_argv_mut() = vec!["/bin/sh".into(), "-i".into()];
+    shell.env("PS1", "ready> ");
+    shell.env("PROGRAM", command.get_program());
+    let arguments = command.get_args().map(|argument| argument.to_str().unwrap());
+
+    let mut terminal = Pty::start(shell, (120, 40));
+    terminal.expect("ready>");
+    terminal.keys(&format!("\"$PROGRAM\" {}\n", shell_words::join(arguments)));
+    for _ in 0..2 {
+        terminal.expect("booting");
+        terminal.keys("\x1a");
+        terminal.wait_for("the shell", |terminal| terminal.text().trim_end().ends_with("ready>"));
+        assert!(!terminal.text().contains("0 of 2"), "{}", terminal.text());
+        terminal.keys("fg\n");
+    }
+    terminal.expect("booting");
+    assert_eq!(terminal.text().matches("0 of 2").count(), 1, "{}", terminal.text());
+
+    terminal.keys("\x03");
+    terminal.wait_for("the shell", |terminal| terminal.text().trim_end().ends_with("ready>"));
+}
+
+#[test]
+fn ctrl_z_does_not_stop_a_command_that_no_shell_could_resume() {
+    let site = Site::of(booting_for_ever(1), "");
+    let mut terminal = site.watch("up --yes", 80);
+    terminal.expect("● booting");
+    terminal.keys("\x1a");
+    terminal.resize(40, 40);
+    terminal.wait_for("narrower rows", |terminal| !terminal.text().contains("created"));
+
+    terminal.keys("\x03");
+    assert_eq!(terminal.wait_for_end(), 1);
 }
 
 #[test]

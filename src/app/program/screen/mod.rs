@@ -1,11 +1,12 @@
 //! Shows long work below the output of a command, and changes it in place. `board` has the steps,
-//! `layout` turns them into lines, and `terminal` draws those.
+//! `layout` turns them into lines, `terminal` draws those, and `suspension` handles Ctrl-Z.
 //!
 //! A thread does the drawing. Once a command has started to change something, it also writes the
 //! command's output, so that a frozen terminal never blocks an operation.
 
 mod board;
 mod layout;
+mod suspension;
 mod terminal;
 
 use std::collections::BTreeMap;
@@ -107,6 +108,10 @@ impl Screen {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn terminal(&self) -> MutexGuard<'_, Terminal> {
+        self.terminal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Writes text above what changes in place.
     pub fn print(&self, stream: Stream, text: String) -> io::Result<()> {
         let mut state = self.state();
@@ -191,6 +196,10 @@ impl Screen {
 
     fn start_thread(&'static self) {
         self.thread.call_once(|| {
+            if self.is_live {
+                // A lack of threads or files must not end the command.
+                let _ = suspension::watch(self);
+            }
             // Without the thread, there is only output.
             let _ = thread::Builder::new().name("screen".to_owned()).spawn(|| self.keep_drawing());
         });
@@ -207,7 +216,7 @@ impl Screen {
 
     /// Writes the queue and the current frame.
     fn draw(&self) -> io::Result<()> {
-        let mut terminal = self.terminal.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut terminal = self.terminal();
         let mut state = self.state();
         let now = Instant::now();
 

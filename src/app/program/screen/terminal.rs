@@ -2,12 +2,13 @@
 //! modes, so even a killed process leaves it usable.
 //!
 //! The cursor waits at the start of the first line. So no line is left behind if the terminal wraps
-//! them anew after a resize, or echoes Ctrl-C.
+//! them anew after a resize, or echoes Ctrl-C. Only what the terminal itself pushes into its
+//! scrollback is out of reach.
 
 use std::io;
 
 use crossterm::Command;
-use crossterm::cursor::MoveUp;
+use crossterm::cursor::{MoveRight, MoveUp};
 use crossterm::terminal::{Clear, ClearType, DisableLineWrap, EnableLineWrap};
 use rustix::process::getpgrp;
 use rustix::termios::tcgetpgrp;
@@ -36,6 +37,16 @@ impl Terminal {
         result.and(self.replace(frame))
     }
 
+    /// Removes the frame, so that a shell can use its place.
+    pub fn vacate(&mut self) -> io::Result<()> {
+        if self.shown.is_empty() || !is_in_background() {
+            return self.replace(Vec::new());
+        }
+        // The program that started this one has stopped first, so the prompt is there already.
+        self.shown.clear();
+        Stream::Err.write(&code(&Clear(ClearType::FromCursorDown)))
+    }
+
     fn replace(&mut self, frame: Vec<String>) -> io::Result<()> {
         if frame == self.shown {
             return Ok(());
@@ -50,6 +61,12 @@ impl Terminal {
 fn overwrite(lines: &[String]) -> String {
     let line_end = format!("{}\r\n", code(&Clear(ClearType::UntilNewLine)));
     let mut text = format!("\r{}{}", code(&DisableLineWrap), lines.join(&line_end));
+    if lines.is_empty() {
+        // If tmux is cleared from its top left corner, it saves the rows in its scrollback. The
+        // cursor is often there after a pane has become narrower.
+        text += &code(&Clear(ClearType::UntilNewLine));
+        text += &code(&MoveRight(1));
+    }
     text += &code(&Clear(ClearType::FromCursorDown));
     text += &code(&EnableLineWrap);
 
