@@ -7,6 +7,9 @@ if [ -f /etc/debian_version ]; then
     .ci/apt-install openssh-server haproxy gawk mawk busybox procps redis-server prometheus
   fi
   export DROPSCALE_TEST_SERVERS=1
+
+  # For tests/multiplexers/run.
+  hash tmux screen 2> /dev/null || .ci/apt-install tmux screen
 fi
 
 # tests/servers/run needs root and several servers, which a contributor's own account should not get unasked.
