@@ -135,7 +135,7 @@ impl Keyboard {
         let mut harmless = Vec::new();
         for task in app.handle_input(&Event::Key(key)) {
             // A quit that needs a confirmation stops autoscaling or an operation.
-            let is_confirmed = meaning.0 != KeyContext::Page;
+            let is_confirmed = meaning.0 == KeyContext::Dialog;
             let quit_waits = task == Task::Quit && (is_confirmed || !self.held.is_empty());
             if quit_waits || changes_cluster(&task) {
                 self.held.push(task);
