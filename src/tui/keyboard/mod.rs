@@ -54,7 +54,7 @@ impl Keyboard {
     pub fn handle(&mut self, app: &mut App, now: Instant) -> Vec<Task> {
         let mut tasks = Vec::new();
         while let Some((event, at)) = self.queue.pop_front() {
-            tasks.extend(self.handle_event(app, event, at));
+            tasks.extend(self.handle_event(app, &event, at));
             if app.take_frame_request() && !self.burst.as_ref().is_some_and(Burst::may_be_text) {
                 self.is_frame_requested = true;
                 return tasks;
@@ -92,9 +92,9 @@ impl Keyboard {
         (burst.may_be_text() || !self.held.is_empty()).then_some(burst.ends_at)
     }
 
-    fn handle_event(&mut self, app: &mut App, event: Event, at: Instant) -> Vec<Task> {
-        let Event::Key(mut key) = event else {
-            return [self.end_burst(app), app.handle_input(&event)].concat();
+    fn handle_event(&mut self, app: &mut App, event: &Event, at: Instant) -> Vec<Task> {
+        let Event::Key(mut key) = *event else {
+            return [self.end_burst(app), app.handle_input(event)].concat();
         };
 
         let mut tasks = Vec::new();
