@@ -12,7 +12,7 @@ use super::Screen;
 
 /// Handles Ctrl-Z until the process ends.
 pub fn watch(screen: &'static Screen) -> io::Result<()> {
-    // Without a shell, the system ignores Ctrl-Z, and nobody would resume the process.
+    // Only a shell can resume the process, so Ctrl-Z stays ignored without one.
     if !is_job_of_shell() {
         return Ok(());
     }

@@ -1,9 +1,8 @@
 //! Draws lines that are replaced by the next ones. Between two writes, the terminal has its usual
 //! modes, so even a killed process leaves it usable.
 //!
-//! The cursor waits at the start of the first line. So no line is left behind if the terminal wraps
-//! them anew after a resize, or echoes Ctrl-C. Only what the terminal itself pushes into its
-//! scrollback is out of reach.
+//! The cursor stays at the start of the first line, so no line is left behind if the terminal
+//! rewraps the lines after a resize, or echoes Ctrl-C. Lines in its scrollback cannot be erased.
 
 use std::io;
 
