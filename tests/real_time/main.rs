@@ -25,6 +25,7 @@ mod kill;
 mod launcher;
 mod passthrough;
 mod poll;
+mod proxy;
 mod recording;
 mod release;
 mod released;

@@ -8,7 +8,9 @@ use reqwest::{Client, StatusCode, Url};
 use serde_json::{Value, json};
 
 use crate::config::{Receiver, SecretUrl};
-use crate::io::cloud::digitalocean::{Headers, careful_client, cause, is_loopback};
+use crate::io::cloud::digitalocean::{
+    Headers, careful_client, cause, explain_connection, is_loopback,
+};
 use crate::io::hook::{HookCall, Hooks, Processes};
 use crate::model::cluster::format_duration;
 use crate::util::hang::unless_hanging;
@@ -107,7 +109,7 @@ async fn request(url: &SecretUrl, body: Option<String>) -> Result<(), SendError>
         None => client.get(url),
     };
 
-    let response = request.send().await.map_err(no_response)?;
+    let response = request.send().await.map_err(|error| no_response(&error))?;
     if response.status().is_success() {
         return Ok(());
     }
@@ -122,31 +124,21 @@ async fn build_client(url: &Url) -> Result<Client, SendError> {
     let build = move || careful_client(is_local, is_encrypted).timeout(TIMEOUT).build();
 
     match unless_hanging("the certificates".to_owned(), TIMEOUT, build).await {
-        Ok(result) => result.map_err(no_response),
+        Ok(result) => result.map_err(|error| no_response(&error)),
         Err(error) => Err(SendError::Temporary(format!("cannot read the certificates: {error}"))),
     }
 }
 
-/// macOS ignores `SSL_CERT_FILE`.
-const TRUST_ADVICE: &str = if cfg!(target_os = "macos") {
-    "Add its authority to the keychain, and trust it there"
-} else {
-    "Add its authority to the system's certificates, or name it in SSL_CERT_FILE"
-};
-
-fn no_response(error: reqwest::Error) -> SendError {
-    let error = error.without_url();
-    let cause = if error.is_timeout() { "no response in time".to_owned() } else { cause(&error) };
-
-    // The libraries have no types that survive the wrapping of these errors.
-    let mut chain = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
-    SendError::Temporary(if cause.contains("UnknownIssuer") {
-        format!("{cause}. {TRUST_ADVICE}")
-    } else if chain.any(|error| error.to_string().starts_with("tunnel error")) {
-        format!("the proxy failed: {cause}")
+fn no_response(error: &reqwest::Error) -> SendError {
+    let cause = if error.is_timeout() {
+        "no response in time".to_owned()
+    } else if error.source().is_some() {
+        cause(error)
     } else {
-        cause
-    })
+        // The error's own text contains the URL.
+        "the request failed".to_owned()
+    };
+    SendError::Temporary(explain_connection(error, &cause))
 }
 
 pub(super) fn http_error(status: StatusCode, retry_after: Option<Duration>) -> SendError {

@@ -7,12 +7,12 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use reqwest::redirect::Policy;
-use reqwest::{Certificate, Client, RequestBuilder, StatusCode};
+use reqwest::{Certificate, Client, RequestBuilder, StatusCode, Url};
 use serde_json::Value;
 
 use super::{SampleSource, SourceError, SourceValue, TIMEOUT, parse_value, quote};
 use crate::io::cloud::Window;
-use crate::io::cloud::digitalocean::cause as innermost_cause;
+use crate::io::cloud::digitalocean::{cause as innermost_cause, is_loopback, name_proxy};
 use crate::model::cluster::{Sample, ServerAccess};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 use crate::util::input::read_small_file;
@@ -51,6 +51,9 @@ impl Prometheus {
 
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
+        if Url::parse(&self.url).is_ok_and(|url| url.host_str().is_some_and(is_loopback)) {
+            builder = builder.no_proxy();
+        }
         if self.url.starts_with("http:") {
             // A server without TLS is on this machine or in a private network.
             builder = builder.no_proxy().tls_certs_only([]);
@@ -115,7 +118,8 @@ impl Prometheus {
         } else {
             ""
         };
-        SourceError::Failed(format!("cannot reach {}: {}{advice}", self.url, quote(&cause)))
+        let cause = name_proxy(error, &quote(&cause));
+        SourceError::Failed(format!("cannot reach {}: {cause}{advice}", self.url))
     }
 }
 

@@ -49,7 +49,7 @@ fn requests_name_the_program_and_errors_their_cause() {
     for cause in [
         "HTTP 429, asks to wait 1m 30s",
         "webhook 127.0.0.1 (Connection refused",
-        "alerts.invalid (the proxy failed",
+        "alerts.invalid (the connection through the proxy 127.0.0.1:",
     ] {
         assert!(text.contains(cause), "no {cause:?} in {text}");
     }

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::ApiUrl;
 use super::failure::{self, FailedRequest};
 use super::options::ClientOptions;
+use super::proxy::explain_connection;
 use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind};
 use crate::model::cluster::format_duration;
 
@@ -274,11 +275,12 @@ async fn read_error_body(response: &mut reqwest::Response) -> Vec<u8> {
 
 fn no_response(request: &ApiRequest, e: &reqwest::Error, waited: Duration) -> FailedRequest {
     let was_sent = !e.is_connect() && !e.is_builder();
-    let message = if was_sent && e.is_timeout() {
+    let reason = if was_sent && e.is_timeout() {
         format!("no response within {}", format_duration(waited))
     } else {
         cause(e)
     };
+    let message = explain_connection(e, &reason);
     FailedRequest {
         error: failure::error(request, CloudErrorKind::Unreachable, None, &message),
         can_repeat: request.is_idempotent || !was_sent,

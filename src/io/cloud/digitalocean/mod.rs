@@ -3,7 +3,7 @@
 //! `client` has the calls, `connection` sends them: `rate_limit` delays them, `http` exchanges one
 //! request for one response, `failure` finds out what an error means, and `retry` decides whether
 //! to try again. `wire` reads the JSON. `droplets` combines the lists of droplets, and `scopes`
-//! checks the token.
+//! checks the token. `proxy` names the proxy of a failed connection.
 
 mod access;
 mod account;
@@ -20,6 +20,7 @@ mod invoices;
 mod options;
 mod pages;
 mod patience;
+mod proxy;
 mod rate_limit;
 mod retry;
 mod scopes;
@@ -36,5 +37,6 @@ pub(crate) use http::{Headers, careful_client, cause};
 pub use options::{ClientOptions, TokenSource};
 pub(crate) use pages::take_items;
 pub(crate) use patience::WaitListener;
+pub(crate) use proxy::{explain_connection, name_proxy};
 pub use retry::RetryPolicy;
 pub(crate) use scopes::ScopeCheck;

@@ -1,0 +1,94 @@
+//! Failed connections name the proxy, and never its password.
+
+use std::fs;
+use std::net::TcpListener;
+
+use crate::cloud::server::Server;
+use crate::commands::program;
+use crate::simulated_api::Api;
+
+const API: &str = "https://api.invalid";
+
+fn closed_port() -> u16 {
+    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+}
+
+/// Returns the error of a command that cannot reach the API.
+fn error(api: &str, variables: &[(&str, &str)]) -> String {
+    let home = tempfile::tempdir().unwrap();
+    let mut command = program(home.path(), api, &["info"]);
+    let output = command.envs(variables.iter().copied()).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(!text.contains("hush"), "{text}");
+    text
+}
+
+#[test]
+fn a_dead_proxy_is_named_with_its_variable() {
+    let address = format!("127.0.0.1:{}", closed_port());
+    for variable in ["https_proxy", "ALL_PROXY"] {
+        let text = error(API, &[(variable, &format!("http://hush:hush@hush@{address}/"))]);
+        let expected = format!("the proxy {address} ({variable}) failed: Connection refused");
+        assert!(text.contains(&expected), "{text}");
+    }
+}
+
+#[test]
+fn a_proxy_that_rejects_the_password_is_named() {
+    let proxy = Server::always(407, "");
+    let address = proxy.address.trim_start_matches("http://");
+    let text = error(API, &[("HTTPS_PROXY", &format!("hush:hush@{address}"))]);
+    assert!(text.contains(&format!("the proxy {address} (HTTPS_PROXY) failed")), "{text}");
+    assert!(text.contains("authorization required"), "{text}");
+}
+
+#[test]
+fn credentials_that_are_taken_for_the_address_are_not_shown() {
+    let port = closed_port();
+    let value = format!("http://127.0.0.1:{port}/hush@proxy.invalid");
+    let text = error(API, &[("HTTPS_PROXY", &value)]);
+    assert!(text.contains("Percent-encode") && !text.contains(&port.to_string()), "{text}");
+}
+
+/// The address 0.0.0.0 leads to this machine without counting as loopback.
+#[test]
+fn a_mistyped_proxy_is_reported_as_unused() {
+    let api = format!("https://0.0.0.0:{}", closed_port());
+    let text = error(&api, &[("HTTPS_PROXY", "htp://hush:hush@proxy.invalid")]);
+    assert!(text.contains("HTTPS_PROXY is not a URL like http://HOST:PORT"), "{text}");
+}
+
+#[test]
+fn a_proxy_that_is_not_used_is_not_blamed() {
+    let proxy = Server::always(407, "");
+    for (host, exempt) in [("0.0.0.0", "0.0.0.0"), ("localhost", "")] {
+        let api = format!("https://{host}:{}", closed_port());
+        let text = error(&api, &[("HTTPS_PROXY", &proxy.address), ("no_proxy", exempt)]);
+        assert!(!text.to_lowercase().contains("proxy"), "{text}");
+    }
+    assert_eq!(proxy.connections(), 0);
+}
+
+#[test]
+fn prometheus_only_uses_the_proxy_for_other_machines() {
+    let api = Api::new(0, 0.1);
+    let home = tempfile::tempdir().unwrap();
+    let proxy = Server::always(407, "");
+    let status = |host: &str| {
+        let path = home.path().join("config.toml");
+        let metric = format!("prometheus = 'https://{host}', query = 'up', per_droplet = 1");
+        fs::write(&path, format!("[clusters.web]\nmetrics.jobs = {{ {metric} }}")).unwrap();
+        let mut command = program(home.path(), &api.url, &["status", "--output", "text"]);
+        command.arg("--config").arg(path).env("HTTPS_PROXY", &proxy.address);
+        let output = command.output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+
+    let text = status(&format!("localhost:{}", closed_port()));
+    assert!(text.contains("Connection refused"), "{text}");
+    assert_eq!(proxy.connections(), 0);
+
+    let text = status("prometheus.invalid");
+    assert!(text.contains("through the proxy 127.0.0.1:"), "{text}");
+}
