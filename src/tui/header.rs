@@ -4,7 +4,7 @@
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
-use ratatui::style::{Modifier, Style, Stylize};
+use ratatui::style::{Color, Modifier, Style, Stylize};
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
 
@@ -297,7 +297,7 @@ fn describe_name(context: &Context, room: usize) -> Line<'static> {
     let is_below_account = cluster.group.as_ref().is_some_and(|group| group.id != GroupId::Account);
     let path = format!("account / {name}");
     let text = if is_below_account && path.width() <= room { path } else { name };
-    format!(" {text} ").bold().reversed().into()
+    format!(" {text} ").reversed().into()
 }
 
 /// Returns the trouble of other clusters, and why the data may be outdated.
@@ -348,7 +348,11 @@ fn is_disconnected(cluster: &ClusterState) -> bool {
 }
 
 fn badge(text: &str, style: Style) -> Span<'static> {
-    Span::styled(text.to_owned(), style).bold().reversed()
+    // PuTTY draws bold, reversed text in the colour of its background. tmux turns light colours
+    // into bold ones for it.
+    let is_light = matches!(style.fg, Some(Color::LightBlue | Color::LightRed));
+    let style = if is_light { Style::new() } else { style };
+    Span::styled(text.to_owned(), style).not_bold().reversed()
 }
 
 /// Returns whether the screen stands still, and what this program may do.

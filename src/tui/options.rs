@@ -8,14 +8,15 @@ use jiff::tz::TimeZone;
 
 use super::demo::DemoVersions;
 use super::terminal::Multiplexer;
+use super::theme::names_palette;
 use super::{Colors, Theme};
 use crate::config::column::Column;
 use crate::config::keymap::Keymap;
 use crate::io::cloud::{Clock, SystemClock};
 use crate::io::live::LiveSource;
 use crate::io::logs::LogReader;
+use crate::io::multiplexer::{Passage, is_multiplexed};
 use crate::io::ssh::Ssh;
-use crate::util::text::is_utf8;
 
 #[derive(Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
@@ -66,10 +67,21 @@ impl Options {
         ascii: bool,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Self {
-        let colors = colors.unwrap_or_else(|| Colors::detect(&variable));
+        Self::detect_behind(&Passage::default(), theme, colors, ascii, variable)
+    }
+
+    /// Like [`Self::detect`], with what tmux or screen passes on.
+    #[doc(hidden)]
+    pub fn detect_behind(
+        passage: &Passage,
+        theme: Theme,
+        colors: Option<Colors>,
+        ascii: bool,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Self {
         Self {
-            theme: theme.with_colors(colors),
-            ascii: ascii || !is_utf8(&variable),
+            theme: fit_theme(theme, colors, passage, &variable),
+            ascii: ascii || !passage.shows_utf8(&variable),
             multiplexer: Multiplexer::detect(&variable),
             keymap: Keymap::default(),
             columns: None,
@@ -90,6 +102,31 @@ impl Options {
             command_flags: String::new(),
         }
     }
+}
+
+/// Returns the theme as this terminal can show it. `setting` overrides the detected colours.
+fn fit_theme(
+    theme: Theme,
+    setting: Option<Colors>,
+    passage: &Passage,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Theme {
+    let colors = setting.unwrap_or_else(|| Colors::detect(&variable));
+    if !is_multiplexed(&variable) {
+        return theme.with_colors(colors);
+    }
+
+    let is_reduced = match colors {
+        Colors::None => false,
+        Colors::Basic => true,
+        Colors::Indexed => {
+            passage.limiting_term.as_deref().is_some_and(|term| !names_palette(term))
+        }
+    };
+    if is_reduced && setting.is_none() && theme.has_built_in_colors() {
+        return Theme::REDUCED;
+    }
+    theme.with_colors(colors).with_lighter_greys()
 }
 
 #[cfg(test)]

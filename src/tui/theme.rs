@@ -44,17 +44,6 @@ impl Colors {
     /// Detects them from the environment, whatever `NO_COLOR` says.
     pub fn of_terminal(variable: impl Fn(&str) -> Option<String>) -> Self {
         const NONE: [&str; 6] = ["dumb", "vt52", "vt100", "vt102", "vt220", "wy60"];
-        const INDEXED: [&str; 9] = [
-            "256",
-            "direct",
-            "truecolor",
-            "alacritty",
-            "foot",
-            "wezterm",
-            "kitty",
-            "ghostty",
-            "contour",
-        ];
 
         let term = variable("TERM").unwrap_or_default();
         if NONE.contains(&term.as_str()) || term.ends_with("-mono") || term.ends_with("-m") {
@@ -66,9 +55,27 @@ impl Colors {
             ["linux", "cons25", "vt", "ansi"].iter().any(|name| term.starts_with(name));
         let has_true_color =
             matches!(variable("COLORTERM").as_deref(), Some("truecolor" | "24bit"));
-        let is_indexed = has_true_color || INDEXED.iter().any(|name| term.contains(name));
+        // xterm and PuTTY have the palette, although their names promise only eight colours.
+        let is_modest = matches!(term.as_str(), "xterm" | "putty");
+        let is_indexed = has_true_color || is_modest || names_palette(&term);
         if is_indexed && !is_console { Self::Indexed } else { Self::Basic }
     }
+}
+
+/// Returns true if this `TERM` promises 256 colours.
+pub(super) fn names_palette(term: &str) -> bool {
+    const NAMES: [&str; 9] = [
+        "256",
+        "direct",
+        "truecolor",
+        "alacritty",
+        "foot",
+        "wezterm",
+        "kitty",
+        "ghostty",
+        "contour",
+    ];
+    NAMES.iter().any(|name| term.contains(name))
 }
 
 /// The styles of the screen. Colour is never the only sign. A theme file has the same fields, also
@@ -114,13 +121,14 @@ const fn color(index: u8) -> Style {
 
 const PLAIN: Style = Style::new();
 const BOLD: Style = PLAIN.add_modifier(Modifier::BOLD);
+const DIM: Style = PLAIN.add_modifier(Modifier::DIM);
 
 const DEFAULT: Theme = Theme {
     text: PLAIN,
-    label: color(244),
-    border: color(240),
-    ok: color(71),
-    warning: color(172),
+    label: color(243),
+    border: color(241),
+    ok: color(29),
+    warning: color(130),
     error: color(196),
     calm: color(31),
     busy: color(166),
@@ -129,14 +137,27 @@ const DEFAULT: Theme = Theme {
 };
 
 /// Blue and orange, which remain distinguishable with every common kind of colour blindness.
-const COLOUR_BLIND: Theme = Theme {
-    ok: color(32),
-    error: color(166),
-    calm: color(32),
-    busy: color(166),
-    capacity: color(103),
-    ..DEFAULT
-};
+const COLOUR_BLIND: Theme =
+    Theme { ok: color(31), error: color(166), capacity: color(96), ..DEFAULT };
+
+/// The colours of charts, each with a more vivid one for the upper edge. Dimming the area instead
+/// would leave it a contrast of about 2 to 1 on black.
+const EDGES: [(Color, Color); 8] = [
+    (Color::Indexed(31), Color::Indexed(33)),
+    (Color::Indexed(96), Color::Indexed(103)),
+    (Color::Indexed(98), Color::Indexed(135)),
+    (Color::Indexed(130), Color::Indexed(136)),
+    (Color::Indexed(166), Color::Indexed(202)),
+    (Color::LightBlue, Color::LightBlue),
+    (Color::LightRed, Color::LightRed),
+    (Color::Magenta, Color::Magenta),
+];
+
+/// Returns the style of a chart's upper edge, if its colour is a built-in one.
+pub(super) fn vivid_edge(style: Style) -> Option<Style> {
+    let (_, edge) = EDGES.iter().find(|(area, _)| style.fg == Some(*area))?;
+    Some(style.fg(*edge))
+}
 
 const REVERSED: Style = PLAIN.fg(Color::Reset).bg(Color::Reset).add_modifier(Modifier::REVERSED);
 
@@ -181,6 +202,21 @@ impl Default for Theme {
 }
 
 impl Theme {
+    /// For tmux and screen without the palette. Of the basic colours, only these are readable both
+    /// on xterm's white and on PuTTY's black.
+    pub(super) const REDUCED: Self = Self {
+        text: PLAIN,
+        label: DIM,
+        border: DIM,
+        ok: PLAIN,
+        warning: PLAIN.fg(Color::Magenta),
+        error: BOLD.fg(Color::LightRed),
+        calm: PLAIN.fg(Color::LightBlue),
+        busy: PLAIN.fg(Color::LightRed),
+        capacity: PLAIN.fg(Color::LightBlue),
+        selected: PLAIN.fg(Color::White).bg(Color::Blue).remove_modifier(Modifier::DIM),
+    };
+
     pub fn named(name: &str) -> Result<Self, ThemeError> {
         let theme = THEMES.iter().find(|(known, _)| *known == name).map(|(_, theme)| *theme);
         theme.ok_or_else(|| ThemeError::Unknown { name: name.to_owned() })
@@ -197,14 +233,13 @@ impl Theme {
     /// Returns the theme for a terminal with this number of colours.
     #[must_use]
     pub fn with_colors(self, colors: Colors) -> Self {
-        let dim = PLAIN.add_modifier(Modifier::DIM);
         match colors {
             Colors::Indexed => self,
             _ if self == HIGH_CONTRAST => self,
             // Yellow is unreadable on white, and blue on black.
             Colors::Basic => Self {
-                label: dim,
-                border: dim,
+                label: DIM,
+                border: DIM,
                 ok: PLAIN.fg(Color::Green),
                 warning: PLAIN.fg(Color::Magenta),
                 error: BOLD.fg(Color::Red),
@@ -213,8 +248,26 @@ impl Theme {
                 capacity: PLAIN.fg(Color::Green),
                 ..HIGH_CONTRAST
             },
-            Colors::None => Self { label: dim, border: dim, ..HIGH_CONTRAST },
+            Colors::None => Self { label: DIM, border: DIM, ..HIGH_CONTRAST },
         }
+    }
+
+    pub(super) fn has_built_in_colors(&self) -> bool {
+        [DEFAULT, COLOUR_BLIND].contains(self)
+    }
+
+    /// Replaces the default greys by the darkest one that tmux does not turn black for a terminal
+    /// with eight colours, which can attach at any time.
+    pub(super) fn with_lighter_greys(mut self) -> Self {
+        const GREY: Style = color(244);
+
+        if self.label == DEFAULT.label {
+            self.label = GREY;
+        }
+        if self.border == DEFAULT.border {
+            self.border = GREY;
+        }
+        self
     }
 
     /// Returns the style and the symbol of a message.
@@ -365,13 +418,13 @@ mod tests {
             ("linux", Colors::Basic),
             ("screen", Colors::Basic),
             ("", Colors::Basic),
-            ("xterm", Colors::Basic),
+            ("xterm", Colors::Indexed),
             ("xterm-256color", Colors::Indexed),
             ("xterm-kitty", Colors::Indexed),
         ] {
             assert_eq!(detect(&[("TERM", term)]), expected, "{term}");
         }
-        assert_eq!(detect(&[("TERM", "xterm"), ("COLORTERM", "truecolor")]), Colors::Indexed);
+        assert_eq!(detect(&[("TERM", "screen"), ("COLORTERM", "truecolor")]), Colors::Indexed);
         assert_eq!(detect(&[("TERM", "linux"), ("COLORTERM", "truecolor")]), Colors::Basic);
         assert_eq!(detect(&[("TERM", "xterm-kitty"), ("NO_COLOR", "1")]), Colors::None);
         assert_eq!(detect(&[("TERM", "xterm-kitty"), ("NO_COLOR", "")]), Colors::Indexed);

@@ -179,9 +179,13 @@ pub fn capitalize(text: &str) -> String {
 /// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use
 /// it anyway.
 pub fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
+    locale(variable).is_none_or(|name| name.to_ascii_lowercase().replace('-', "").contains("utf8"))
+}
+
+/// Returns the name of the locale for characters.
+pub fn locale(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let set = |name| variable(name).filter(|value| !value.is_empty());
-    let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set);
-    locale.is_none_or(|locale| locale.to_ascii_lowercase().replace('-', "").contains("utf8"))
+    ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set)
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use super::signals;
 use super::yaml::to_yaml;
 use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::config::Environment;
+use crate::io::multiplexer::Passage;
 use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 
 /// The standard streams and their settings.
@@ -111,7 +112,13 @@ impl Style {
             ColorChoice::Never => false,
             ColorChoice::Auto => is_terminal && environment.variable("NO_COLOR").is_none(),
         };
-        let ascii = global.ascii || !is_utf8(|name| environment.variable(name).map(str::to_owned));
+        let variable = |name: &str| environment.variable(name).map(str::to_owned);
+        let shows_utf8 = if is_terminal {
+            Passage::ask(variable).shows_utf8(variable)
+        } else {
+            is_utf8(variable)
+        };
+        let ascii = global.ascii || !shows_utf8;
 
         // Wide tables are always complete.
         let wide = output == Output::Wide;

@@ -6,6 +6,7 @@ use ratatui::layout::{Position, Rect};
 use ratatui::style::{Modifier, Style};
 
 use crate::tui::Options;
+use crate::tui::theme::vivid_edge;
 
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -46,7 +47,7 @@ struct Bar {
 pub struct Graph {
     pub area: Rect,
     is_braille: bool,
-    /// What sets the area off from its upper edge.
+    /// What sets the area off from its upper edge, for colours without a vivid variant.
     fill: Modifier,
 }
 
@@ -154,7 +155,11 @@ impl Graph {
 
         let style = (curve.style)(bar.peak_index, value);
         let is_below_edge = top_step < bar.edge;
-        if is_below_edge { style.add_modifier(self.fill) } else { style }
+        match vivid_edge(style) {
+            Some(edge) if !is_below_edge && !self.fill.is_empty() => edge,
+            None if is_below_edge => style.add_modifier(self.fill),
+            _ => style,
+        }
     }
 
     /// Returns the character that is filled by this many steps on each side.

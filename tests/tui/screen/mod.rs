@@ -31,6 +31,7 @@ mod logs;
 mod nights;
 mod pages;
 mod paste;
+mod readable;
 mod reboot;
 mod recording;
 mod release;
