@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use jiff::Timestamp;
 use secrecy::SecretString;
 
 use super::env_file::unquote;
@@ -72,13 +73,17 @@ pub fn searched(environment: &Environment) -> String {
         .join(", ")
 }
 
+fn find_file(environment: &Environment) -> Option<PathBuf> {
+    candidates(environment).into_iter().find(|path| path.is_file())
+}
+
 /// Returns the token of a context, or of doctl's current one. It is an error if a requested context
 /// has no token.
 pub fn find(
     environment: &Environment,
     context: Option<&str>,
 ) -> Result<Option<DoctlToken>, String> {
-    let Some(path) = candidates(environment).into_iter().find(|path| path.is_file()) else {
+    let Some(path) = find_file(environment) else {
         let Some(context) = context else { return Ok(None) };
         return Err(format!(
             "cannot use the doctl context {context:?}: doctl has no configuration (searched {})",
@@ -109,6 +114,32 @@ pub fn find(
         path.display(),
         known.join(", ")
     ))
+}
+
+/// Returns when the token of a context expires. doctl only records that after `doctl auth login`.
+pub fn doctl_expiry(environment: &Environment, context: &str) -> Option<Timestamp> {
+    let text = read_text(&find_file(environment)?, MAX_FILE_BYTES).ok()?;
+    let lines: Vec<&str> = text.lines().filter(|line| !has_no_content(line)).collect();
+
+    let sessions = lines_below(&lines, "oauth-tokens");
+    // doctl stores the names in lower case.
+    let session = lines_below(sessions, &context.to_lowercase());
+    let time = session.iter().find_map(|line| line.trim().strip_prefix("expires-at:"))?;
+    unquote(time.trim()).parse().ok()
+}
+
+/// Returns the lines that are indented below a key of this YAML map.
+fn lines_below<'a>(map: &'a [&'a str], key: &str) -> &'a [&'a str] {
+    let indentation = |line: &str| line.len() - line.trim_start().len();
+    let depth = map.first().map_or(0, |line| indentation(line));
+    let position = map.iter().position(|line| {
+        indentation(line) == depth && line.trim().strip_suffix(':').map(unquote) == Some(key)
+    });
+    let Some(position) = position else { return &[] };
+
+    let rest = &map[position + 1..];
+    let length = rest.iter().take_while(|line| indentation(line) > depth).count();
+    &rest[..length]
 }
 
 /// Reads doctl's configuration. An error only names the line, never its text, which may hold a

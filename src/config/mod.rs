@@ -43,6 +43,7 @@ mod when;
 pub(crate) use alert_event::AlertEvent;
 pub use alert_event::NotifyEvent;
 pub use cluster::ClusterConfig;
+pub(crate) use doctl::doctl_expiry;
 pub use duration::parse_duration;
 pub use environment::Environment;
 pub use example::{example_file, key_or_list};

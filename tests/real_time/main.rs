@@ -39,4 +39,5 @@ mod simulated_api;
 mod simulator;
 mod ssh;
 mod token;
+mod token_expiry;
 mod tui;

@@ -18,12 +18,13 @@ use crate::app::program::options::{ColorChoice, Global};
 use crate::app::program::printable::print_error;
 use crate::app::program::session::{Session, random_nonces, shut_down};
 use crate::app::program::subject::Unconfigured;
+use crate::app::program::token_expiry::expiry_warning;
 use crate::app::program::unfinished::unfinished;
 use crate::config::keymap::PageName;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::control::recording::{Recorder, record_state};
 use crate::control::worker::{
-    self, AccountSetup, ClusterSetup, Command, Handle, Reviews, Setup, start_reviews,
+    self, AccountSetup, AppState, ClusterSetup, Command, Handle, Reviews, Setup, start_reviews,
 };
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{Hooks, Processes, SharedSettings};
@@ -32,6 +33,7 @@ use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::Group;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
 use crate::util::advice::add_flags;
+use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
 /// How long a running operation may take to release its lock when the user quits.
 const STOP_TIMEOUT: Duration = Duration::from_millis(800);
@@ -174,6 +176,14 @@ fn show_clusters(
         setup,
     );
     repeat_warnings(&sources.handle, config, global, environment);
+    if let Some(context) = &session.doctl_context {
+        runtime.spawn(warn_when_autoscaling_starts(
+            context.clone(),
+            environment.clone(),
+            sources.handle.state.clone(),
+            sources.handle.commands.clone(),
+        ));
+    }
     let (config_sender, config_receiver) = watch::channel(Some(Arc::new(config.clone())));
     sources.config = config_receiver;
     runtime.spawn(follow_configuration(
@@ -200,6 +210,38 @@ fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environmen
             let _ = handle
                 .commands
                 .try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });
+        }
+    }
+}
+
+/// Warns of an expiring token in each cluster whose autoscaling is turned on here.
+async fn warn_when_autoscaling_starts(
+    doctl_context: String,
+    environment: Environment,
+    mut state: watch::Receiver<Arc<AppState>>,
+    commands: mpsc::Sender<Command>,
+) {
+    let mut were_scaling = BTreeSet::new();
+    loop {
+        let current = Arc::clone(&state.borrow_and_update());
+        let scaling: BTreeSet<usize> =
+            (0..current.clusters.len()).filter(|index| current.clusters[*index].auto).collect();
+
+        for &cluster in scaling.difference(&were_scaling) {
+            // The file is read again, because doctl may have renewed the token meanwhile.
+            let context = doctl_context.clone();
+            let environment = environment.clone();
+            let read = move || expiry_warning(Some(&context), &environment);
+            let warning = unless_hanging("doctl's file".to_owned(), FILE_LIMIT, read).await;
+            if let Ok(Some(problem)) = warning {
+                // Sending only fails while the interface is closing.
+                let _ = commands.send(Command::ReportConfiguration { cluster, problem }).await;
+            }
+        }
+
+        were_scaling = scaling;
+        if state.changed().await.is_err() {
+            return;
         }
     }
 }

@@ -82,6 +82,7 @@ use crate::app::program::printable::print_error;
 use crate::app::program::session::{Session, block_on};
 use crate::app::program::settle::{change, settling};
 use crate::app::program::subject::Subject;
+use crate::app::program::token_expiry::warn_of_expiry;
 use crate::app::program::{diagnostics, open_files};
 use crate::app::service;
 pub use crate::app::service::AutoArgs;
@@ -180,7 +181,7 @@ impl Invocation<'_> {
         use CliCommand as C;
         let Self { global, environment, console } = self;
         let operate = |kind, name, yes| {
-            self.change(async |session| {
+            self.change_slowly(async |session| {
                 Box::pin(scale::run(kind, name, yes, session, console)).await
             })
         };
@@ -199,33 +200,33 @@ impl Invocation<'_> {
             }
             C::Up(args) => operate(Kind::Up, None, args.yes),
             C::Down(args) => operate(Kind::Down, args.name.as_deref(), args.yes),
-            C::Detach(args) => {
-                self.change(async |session| Box::pin(detach::run(args, session, console)).await)
-            }
-            C::Attach(args) if args.all => self.change(async |session| {
+            C::Detach(args) => self
+                .change_slowly(async |session| Box::pin(detach::run(args, session, console)).await),
+            C::Attach(args) if args.all => self.change_slowly(async |session| {
                 Box::pin(scale::attach_all(args.yes, session, console)).await
             }),
             C::Attach(args) => operate(Kind::Attach, args.name.as_deref(), args.yes),
             C::PowerOn(args) => operate(Kind::PowerOn, Some(&args.name), args.yes),
             C::Reboot(args) => {
-                self.change(async |session| reboot::run(args, session, console).await)
+                self.change_slowly(async |session| reboot::run(args, session, console).await)
             }
             C::Replace(args) => {
-                self.change(async |session| replace::run(args, session, console).await)
+                self.change_slowly(async |session| replace::run(args, session, console).await)
             }
             C::Deploy(args) => {
-                self.change(async |session| deploy::run(args, session, console).await)
+                self.change_slowly(async |session| deploy::run(args, session, console).await)
             }
             C::Rollback(args) => self.dispatch(&C::Deploy(args.of_rollback()?)),
             C::Hosts(args) => {
                 self.watch(args.target(), async |subject| hosts::run(args, subject, console).await)
             }
-            C::Scale(args) => self
-                .change(async |session| Box::pin(scale::set_count(args, session, console)).await),
+            C::Scale(args) => self.change_slowly(async |session| {
+                Box::pin(scale::set_count(args, session, console)).await
+            }),
             C::Auto(args) if args.watch => {
                 block_on(service::run(args, global, environment, console))
             }
-            C::Auto(_) => self.change(async |session| auto::run(session, console).await),
+            C::Auto(_) => self.change_slowly(async |session| auto::run(session, console).await),
             C::Limits(args) => {
                 self.change(async |session| limits::run(args, session, console).await)
             }
@@ -240,7 +241,9 @@ impl Invocation<'_> {
             C::Adopt(args) => self.change(async |session| adopt::run(args, session, console).await),
             C::Doctor(args) => match &args.report {
                 Some(path) => self.block_on(report::run(path, args, global, environment, console)),
-                None => self.change(async |session| doctor::run(args, session, console).await),
+                None => {
+                    self.change_slowly(async |session| doctor::run(args, session, console).await)
+                }
             },
             C::Ssh(args) => {
                 let wanted = args.name.as_deref().map_or(Lookup::Cluster, Lookup::Droplet);
@@ -272,7 +275,12 @@ impl Invocation<'_> {
         self.watch(args.target(), async |subject| {
             let run = Box::pin(run::run(args, subject, self.global.dry_run, self.console));
             match subject {
-                Subject::Cluster(session) => settling(run, session, self.console).await,
+                Subject::Cluster(session) => {
+                    if args.rolling {
+                        self.warn_of_expiry(session);
+                    }
+                    settling(run, session, self.console).await
+                }
                 Subject::Group(_) => run.await,
             }
         })
@@ -289,6 +297,22 @@ impl Invocation<'_> {
         run: impl AsyncFnOnce(&Session) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
         change(&self.open()?, self.console, run)
+    }
+
+    /// Like [`Self::change`], for a command that waits for droplets and may outlast its token.
+    fn change_slowly(
+        self,
+        run: impl AsyncFnOnce(&Session) -> Result<Exit, Failure>,
+    ) -> Result<Exit, Failure> {
+        let session = self.open()?;
+        self.warn_of_expiry(&session);
+        change(&session, self.console, run)
+    }
+
+    fn warn_of_expiry(self, session: &Session) {
+        if !session.dry_run {
+            warn_of_expiry(session.doctl_context.as_deref(), self.environment, self.console);
+        }
     }
 
     /// Runs a command that also works outside a cluster.

@@ -21,6 +21,7 @@ pub mod session;
 pub mod settle;
 pub mod signals;
 pub mod subject;
+pub mod token_expiry;
 pub mod unfinished;
 mod yaml;
 

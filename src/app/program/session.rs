@@ -11,6 +11,7 @@ use super::console::Console;
 use super::exit::{Exit, Failure};
 use super::json::SCALE_GO_METRICS;
 use super::request_cache::RequestCache;
+use super::token_expiry::advise_renewal;
 use crate::app::program::options::Global;
 use crate::config::{self, Config, Environment, Flags, ProgramConfig, Subscription, Token};
 use crate::control::journal::{Author, JournalWriter};
@@ -37,6 +38,8 @@ pub struct Session {
     pub subscriptions: Vec<Subscription>,
     /// The origin of the token, for messages.
     pub token_origin: String,
+    /// The doctl context that the token belongs to, if any.
+    pub doctl_context: Option<String>,
     pub client: Arc<Client>,
     /// The client for changes. The observers and controllers of this session show them.
     pub cloud: Arc<ConsistentCloud>,
@@ -86,6 +89,7 @@ impl Session {
         let ProgramConfig { config, cluster_settings, retention, subscriptions } =
             ProgramConfig::load(flags, environment)?;
         let token = config::token(flags, environment)?;
+        let doctl_context = token.context.clone();
         let (client, token_origin) = connect(&config, token, flags, environment, console)?;
         let spec = &config.cluster().spec;
         let cloud = Arc::new(ConsistentCloud::new(client.clone(), &spec.timing));
@@ -114,6 +118,7 @@ impl Session {
             config,
             subscriptions,
             token_origin,
+            doctl_context,
             client,
             cloud,
             settings: SharedSettings::new(cluster_settings),
@@ -274,6 +279,7 @@ pub(super) fn connect(
     for warning in config.warnings.iter().chain(&token.warnings) {
         console.warn(warning);
     }
+    advise_renewal(&token, environment);
 
     // The token is always read from the same doctl context. Another one may be current by then, but
     // its account is not the one that is managed.

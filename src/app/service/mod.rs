@@ -44,6 +44,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
+use crate::app::program::token_expiry::expiry_warning;
 use crate::config::{AlertEvent, Config, Environment, Flags, ProgramConfig};
 use crate::model::cluster::short_list;
 use crate::model::findings::RESOLVED;
@@ -73,6 +74,7 @@ pub async fn run(
         Session::open(global, environment, console)
     }?;
     session.client.stop_waiting_for_limits();
+    let expiry = expiry_warning(session.doctl_context.as_deref(), environment);
     let watch = ConfigWatch::new(&session.config);
     config_in_use::publish(&session.config, environment);
 
@@ -85,6 +87,9 @@ pub async fn run(
     }
     let notifier = Notifier::start(&session.subscriptions);
     tracing::info!("Started dropscale {} for {}", env!("CARGO_PKG_VERSION"), clusters.names());
+    if let Some(warning) = expiry {
+        tracing::warn!("{warning}");
+    }
 
     let file =
         ConfigFile { args, global, environment, session: &session, watch, is_invalid: false };

@@ -20,6 +20,7 @@ pub(crate) use certificates::{AccountCertificate, CertificateState, NewCertifica
 pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
 pub(crate) use consistent::ConsistentCloud;
 pub(crate) use dynamic::DynCloud;
+pub(crate) use error::set_token_advice;
 pub use error::{CloudError, CloudErrorKind};
 #[doc(hidden)]
 pub use recent_requests::RecentRequests as RequestLog;

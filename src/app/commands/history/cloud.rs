@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
+use crate::app::program::token_expiry::advise_renewal;
 use crate::config::{self, Config, Environment};
 use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
@@ -98,6 +99,7 @@ fn connect(
     for warning in &token.warnings {
         console.warn(warning);
     }
+    advise_renewal(&token, environment);
     Ok(Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?))
 }
 

@@ -35,6 +35,7 @@ use crate::app::program::screen::StepEnd;
 use crate::app::program::session::patient_client;
 use crate::app::program::settle::settle;
 use crate::app::program::signals::Signals;
+use crate::app::program::token_expiry::{advise_renewal, warn_of_expiry};
 use crate::config::{self, Config, Environment, Flags, NewCluster, Token, example_file};
 use crate::control::doctor::{Diagnosis, MissingScopes, SCOPES, Survey, clone_differences};
 use crate::control::setup::{
@@ -235,6 +236,10 @@ impl<'a> Init<'a> {
 
         let choices = Choices::new(args, global)?;
         let (token, needs_token) = find_token(&choices, global, environment)?;
+        advise_renewal(&token, environment);
+        if !global.dry_run {
+            warn_of_expiry(token.context.as_deref(), environment, console);
+        }
         for warning in &token.warnings {
             console.warn(warning);
         }

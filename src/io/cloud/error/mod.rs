@@ -5,6 +5,7 @@ mod reason;
 
 use std::fmt;
 use std::mem::discriminant;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 pub(super) use reason::Reason;
@@ -15,6 +16,14 @@ const SETTLE_BILL: &str =
     "Check your balance and payment method at https://cloud.digitalocean.com/account/billing";
 const ASK_SUPPORT: &str =
     "Look for a notice in the control panel, or ask https://cloudsupport.digitalocean.com";
+
+/// Errors do not know where their token came from, but the program only ever has one source.
+static TOKEN_ADVICE: OnceLock<String> = OnceLock::new();
+
+/// Replaces the advice after a rejected token, for the rest of this process.
+pub(crate) fn set_token_advice(advice: String) {
+    let _ = TOKEN_ADVICE.set(advice);
+}
 
 /// The kind of an error, grouped by what can be done about it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -144,6 +153,12 @@ impl CloudError {
         if self.is_account_blocked() {
             let advice = if self.reason() == Reason::Billing { SETTLE_BILL } else { ASK_SUPPORT };
             return advice.to_owned();
+        }
+
+        if self.kind == CloudErrorKind::InvalidToken
+            && let Some(advice) = TOKEN_ADVICE.get()
+        {
+            return advice.clone();
         }
 
         let advice = match &self.kind {
