@@ -13,6 +13,9 @@ const MAX_PAUSE: Duration = Duration::from_millis(60);
 /// Quick fingers press two keys at almost the same time.
 const MIN_TEXT_KEYS: usize = 3;
 
+/// No text repeats the key that confirms so often, but a script that waits for its effect does.
+const MIN_INSISTENT_REPEATS: usize = 8;
+
 /// Characters that arrive without a pause.
 #[derive(Debug)]
 pub struct Burst {
@@ -23,6 +26,8 @@ pub struct Burst {
     /// How many keys followed the first one that changes something.
     keys_after_change: usize,
     is_one_key_repeated: bool,
+    /// Whether the last key has confirmed a dialog, or only repeats the one that did.
+    ends_with_confirmation: bool,
     stage: Stage,
 }
 
@@ -43,6 +48,7 @@ impl Burst {
             keys: 0,
             keys_after_change: 0,
             is_one_key_repeated: true,
+            ends_with_confirmation: false,
             stage: Stage::Start,
         }
     }
@@ -51,12 +57,21 @@ impl Burst {
     pub fn add(&mut self, key: KeyCode, at: Instant, meaning: (KeyContext, Option<KeyAction>)) {
         self.count(key, at);
         let (context, action) = meaning;
+        self.ends_with_confirmation = action == Some(KeyAction::Accept);
         self.stage = self.stage.after(context, action);
     }
 
     pub fn add_after_change(&mut self, key: KeyCode, at: Instant) {
+        self.ends_with_confirmation &= key == self.last_key;
         self.count(key, at);
         self.keys_after_change += 1;
+        if self.insists() {
+            self.ends_at = at;
+        }
+    }
+
+    fn insists(&self) -> bool {
+        self.ends_with_confirmation && self.keys_after_change >= MIN_INSISTENT_REPEATS
     }
 
     fn count(&mut self, key: KeyCode, at: Instant) {
@@ -74,7 +89,7 @@ impl Burst {
     /// Returns true if the whole burst is text. An addition may be followed by one key, such as
     /// Enter. Other changes may not, because "dye" and "bye" are words.
     pub fn is_text(&self, only_adds: bool) -> bool {
-        let goes_on = self.keys_after_change > usize::from(only_adds);
+        let goes_on = self.keys_after_change > usize::from(only_adds) && !self.insists();
         self.keys >= MIN_TEXT_KEYS && (self.stage == Stage::Unrelated || goes_on)
     }
 }

@@ -84,7 +84,7 @@ impl Session {
     }
 }
 
-const TEXTS: [&str; 40] = [
+const TEXTS: [&str; 42] = [
     "kubectl rollout history",
     "apt update -y",
     "sudo systemctl restart caddy",
@@ -99,6 +99,8 @@ const TEXTS: [&str; 40] = [
     "No, by all means",
     "größer als 5",
     "a\tb\t",
+    "yyyy-mm-dd",
+    "aaaaaaaaaaaa",
     "yes",
     "way",
     "pay",
@@ -209,6 +211,17 @@ fn a_script_that_waits_for_each_frame_is_no_paste() {
         }
     }
     assert_eq!(session.changes(), [Task::Send(Command::Auto { cluster: 0, on: true })]);
+}
+
+#[test]
+fn a_script_that_repeats_the_confirmation_until_it_works_is_no_paste() {
+    for pause_ms in [5, 30] {
+        let mut session = Session::new(cluster(false), "");
+        session.send("a", pause_ms).type_keys(&"y".repeat(20), pause_ms);
+        let start = Task::Send(Command::Auto { cluster: 0, on: true });
+        assert!(session.tasks.contains(&start), "it acts while the key still repeats");
+        assert_eq!(session.changes(), [start]);
+    }
 }
 
 #[test]
