@@ -101,6 +101,18 @@ fn two_writers_count_once_and_what_neither_saw_is_a_gap() {
 }
 
 #[test]
+fn an_event_that_the_reader_knows_is_left_out_whoever_reported_it_first() {
+    let folder = tempfile::tempdir().unwrap();
+    for (run, start) in [("a", START), ("b", START + 60)] {
+        let mut cluster = RecordedCluster::new(2, start, folder.path(), run, RETENTION);
+        cluster.report(Level::Warning, "the disk is full");
+        cluster.pass(600);
+    }
+    let recording = read(folder.path());
+    assert_eq!(["a", "b", "c"].map(|run| recording.events_without(run).len()), [0, 0, 1]);
+}
+
+#[test]
 fn every_second_is_kept_around_an_anomaly_and_few_in_between() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = RecordedCluster::new(3, START, folder.path(), "a", RETENTION);

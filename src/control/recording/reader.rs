@@ -162,33 +162,43 @@ impl RecordedPeriod {
         }
     }
 
-    /// Returns the events without those of one run, the oldest first. Of two processes that report
-    /// the same, one counts.
+    /// Returns the events that one run has not reported, the oldest first. Of two processes that
+    /// report the same, the first counts.
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
-        let of_others = self.distinct_events().into_iter().filter(|(run, _)| *run != own_run);
-        of_others.map(|(_, event)| event.clone()).collect()
-    }
-
-    /// Returns each event with the run that has reported it first, the oldest first.
-    fn distinct_events(&self) -> Vec<(&str, &RecordedEvent)> {
-        const SAME_EVENT_S: i64 = 300;
-
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
         all.stable_sort_by_key(|(_, event)| event.at);
 
-        let mut distinct = Vec::new();
-        let mut last_by_text = BTreeMap::new();
+        let mut distinct = Vec::<DistinctEvent>::new();
+        let mut last_by_text = BTreeMap::<&str, usize>::new();
         for (run, event) in all {
-            let repeats_other_run =
-                last_by_text.get(&event.text).is_some_and(|&(last_run, last_at)| {
-                    last_run != run && event.at.saturating_sub(last_at) < SAME_EVENT_S
-                });
-            if !repeats_other_run {
-                last_by_text.insert(&event.text, (run, event.at));
-                distinct.push((run.as_ref(), event));
+            let is_own = **run == *own_run;
+            if let Some(&index) = last_by_text.get(event.text.as_str())
+                && distinct[index].is_repeated_by(run, event)
+            {
+                distinct[index].is_own |= is_own;
+                continue;
             }
+            last_by_text.insert(&event.text, distinct.len());
+            distinct.push(DistinctEvent { event, first_run: run, is_own });
         }
-        distinct
+
+        distinct.retain(|distinct| !distinct.is_own);
+        distinct.into_iter().map(|distinct| distinct.event.clone()).collect()
+    }
+}
+
+/// An event that several processes may have reported.
+struct DistinctEvent<'a> {
+    event: &'a RecordedEvent,
+    first_run: &'a str,
+    /// Whether the reader is one of those processes.
+    is_own: bool,
+}
+
+impl DistinctEvent<'_> {
+    fn is_repeated_by(&self, run: &str, later: &RecordedEvent) -> bool {
+        const SAME_EVENT_S: i64 = 300;
+        run != self.first_run && later.at.saturating_sub(self.event.at) < SAME_EVENT_S
     }
 }
 
