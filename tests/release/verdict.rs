@@ -1,7 +1,9 @@
 //! What a release says about a version, and errors outside of releases.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use dropscale::cluster::Metric;
 use dropscale::scaling::Deployment;
 use dropscale::simulator::{Flaw, Traffic, World};
 use tokio::time::sleep;
@@ -37,6 +39,30 @@ fn bad_versions_are_rejected_and_good_ones_accepted() {
     {
         assert!(is_right(case, droplets, seed), "{case:?}, {droplets} droplets, seed {seed}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watcher_shows_every_error_that_the_verdict_counts() {
+    let bench = cluster(2, "");
+    let mut watcher = bench.observer(&bench.cloud(2));
+    watcher.set_shown(vec![Metric::Errors]);
+
+    let mut compared = 0;
+    let watch = async {
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            let seen = watcher.observe().await.unwrap();
+            if let Some(judged) = seen.trial.as_ref().and_then(|trial| trial.since.last()) {
+                assert!(seen.cluster_readings[&Metric::Errors].at >= judged.at);
+                compared += 1;
+            }
+        }
+    };
+    tokio::select! {
+        story = bench.deploy("bad") => drop(story.fails()),
+        () = watch => {}
+    }
+    assert!(compared > 0);
 }
 
 #[test]

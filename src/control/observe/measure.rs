@@ -15,7 +15,8 @@ use super::{
 };
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    Droplet, Health, LoadSample, Metric, Observation, Problem, Reading, Responses, Scope, elapsed,
+    Droplet, Health, LoadSample, Metric, Observation, Problem, Reading, Responses, Sample, Scope,
+    elapsed,
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
@@ -71,7 +72,26 @@ impl ClusterObserver {
         if let Err(unread) = read_canary.await {
             observation.problems.push(unread.problem());
         }
+        self.adopt_trial_responses(&mut observation);
         Ok(observation)
+    }
+
+    /// A release reads the responses more often. The charts must not lag behind its verdict.
+    fn adopt_trial_responses(&mut self, observation: &mut Observation) {
+        let (Some(trial), Some(known)) = (&observation.trial, &observation.responses) else {
+            return;
+        };
+        let known_until = known.last().map(|step| step.at);
+        let is_newer = |step: &&Responses| Some(step.at) > known_until;
+        let newer: Vec<Responses> = trial.since.iter().filter(is_newer).copied().collect();
+        if newer.is_empty() {
+            return;
+        }
+
+        let time = |step: &Responses| Some(Sample { at: step.at, value: step.p95_ms? });
+        self.samples.add_balancer(Metric::ResponseTime, newer.iter().filter_map(time).collect());
+        self.samples.add_responses(newer);
+        self.fill_in_responses(observation);
     }
 
     /// Fetches and stores the metrics that are due. Returns the jobs that have failed.
