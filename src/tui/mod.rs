@@ -60,6 +60,7 @@ pub use options::Options;
 pub use replay_feed::RecordedPast;
 pub(crate) use tab::Tab;
 pub use terminal::TuiError;
+pub(crate) use terminal::has_shell;
 pub use theme::{Colors, Theme, ThemeError};
 pub(crate) use view::Context;
 

@@ -3,12 +3,13 @@
 
 use std::{io, thread};
 
-use nix::unistd::{getpgrp, getppid, getsid};
+use nix::unistd::{getpgrp, getsid};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 
 use super::Screen;
+use crate::tui::has_shell;
 
 /// Handles Ctrl-Z until the process ends.
 pub fn watch(screen: &'static Screen) -> io::Result<()> {
@@ -45,10 +46,7 @@ fn listen(runtime: &Runtime, wanted: Signal) -> io::Result<Stream> {
     signal(SignalKind::from_raw(wanted.as_raw()))
 }
 
-/// A shell gives each job a process group of its own, within the shell's session. In a container,
-/// these ids may be 0, which `rustix` does not support.
+/// A shell gives each job a process group of its own, within the shell's session.
 fn is_job_of_shell() -> bool {
-    let parent = getppid();
-    let Ok(session) = getsid(None) else { return false };
-    getpgrp() != session && parent.as_raw() > 0 && getsid(Some(parent)) == Ok(session)
+    has_shell() && getsid(None) != Ok(getpgrp())
 }
