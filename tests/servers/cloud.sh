@@ -3,7 +3,9 @@
 # Needs HERE, BINARY and SITE, and works in /run/test.
 
 API=http://127.0.0.1:8080
-declare -A ADDRESS=([web-1]=192.168.77.2 [web001]=192.168.77.3)
+declare -A ADDRESS=([web-1]=10.77.0.2 [web001]=10.77.0.3)
+# Visitors have the addresses of this network, which is outside the VPC.
+VISITORS=203.0.113
 
 api() {
   curl -fsS -H "Authorization: Bearer $DIGITALOCEAN_ACCESS_TOKEN" "$API/v2/$1" | jq -r "$2"
@@ -11,6 +13,7 @@ api() {
 
 start_cloud() {
   ip link set lo up
+  ip address add "$VISITORS.0/24" dev lo
   ip link add name vpc up type bridge
   ip link set vpc address 02:00:00:00:00:01
   ip address add "$GATEWAY/24" dev vpc
@@ -34,12 +37,20 @@ create_disk() (
   mkdir "$1"
   cd "$1" || exit
   mkdir -p dev proc run usr mnt home opt srv root/.ssh etc/{ssh,ssl,cron.d} \
-    etc/systemd/system/timers.target.wants var/{backups,cache,log/nginx,lib/{dpkg,nginx,php}}
+    etc/systemd/system/timers.target.wants var/{backups,cache,spool/cron/crontabs} \
+    var/log/{apache2,nginx} var/lib/{apache2,dpkg,nginx,php}
   mkdir -m 1777 tmp var/lib/php/sessions
   ln -s usr/bin usr/lib usr/lib64 .
   ln -s /run var/run
+  ln -s /run var/lock
 
-  cp -a /etc/{alternatives,group,ld.so.cache,nginx,os-release,pam.d,php,security} etc
+  cp -a /etc/{alternatives,crontab,group,ld.so.cache,mime.types,os-release,pam.d,php,security} etc
+  case $SITE in
+  apache) cp -a /etc/apache2 etc ;;
+  nginx-*) cp -a /etc/nginx etc ;;
+  esac
+  # Whether cron may start a session must not depend on this machine's audit settings.
+  printf '%s required pam_permit.so\n' auth account session > etc/pam.d/cron
   cp -a /etc/cron.d/{certbot,php} etc/cron.d
   ln -s /lib/systemd/system/{certbot,phpsessionclean}.timer etc/systemd/system/timers.target.wants
   sed 's/:x:/:*:/' /etc/passwd > etc/passwd
@@ -51,6 +62,8 @@ create_disk() (
   cp ../shop.{crt,key} etc/ssl
   cp -r "$HERE/guest" sbin
   cp "$HERE/../../docs/preparing.md" sbin
+  # certbot finds its libraries with this.
+  ln -s /usr/sbin/ldconfig sbin
 )
 
 on() {
@@ -69,6 +82,7 @@ boot() {
   on "$name" ip address add "${ADDRESS[$name]}/24" dev eth1
   on "$name" ip link set eth1 up
   on "$name" ip link set lo up
+  on "$name" ip route add "$VISITORS.0/24" via "$GATEWAY"
   wait_until on "$name" pg_isready -h "$GATEWAY" -U postgres
 
   # Our ssh finds the droplet by its simulated addresses.

@@ -2,7 +2,8 @@
 # What the test and its droplets share.
 
 DOMAIN=shop.example.com
-GATEWAY=192.168.77.1
+GATEWAY=10.77.0.1
+VPC=10.77.0.0/24
 DATABASE_URL=postgresql://www-data@$GATEWAY/shop
 SHARE=$GATEWAY:/share
 SECRET=planted-s3cret

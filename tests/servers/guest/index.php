@@ -1,10 +1,46 @@
 <?php
-// The shop. A POST stores its item three times: as a payment, an order and an upload.
+// The shop. An order is stored three times: as a payment, an order and an upload.
 $settings = parse_ini_file('/etc/shop.ini');
 $payments = new PDO($settings['payments'], 'www-data');
 $orders = new PDO($settings['orders'], 'www-data');
 
-if ($_SERVER['REQUEST_METHOD'] === 'POST') {
+// As an application server, it believes the headers of the web server before it.
+if (PHP_SAPI === 'cli-server') {
+    $scheme = $_SERVER['HTTP_X_FORWARDED_PROTO'];
+    $forwarded_for = explode(',', $_SERVER['HTTP_X_FORWARDED_FOR'] ?? '');
+    $visitor = trim(end($forwarded_for));
+} else {
+    $scheme = isset($_SERVER['HTTPS']) ? 'https' : 'http';
+    $visitor = $_SERVER['REMOTE_ADDR'];
+}
+$host = $_SERVER['HTTP_HOST'] ?? $_SERVER['SERVER_NAME'];
+$page = $_GET['page'] ?? null;
+$is_form = $_SERVER['REQUEST_METHOD'] === 'POST';
+
+// Like Django, it refuses a form from another origin.
+if ($is_form && $_SERVER['HTTP_ORIGIN'] !== "$scheme://$host") {
+    http_response_code(403);
+    exit;
+}
+
+// Like WordPress, it only lets people log in over HTTPS.
+if ($page === 'login') {
+    if ($scheme !== 'https') {
+        header("Location: https://$host/?page=login");
+    } elseif ($is_form) {
+        setcookie('user', $_POST['user'], ['secure' => true]);
+        header("Location: $scheme://$host/?page=account");
+    }
+    exit;
+}
+if ($page === 'account') {
+    exit("{$_COOKIE['user']} on " . gethostname() . "\n");
+}
+if ($page === 'address') {
+    exit("$visitor on " . gethostname() . "\n");
+}
+
+if ($is_form) {
     $item = $_POST['item'];
     $payments->prepare('INSERT INTO payments (item) VALUES (?)')->execute([$item]);
     $orders->prepare('INSERT INTO orders (item) VALUES (?)')->execute([$item]);
@@ -30,8 +66,4 @@ if ($list !== null) {
     exit(implode("\n", $list) . "\n");
 }
 
-$scheme = isset($_SERVER['HTTPS']) ? 'https' : 'http';
-if (PHP_SAPI === 'cli-server') {
-    $scheme = $_SERVER['HTTP_X_FORWARDED_PROTO'];
-}
-echo "$scheme://{$_SERVER['HTTP_HOST']} on ", gethostname(), "\n";
+echo "$scheme://$host on ", gethostname(), "\n";
