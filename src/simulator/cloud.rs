@@ -304,7 +304,7 @@ impl Cloud for SimulatedCloud {
             let listed = |image: &world::Image| Image {
                 distribution: None,
                 droplet: Some(DropletId(image.droplet)),
-                ..to_image(image)
+                ..to_image(image, world.base_image())
             };
             Ok(world.images().iter().map(listed).collect())
         })
@@ -333,7 +333,7 @@ impl Cloud for SimulatedCloud {
 
     async fn private_images(&self) -> Result<Vec<Image>> {
         self.call("GET", "/v2/images?private=true".to_owned(), |world| {
-            Ok(world.images().iter().map(to_image).collect())
+            Ok(world.images().iter().map(|image| to_image(image, world.base_image())).collect())
         })
         .await
     }

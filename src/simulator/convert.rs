@@ -25,11 +25,11 @@ pub fn to_size(size: size::Size) -> Size {
     }
 }
 
-pub fn to_image(image: &world::Image) -> Image {
+pub fn to_image(image: &world::Image, base: world::BaseImage) -> Image {
     Image {
         id: image.id,
         name: image.name.clone(),
-        distribution: Some(world::DISTRIBUTION.to_owned()),
+        distribution: Some(base.distribution().to_owned()),
         created_at: Some(timestamp(image.created_at_ms)),
         regions: vec![image.region.clone()],
         min_disk_gib: image.min_disk_gib,
@@ -66,7 +66,7 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
         created_at: timestamp(droplet.created_at_ms),
         size: to_size(droplet.size),
         region: droplet.region.clone(),
-        image: Some(to_image(&world.droplet_image(droplet))),
+        image: Some(to_image(&world.droplet_image(droplet), world.base_image())),
         vpc: Some(droplet.vpc.clone()),
         tags: droplet.tags.iter().cloned().collect(),
         addresses: droplet.addresses().into_iter().map(to_address).collect(),

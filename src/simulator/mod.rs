@@ -40,9 +40,12 @@ pub use fault::{ApiFault, Call, FaultConfig};
 pub use first_minute::{FirstMinute, ServerLog, SshServers};
 pub use scenario::Scenario;
 pub use scenario_file::ScenarioError;
+pub(crate) use scenario_file::ServedScenario;
 pub use shared::SharedWorld;
 pub use size::Size;
 pub use telemetry::LabelledSamples;
+#[doc(hidden)]
+pub use world::BaseImage;
 pub use world::{Action, Flaw, Image, World};
 
 /// The UUID of the account's team.

@@ -8,7 +8,7 @@ use crate::model::cluster::{Firewall, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
-use crate::simulator::world::{Charge, DISTRIBUTION, POOL_TAG, PastInvoice, SNAPSHOT_GB};
+use crate::simulator::world::{Charge, POOL_TAG, PastInvoice, SNAPSHOT_GB};
 use crate::simulator::{Action, Balancer, Droplet, Image, Size, TEAM_ID, World};
 
 /// Formats a time with whole seconds.
@@ -70,11 +70,11 @@ fn disk(size: Size) -> Value {
     json!([{ "type": "local", "size": { "amount": size.disk_gib, "unit": "gib" } }])
 }
 
-pub fn image(image: &Image) -> Value {
+pub fn image(image: &Image, world: &World) -> Value {
     json!({
         "id": image.id,
         "name": image.name,
-        "distribution": DISTRIBUTION,
+        "distribution": world.base_image().distribution(),
         "slug": null,
         "public": false,
         "regions": [image.region],
@@ -131,11 +131,12 @@ pub fn droplet(droplet: &Droplet, world: &World) -> Value {
 }
 
 fn droplet_image(droplet: &Droplet, world: &World) -> Value {
-    let mut document = image(&world.droplet_image(droplet));
+    let mut document = image(&world.droplet_image(droplet), world);
     if !world.images().iter().any(|image| image.id == droplet.image) {
-        document["public"] = json!(true);
-        document["slug"] = json!("ubuntu-24-04-x64");
-        document["type"] = json!("base");
+        let slug = world.base_image().slug();
+        document["public"] = json!(slug.is_some());
+        document["slug"] = json!(slug);
+        document["type"] = json!(if slug.is_some() { "base" } else { "custom" });
     }
     document
 }

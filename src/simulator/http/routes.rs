@@ -44,7 +44,14 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         ("GET", ["snapshots"]) => request.page("snapshots", world.images(), documents::snapshot),
         ("DELETE", ["snapshots", id]) => world.remove_snapshot(parse_id(id)?).map(|()| NO_CONTENT),
         ("GET", ["sizes"]) => request.page("sizes", &SIZES, |size| documents::size(*size, &region)),
-        ("GET", ["images"]) => request.page("images", world.images(), documents::image),
+        ("GET", ["images"]) => {
+            request.page("images", world.images(), |image| documents::image(image, world))
+        }
+        ("GET", ["images", id]) => {
+            let id = parse_id(id)?;
+            let image = world.images().iter().find(|image| image.id == id);
+            ok(json!({ "image": documents::image(image.ok_or_else(ApiError::not_found)?, world) }))
+        }
         (_, ["load_balancers", ..]) => load_balancer_routes(world, request),
         (_, ["certificates" | "domains", ..]) => certificates::respond(world, request),
         ("GET", ["databases"]) => ok(json!({ "databases": null })),
@@ -221,8 +228,11 @@ fn parse_new_droplet(request: &Request) -> Result<NewDroplet> {
         Value::String(id) => id.parse().ok(),
         _ => None,
     };
+    let keys = request.body["ssh_keys"].as_array().into_iter().flatten();
+    let ssh_keys = keys.map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned));
 
     Ok(NewDroplet {
+        ssh_keys: ssh_keys.collect(),
         name: request.text("name")?.to_owned(),
         region: request.text("region")?.to_owned(),
         size: request.text("size")?.to_owned(),

@@ -22,6 +22,53 @@ pub enum Flaw {
     Errors,
 }
 
+/// What all droplets were installed from. Their snapshots inherit its distribution.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum BaseImage {
+    #[default]
+    Ubuntu,
+    Debian,
+    Fedora,
+    /// An Ubuntu that the user has uploaded.
+    Custom,
+}
+
+impl BaseImage {
+    pub(in crate::simulator) fn distribution(self) -> &'static str {
+        match self {
+            Self::Ubuntu | Self::Custom => "Ubuntu",
+            Self::Debian => "Debian",
+            Self::Fedora => "Fedora",
+        }
+    }
+
+    /// Only public images have a slug.
+    pub(in crate::simulator) fn slug(self) -> Option<&'static str> {
+        match self {
+            Self::Ubuntu => Some("ubuntu-24-04-x64"),
+            Self::Debian => Some("debian-13-x64"),
+            Self::Fedora => Some("fedora-42-x64"),
+            Self::Custom => None,
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Ubuntu => "24.04 (LTS) x64",
+            Self::Debian => "13 x64",
+            Self::Fedora => "42 x64",
+            Self::Custom => "own-image",
+        }
+    }
+
+    /// It is unknown what DigitalOcean does for Debian.
+    pub(super) fn has_root_password(self) -> bool {
+        matches!(self, Self::Ubuntu | Self::Debian)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Image {
     pub id: u64,
@@ -42,13 +89,22 @@ impl World {
         &self.images
     }
 
+    pub(in crate::simulator) fn base_image(&self) -> BaseImage {
+        self.base_image
+    }
+
+    #[doc(hidden)]
+    pub fn set_base_image(&mut self, image: BaseImage) {
+        self.base_image = image;
+    }
+
     /// Returns the image of a droplet. The base droplet has a public one, which is not in
     /// [`Self::images`].
     pub fn droplet_image(&self, droplet: &Droplet) -> Image {
         let private = self.images.iter().find(|image| image.id == droplet.image);
         private.cloned().unwrap_or_else(|| Image {
             id: droplet.image,
-            name: "24.04 (LTS) x64".to_owned(),
+            name: self.base_image.name().to_owned(),
             created_at_ms: 0,
             droplet: 0,
             min_disk_gib: 7,

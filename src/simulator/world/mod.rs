@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use certificates::{Certificate, DNS_ZONE, TlsSettings};
-pub use images::{Flaw, Image, SNAPSHOT_GB};
+pub use images::{BaseImage, Flaw, Image, SNAPSHOT_GB};
 pub use invoice::{Charge, PastInvoice};
 
 use super::balancer::Balancer;
@@ -30,7 +30,6 @@ use super::workload::Workload;
 use super::{ApiError, Scenario};
 use crate::io::cloud::{ActionStatus, Usage};
 
-pub const DISTRIBUTION: &str = "Ubuntu";
 /// The tag of the droplets in the Autoscale Pool.
 pub const POOL_TAG: &str = "pool";
 
@@ -105,6 +104,7 @@ pub struct World {
     first_members: Vec<(u64, i64)>,
     /// All tags, with the time of their creation.
     tags: BTreeMap<String, i64>,
+    base_image: BaseImage,
     images: Vec<Image>,
     /// Snapshots that are being taken, with the time of their completion.
     unfinished_images: Vec<(i64, Image)>,
