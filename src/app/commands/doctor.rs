@@ -22,9 +22,9 @@ use crate::app::program::session::Session;
 use crate::app::service::send_test;
 use crate::config::{Origin, Receiver};
 use crate::control::doctor::{
-    AccountPart, CloneIdentity, Diagnosis, Facts, LoginChecks, MissingScopes, Program, Survey,
-    Topic, Unchecked, check_access, check_by_login, check_capacity, check_certificates,
-    check_unneeded_snapshots, diagnose,
+    AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
+    Survey, Topic, Unchecked, check_access, check_by_login, check_capacity, check_certificates,
+    check_unneeded_snapshots, diagnose_with,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -320,10 +320,11 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     )
     .await;
     unchecked.extend(gaps);
+    let key_need = read_key_need(session, &facts).await;
 
     let warnings =
         session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
-    let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
+    let mut found: Vec<Diagnosis> = warnings.chain(diagnose_with(&facts, &key_need)).collect();
     let notices = evaluation.notices_of_load(facts.spec, false);
     found.extend(notices.into_iter().map(Diagnosis::of_notice));
     found.extend(check_capacity(observation, &evaluation.policy));
@@ -337,6 +338,16 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
         diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
     }
     found
+}
+
+/// Only a cluster without SSH keys costs a request.
+async fn read_key_need(session: &Session, facts: &Facts<'_>) -> KeyNeed {
+    match facts.base() {
+        Some(base) if facts.spec.clone.ssh_keys.is_empty() => {
+            KeyNeed::read(&session.client, base, facts.observation.snapshot.as_ref()).await
+        }
+        _ => KeyNeed::Unknown { distribution: None },
+    }
 }
 
 /// Collects the facts about the token, the configuration and this machine.

@@ -15,6 +15,7 @@ mod facts;
 mod findings;
 mod firewalls;
 mod jobs;
+mod key_need;
 mod limits;
 mod load_balancer;
 mod login;
@@ -37,6 +38,7 @@ pub(crate) use capacity::check_capacity;
 pub(crate) use certificates::check_certificates;
 pub(crate) use clones::clone_differences;
 pub use facts::{Facts, Program};
+pub(crate) use key_need::KeyNeed;
 pub(crate) use login::{LoginChecks, check_by_login};
 use serde::Serialize;
 pub(crate) use survey::{Balancer, Survey};
@@ -44,6 +46,7 @@ pub use token::{MissingScopes, SCOPES};
 pub(crate) use unchecked::{AccountPart, Unchecked};
 pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 
+use crate::io::cloud::digitalocean::ImageOrigin;
 use crate::model::cluster::{Droplet, DropletId};
 use crate::model::findings::Level;
 use crate::util::sort::Sort;
@@ -154,6 +157,13 @@ impl Diagnosis {
 
 /// Makes all checks. Returns the most important problems first, and nothing for a healthy cluster.
 pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let image = facts.base().and_then(|base| base.image.as_ref());
+    let distribution = image.and_then(|image| image.distribution.clone());
+    diagnose_with(facts, &KeyNeed::of(ImageOrigin { distribution, is_custom: false }))
+}
+
+/// Like [`diagnose`], with what a request has shown about the image of clones.
+pub(crate) fn diagnose_with(facts: &Facts<'_>, key_need: &KeyNeed) -> Vec<Diagnosis> {
     let mut found = token::check(facts);
     found.extend(clock::check(facts));
     found.extend(findings::check(facts));
@@ -161,7 +171,7 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     found.extend(load_balancer::check(facts));
     found.extend(jobs::check(facts));
     found.extend(sizes::check(facts));
-    found.extend(ssh_keys::check(facts));
+    found.extend(ssh_keys::check(facts, key_need));
     found.extend(clones::check(facts));
     found.extend(limits::check(facts));
     found.extend(targets::check(facts));

@@ -1,12 +1,12 @@
 //! The SSH keys of new droplets.
 
-use super::{Diagnosis, Facts, Topic};
+use super::{Diagnosis, Facts, KeyNeed, Topic};
 use crate::model::findings::Level;
 
-pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+pub fn check(facts: &Facts<'_>, need: &KeyNeed) -> Vec<Diagnosis> {
     let configured = &facts.spec.clone.ssh_keys;
     if configured.is_empty() {
-        return vec![explain_missing(facts)];
+        return vec![explain_missing(facts, need)];
     }
     let Some(known) = &facts.program.ssh_keys else { return Vec::new() };
     let is_known = |key: &&String| {
@@ -15,13 +15,18 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     configured.iter().filter(|key| !is_known(key)).map(|key| explain_unknown(key, facts)).collect()
 }
 
-fn explain_missing(facts: &Facts<'_>) -> Diagnosis {
+fn explain_missing(facts: &Facts<'_>, need: &KeyNeed) -> Diagnosis {
+    let (level, problem) = match need {
+        KeyNeed::Required { .. } => (Level::Error, "new droplets need an SSH key, but have none"),
+        KeyNeed::Optional | KeyNeed::Unknown { .. } => {
+            (Level::Info, "new droplets are created without SSH keys")
+        }
+    };
     Diagnosis::new(
-        Level::Info,
+        level,
         Topic::Configuration,
-        "new droplets are created without SSH keys".to_owned(),
-        "DigitalOcean emails an expired root password for each of them, and `run` and `logs` can \
-         fail there.",
+        problem.to_owned(),
+        &need.consequence(),
         choose_key(facts),
     )
 }

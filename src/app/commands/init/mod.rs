@@ -7,6 +7,7 @@ mod file;
 mod global_balancer;
 mod https;
 mod questions;
+mod ssh_key;
 mod steps;
 mod survey;
 mod text;
@@ -22,6 +23,7 @@ use futures::future::OptionFuture;
 use https::Https;
 use questions::Choices;
 use serde_json::json;
+use ssh_key::CloneKey;
 use tokio_util::sync::CancellationToken;
 pub use undo::undo;
 
@@ -72,6 +74,7 @@ struct SetupPlan {
     proposal: Proposal,
     https: Https,
     survey: Survey,
+    clone_key: CloneKey,
     /// Whether the base droplet is powered off while its snapshot is taken.
     power_off: bool,
     max: usize,
@@ -194,8 +197,8 @@ pub async fn run(
     init.choices.review_snapshot(&mut proposal, &inventory, now, &flags, console)?;
     let survey = Box::pin(init.survey(&proposal, &https)).await?;
 
-    let cluster = init.choose_settings(&proposal, &inventory).await?;
-    let plan = init.plan(proposal, https, survey, &cluster).await?;
+    let (cluster, clone_key) = init.choose_settings(&proposal, &inventory).await?;
+    let plan = init.plan(proposal, https, survey, clone_key, &cluster).await?;
     if global.dry_run {
         return plan.show_requests(console);
     }
@@ -286,12 +289,13 @@ impl<'a> Init<'a> {
         Ok(Exit::Done)
     }
 
-    /// Asks for the maximum and the SSH key. Returns the cluster's part of the configuration.
+    /// Asks for the maximum and the SSH key. Returns the cluster's part of the configuration, and
+    /// the key.
     async fn choose_settings(
         &self,
         proposal: &Proposal,
         inventory: &Inventory,
-    ) -> Result<NewCluster, Failure> {
+    ) -> Result<(NewCluster, CloneKey), Failure> {
         // The token may not read the account.
         let droplet_limit =
             self.client.account().await.ok().and_then(|account| account.droplet_limit);
@@ -302,21 +306,13 @@ impl<'a> Init<'a> {
         )?;
 
         let mut cluster = self.choices.new_cluster(proposal, inventory, max);
-        let keys = match self.client.ssh_keys().await {
-            Ok(keys) => keys,
-            Err(error) => {
-                let text =
-                    format!("cannot list your SSH keys, so set `clone.ssh_keys` yourself. {error}");
-                self.console.warn(&safe(&text, self.console.style));
-                Vec::new()
-            }
-        };
-        cluster.ssh_key = self.choices.ssh_key(&keys, self.console)?;
+        let clone_key = self.choose_ssh_key(proposal).await?;
+        cluster.ssh_key = clone_key.id();
         warn_about_clones(&proposal.base, &cluster, self.console);
 
         // A mistake must be found before anything is created.
         NewFile::new(&self.path, &cluster, &self.existing)?;
-        Ok(cluster)
+        Ok((cluster, clone_key))
     }
 
     async fn plan(
@@ -324,6 +320,7 @@ impl<'a> Init<'a> {
         proposal: Proposal,
         https: Https,
         survey: Survey,
+        clone_key: CloneKey,
         cluster: &NewCluster,
     ) -> Result<SetupPlan, Failure> {
         Ok(SetupPlan {
@@ -336,6 +333,7 @@ impl<'a> Init<'a> {
             proposal,
             https,
             survey,
+            clone_key,
         })
     }
 
@@ -527,12 +525,6 @@ fn warn_about_clones(base: &Droplet, cluster: &NewCluster, console: Console) {
         clone_differences(base, |tag| *tag == cluster.tag)
     {
         console.warn(&safe(&format!("{problem}. {consequence} {solution}"), console.style));
-    }
-    if cluster.ssh_key.is_none() {
-        console.warn(
-            "without `clone.ssh_keys`, clones get an expired root password, and `run` and `logs` \
-             can fail there",
-        );
     }
 }
 

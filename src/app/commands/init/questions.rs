@@ -2,6 +2,7 @@
 //! else is proposed.
 
 use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -15,7 +16,6 @@ use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::control::setup::{
     Candidate, Ceiling, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose,
 };
-use crate::io::cloud::SshKey;
 use crate::model::cluster::{Image, owning_cluster, plural};
 use crate::model::policy::Policy;
 use crate::util::suggest::nearest;
@@ -147,27 +147,6 @@ impl Choices {
 
     pub fn can_ask(&self, console: Console) -> bool {
         console.can_ask && !self.args.yes
-    }
-
-    /// Returns the ID of the key for new droplets. It gives access to all of them, so only a person
-    /// can choose between several.
-    pub fn ssh_key(&self, keys: &[SshKey], console: Console) -> Result<Option<String>, Failure> {
-        if let [only] = keys {
-            return Ok(Some(only.id.to_string()));
-        }
-        if keys.is_empty() || !self.can_ask(console) {
-            return Ok(None);
-        }
-
-        console.note("Which SSH key may log in to new droplets as root?");
-        console.note("  0) none");
-        for (number, key) in (1..).zip(keys) {
-            console.note(&safe(&format!("  {number}) {}", key.name), console.style));
-        }
-        match ask_number("Number", 0, 0..=keys.len(), console)? {
-            0 => Ok(None),
-            number => Ok(keys.get(number - 1).map(|key| key.id.to_string())),
-        }
     }
 
     /// Proposes a fresh snapshot instead of an old one. Where it cannot ask, it only warns.
@@ -383,14 +362,32 @@ pub fn ask_yes(question: &str, console: Console) -> Result<bool, Failure> {
 }
 
 /// Asks until the answer is a number in the range.
-fn ask_number(
+pub fn ask_number(
     question: &str,
     default: usize,
-    range: std::ops::RangeInclusive<usize>,
+    range: RangeInclusive<usize>,
+    console: Console,
+) -> Result<usize, Failure> {
+    ask_until_in_range(question, &default.to_string(), range, console)
+}
+
+/// Like [`ask_number`], but shows the range, and asks again after an empty answer.
+pub fn ask_number_without_default(
+    question: &str,
+    range: RangeInclusive<usize>,
+    console: Console,
+) -> Result<usize, Failure> {
+    ask_until_in_range(question, &format!("{}-{}", range.start(), range.end()), range, console)
+}
+
+fn ask_until_in_range(
+    question: &str,
+    default: &str,
+    range: RangeInclusive<usize>,
     console: Console,
 ) -> Result<usize, Failure> {
     loop {
-        let answer = console.ask(&safe(question, console.style), &default.to_string())?;
+        let answer = console.ask(&safe(question, console.style), default)?;
         match answer.parse() {
             Ok(number) if range.contains(&number) => return Ok(number),
             _ => {

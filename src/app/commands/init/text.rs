@@ -196,6 +196,7 @@ impl SetupPlan {
         if !self.survey.report.findings.is_empty() {
             next.push(format!("First fix what the survey found: {REMEDIES_PAGE}"));
         }
+        next.extend(self.clone_key.next_step());
         if !self.has_agent {
             next.push(self.agent_warning());
         }
@@ -251,7 +252,9 @@ impl SetupPlan {
         let mut done = Vec::from_iter(self.certificate_step());
         done.extend(self.steps().iter().map(SetupStep::describe));
         let next = self.next_steps(cluster, built, flags);
-        let is_ready = built.is_healthy && self.survey.report.findings.is_empty();
+        let is_ready = built.is_healthy
+            && self.survey.report.findings.is_empty()
+            && !self.clone_key.prevents_clones();
         let state = if is_ready { "ready" } else { "set up" };
         let msg = format!("The cluster {} is {state}", cluster.name);
 

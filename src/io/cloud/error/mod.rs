@@ -182,6 +182,10 @@ impl CloudError {
                 "Set `fallback_sizes` in the configuration to try others"
             }
             CloudErrorKind::Rejected if self.status == Some(403) => ASK_SUPPORT,
+            CloudErrorKind::Rejected if self.reason() == Reason::NoRootPassword => {
+                "Set `clone.ssh_keys = [\"ID\"]` for the cluster, with an ID from `doctl compute \
+                 ssh-key list`"
+            }
             CloudErrorKind::Rejected => {
                 "If the message names a setting, correct it in the configuration"
             }

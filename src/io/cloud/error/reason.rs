@@ -26,6 +26,7 @@ pub(crate) enum Reason {
     RateLimit,
     Quota,
     Permission,
+    NoRootPassword,
     Other,
 }
 
@@ -40,6 +41,9 @@ impl Reason {
         let padded = format!(" {words} ");
         let says =
             |phrases: &[&str]| phrases.iter().any(|phrase| padded.contains(&format!(" {phrase} ")));
+        if says(&["not use root passwords"]) {
+            return Self::NoRootPassword;
+        }
         if says(&["scope", "scopes", "required permission"]) {
             return Self::Permission;
         }

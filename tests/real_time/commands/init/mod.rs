@@ -1,6 +1,7 @@
 //! `dropscale init` with the simulated API.
 
 mod https;
+mod ssh_key;
 
 use std::fs;
 use std::io::{Read, Write};
