@@ -157,7 +157,7 @@ fn each_broken_setting_of_the_account_is_named_with_its_solution() {
             "load_balancer = { health_port = 8080 }",
             1,
             "droplets fail the health check",
-            "curl -i --http1.0 -H Host: http://198.19.",
+            "-H Host:198.19.",
         ),
         (
             "load_balancer = { tag = 'lb' }",
@@ -335,7 +335,10 @@ fn an_unhealthy_base_droplet_is_not_to_be_replaced() {
     clock.advance(Duration::from_secs(16));
     let (_, found) = doctor(&api, SOUND);
     let solution = found[0]["solution"].as_str().unwrap();
-    assert!(solution.ends_with("for HTTP with a 2xx status"), "{solution}");
+    assert!(
+        solution.contains("your cloud firewalls") && !solution.contains("replace"),
+        "{solution}"
+    );
 }
 
 #[test]

@@ -32,11 +32,6 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     faults.iter().map(|fault| fault.explain(facts)).collect()
 }
 
-/// Returns the page of a load balancer in the control panel.
-fn page(balancer: &LoadBalancer) -> String {
-    format!("https://cloud.digitalocean.com/networking/load_balancers/{}", balancer.id)
-}
-
 fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerFault> {
     let base = &facts.observation.base_member()?.droplet;
     let clone = &facts.spec.clone;
@@ -73,13 +68,13 @@ fn check_membership(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<Balanc
     if !facts.observation.members.is_empty()
         && let Some(tag) = foreign_tag(facts)
     {
-        return Some(BalancerFault::OtherTag { name, tag: tag.clone(), settings: page(balancer) });
+        return Some(BalancerFault::OtherTag { name, tag: tag.clone(), settings: balancer.page() });
     }
 
     let max = facts.max();
     if balancer.membership == Membership::ById && max > MAX_MEMBERS_BY_ID {
         let tag = facts.spec.tag.clone();
-        return Some(BalancerFault::ListsTooFew { name, max, tag, settings: page(balancer) });
+        return Some(BalancerFault::ListsTooFew { name, max, tag, settings: balancer.page() });
     }
     None
 }

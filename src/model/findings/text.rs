@@ -5,7 +5,7 @@ use std::mem::discriminant;
 
 use super::{Finding, FindingKind, Level};
 use crate::model::cluster::{
-    StuckDrain, dollars, format_duration, format_time_left, plural, short_list,
+    LoadBalancer, StuckDrain, dollars, format_duration, format_time_left, plural, short_list,
 };
 use crate::util::advice;
 
@@ -318,7 +318,10 @@ impl FindingGroup<'_> {
         match (&finding.kind, &finding.command) {
             (FindingKind::NoMetrics { .. }, _) => self.with_command(&solution),
             (FindingKind::Unhealthy | FindingKind::MassFailure(_), Some(check)) => {
-                format!("{solution}. `{check}` must succeed, for HTTP with a 2xx status")
+                format!(
+                    "{solution}. `{check}` must succeed, for HTTP with a 2xx status. {}",
+                    LoadBalancer::FIREWALL_ADVICE
+                )
             }
             _ => solution,
         }

@@ -85,7 +85,7 @@ fn a_base_droplet_that_cannot_return_fails_its_step_but_not_the_release() {
         let site = Site::new(1, "");
         site.configure("health = '1s'\n");
         site.run("detach base --yes", 0);
-        let mut terminal = site.watch("deploy --retire-base --yes", 250);
+        let mut terminal = site.watch("deploy --retire-base --yes", 350);
         terminal.expect("✓ Snapshot");
         let base = site.api.id("base");
         site.api.world.with(|world| {

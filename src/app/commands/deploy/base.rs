@@ -2,7 +2,7 @@
 //! it, but a person has to look after it.
 
 use crate::app::program::screen::StepEnd;
-use crate::model::cluster::{Health, Observation};
+use crate::model::cluster::{Health, LoadBalancer, Observation};
 
 /// A base droplet that is not known to serve again.
 pub struct MissingBase {
@@ -46,7 +46,9 @@ impl MissingBase {
             Health::Unhealthy => failed(
                 format!("{name} fails the health check"),
                 format!(
-                    "It gets requests as soon as it passes. To see why it fails, run `{check}`"
+                    "It gets requests as soon as it passes. To see why it fails, run `{check}`, \
+                     which must succeed. {}",
+                    LoadBalancer::FIREWALL_ADVICE
                 ),
             ),
             Health::Unknown => Some(Self {

@@ -141,8 +141,9 @@ impl SetupPlan {
         let command = balancer.health_check_command_among(base, self.proposal.others.iter());
         format!(
             "{} is not reported as healthy. It gets requests only if `{command}` shows a 2xx \
-             status",
-            base.name
+             status. {}",
+            base.name,
+            LoadBalancer::FIREWALL_ADVICE
         )
     }
 

@@ -48,6 +48,22 @@ impl HealthCheck {
         let path = if self.protocol == "tcp" { "" } else { &self.path };
         format!("{}://{host}:{}{path}", self.protocol, self.port)
     }
+
+    fn curl_command(&self, address: &str) -> String {
+        let uses_tls = self.protocol == "https";
+        let url = self.url(address);
+        let host_header = format!("Host:{address}");
+
+        // The certificate is not for this address.
+        let flags = if uses_tls { "-gik" } else { "-gi" };
+        let mut words = vec!["curl", "-q", flags, "-m", "5", "--noproxy", address];
+        // For another port than the usual one, curl would add it to the header.
+        if self.port != if uses_tls { 443 } else { 80 } {
+            words.extend(["-H", &host_header]);
+        }
+        words.push(&url);
+        shell_words::join(words)
+    }
 }
 
 /// The result of the load balancer's health check of a droplet.
@@ -93,6 +109,10 @@ pub struct LoadBalancer {
 }
 
 impl LoadBalancer {
+    /// Follows the command of a health check, which runs on the droplet and so passes no firewall.
+    pub(crate) const FIREWALL_ADVICE: &str =
+        "If it does, check that ufw and your cloud firewalls admit the load balancer to that port";
+
     /// An active load balancer without droplets, for tests.
     #[doc(hidden)]
     pub fn example(membership: Membership) -> Self {
@@ -114,7 +134,8 @@ impl LoadBalancer {
     }
 
     /// Returns the command that makes its health check on a droplet. The check arrives on the
-    /// private address and without a `Host` header, which only HTTP/1.0 allows.
+    /// private address and without a domain. The request is that of `assets/survey.sh`, so that
+    /// both get the same answer.
     pub fn health_check_command(&self, droplet: &Droplet) -> String {
         self.health_check_command_among(droplet, std::iter::empty())
     }
@@ -127,18 +148,14 @@ impl LoadBalancer {
     ) -> String {
         let private = droplet.addresses.iter().find(|address| !address.public);
         let address = private.map_or("PRIVATE_IP", |address| &address.ip);
-        let curl = |flags: &str, url: &str| {
-            format!("curl {flags} --http1.0 -H Host: {}", shell_words::quote(url))
-        };
 
         let command = match self.health_check.as_deref() {
             Some(check) if check.protocol == "tcp" => {
                 format!("nc -vz {} {}", shell_words::quote(address), check.port)
             }
-            // The certificate is not for this address, and ALPN may not offer HTTP/1.0.
-            Some(check) if check.protocol == "https" => curl("-ik --no-alpn", &check.url(address)),
-            Some(check) => curl("-i", &check.url(address)),
-            None => curl("-i", &format!("http://{address}/")),
+            Some(check) => check.curl_command(address),
+            None => HealthCheck { protocol: "http".to_owned(), port: 80, path: "/".to_owned() }
+                .curl_command(address),
         };
         advice::command(["run", "--on", &droplet.argument_among(droplets), "--", &command])
     }
@@ -147,6 +164,11 @@ impl LoadBalancer {
     /// droplets.
     pub(crate) fn is_global(&self) -> bool {
         self.region.is_empty()
+    }
+
+    /// Returns its page in the control panel.
+    pub(crate) fn page(&self) -> String {
+        format!("https://cloud.digitalocean.com/networking/load_balancers/{}", self.id)
     }
 
     pub fn has(&self, id: DropletId) -> bool {

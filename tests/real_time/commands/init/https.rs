@@ -284,6 +284,7 @@ fn the_move_is_not_advised_while_the_droplet_is_unhealthy() {
         assert_eq!((code, &document["msg"]), (0, &json!("The cluster web is set up")), "{err}");
         let next = document["next"].to_string();
         assert!(next.contains("Leave your DNS") && !next.contains("A record"), "{next}");
+        assert!(next.contains("ufw and your cloud firewalls"), "{next}");
     }
 }
 
