@@ -270,7 +270,7 @@ fn each_missing_scope_is_named() {
             &Api::of(&scenario),
             SOUND,
             4,
-            &format!("the token lacks the scope {missing}"),
+            &format!("lacks the scope {missing}"),
             "tokens/new",
         );
     }

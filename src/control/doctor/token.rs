@@ -25,8 +25,7 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 
     let can_change_droplets = !missing.contains(&"droplet:update");
     if can_change_droplets && missing.contains(&"image:create") {
-        let consequence =
-            "`dropscale deploy` cannot take a snapshot, and only releases existing ones.";
+        let consequence = "Without it, `dropscale deploy` cannot take a snapshot, and only releases existing ones.";
         found.push(Diagnosis {
             level: Level::Info,
             consequence: consequence.to_owned(),
@@ -55,8 +54,13 @@ impl MissingScopes {
         let consequence = if missing.iter().any(|scope| scope.ends_with(":read")) {
             "dropscale cannot read everything that it needs."
         } else {
-            "Scaling will fail."
+            "DigitalOcean denied a test request, so scaling will probably fail."
         };
+
+        // A scope for changes is tried on a resource that does not exist, and DigitalOcean may
+        // deny that for another reason.
+        let is_certain = missing.iter().all(|scope| scope.ends_with(":read"));
+        let lacks = if is_certain { "lacks" } else { "probably lacks" };
 
         let mut scopes = vec![SCOPES, "image:create"];
         for &scope in missing {
@@ -68,7 +72,7 @@ impl MissingScopes {
         Diagnosis::new(
             Level::Error,
             Topic::Token,
-            format!("the token lacks the {noun} {}", missing.join(", ")),
+            format!("the token {lacks} the {noun} {}", missing.join(", ")),
             consequence,
             format!(
                 "Create a token at https://cloud.digitalocean.com/account/api/tokens/new with the \

@@ -60,8 +60,8 @@ impl From<CertificateError> for Failure {
             CertificateError::Cloud(cause)
                 if matches!(cause.kind, CloudErrorKind::MissingScope { .. }) =>
             {
-                let scopes =
-                    "HTTPS needs certificate:read, and certificate:create to order a certificate";
+                let scopes = "HTTPS needs certificate:read. Ordering a certificate needs \
+                              certificate:create, and may need domain:read and domain:update";
                 return Self::new(Exit::Unauthorized, format!("{error}. {scopes}"));
             }
             CertificateError::Cloud(cause) => return cause.clone().into(),

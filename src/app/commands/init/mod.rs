@@ -7,6 +7,7 @@ mod file;
 mod global_balancer;
 mod https;
 mod questions;
+mod scopes;
 mod ssh_key;
 mod steps;
 mod survey;
@@ -39,7 +40,7 @@ use crate::app::program::settle::settle;
 use crate::app::program::signals::Signals;
 use crate::app::program::token_expiry::{advise_renewal, warn_of_expiry};
 use crate::config::{self, Config, Environment, Flags, NewCluster, Token, example_file};
-use crate::control::doctor::{Diagnosis, MissingScopes, SCOPES, Survey, clone_differences};
+use crate::control::doctor::{Diagnosis, Survey, clone_differences};
 use crate::control::setup::{
     Ceiling, Cluster, ClusterBuilder, Configured, Inventory, Proposal, ProposalError, SetupError,
     SetupStep, Wanted, WantedCertificate, obtain_certificate,
@@ -345,7 +346,7 @@ impl<'a> Init<'a> {
         }
         plan.confirm(self.args.yes, self.console)?;
         if !steps.is_empty() {
-            check_scopes(&self.client, &steps).await?;
+            self.check_scopes(&steps).await?;
         }
         Ok(())
     }
@@ -437,27 +438,6 @@ fn check_power(base: &Droplet) -> Result<(), Failure> {
         "{name} is {status}. Power it on first: `doctl compute droplet-action power-on {id}`"
     );
     Err(Failure::new(Exit::Refused, text))
-}
-
-/// Fails before anything is created if the token lacks a scope for a step, or for scaling the
-/// cluster afterwards.
-async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Failure> {
-    let check = client.check_write_scopes().await;
-    if let Some(refusal) = check.refusal {
-        let exit = if refusal.is_unauthorized() { Exit::Unauthorized } else { Exit::Failed };
-        let Diagnosis { problem, solution, .. } = Diagnosis::of_refused_change(&refusal);
-        return Err(Failure::new(exit, format!("{problem}. {solution}")));
-    }
-
-    let mut missing = check.missing;
-    missing.retain(|scope| {
-        SCOPES.contains(scope) || steps.iter().any(|step| step.scope() == Some(scope))
-    });
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let Diagnosis { problem, solution, .. } = MissingScopes(missing).explain();
-    Err(Failure::new(Exit::Unauthorized, format!("{problem}. {solution}")))
 }
 
 /// Creates what is missing. With `power_off`, a signal stops the work instead of ending the

@@ -64,8 +64,6 @@ impl Client {
             ApiRequest::tag_droplet(NO_TAG, NO_DROPLET),
             ApiRequest::delete_tag(NO_TAG),
             ApiRequest::attach(&no_balancer, &[NO_DROPLET]),
-            // This also reports `image:create` if only `droplet:update` is missing. That does no
-            // harm, because `init` then needs a new token with both.
             ApiRequest::take_snapshot(NO_DROPLET, "scope-check"),
             ApiRequest::post(&["load_balancers"], "load_balancer:create", new_balancer),
         ];
@@ -78,9 +76,11 @@ impl Client {
     /// A request is also denied if its prerequisite is missing. Then the denial does not prove
     /// that its own scope is missing.
     fn forget_unproven_scopes(check: &mut ScopeCheck) {
-        for (scope, prerequisite) in
-            [("droplet:create", "image:read"), ("tag:create", "droplet:update")]
-        {
+        for (scope, prerequisite) in [
+            ("droplet:create", "image:read"),
+            ("tag:create", "droplet:update"),
+            ("image:create", "droplet:update"),
+        ] {
             if check.missing.contains(&prerequisite) {
                 check.missing.retain(|found| *found != scope);
             }

@@ -133,6 +133,22 @@ impl CloudError {
             && self.reason() != Reason::Standard
     }
 
+    /// Returns the scopes that a denied request can need besides its own. DigitalOcean's answer is
+    /// the same whichever of them is missing.
+    fn further_scopes(&self) -> &'static [&'static str] {
+        let CloudErrorKind::MissingScope { scope } = self.kind else { return &[] };
+        match scope {
+            "certificate:create" => &["domain:read", "domain:update"],
+            "droplet:create" => &["image:read", "ssh_key:read", "tag:create", "vpc:read"],
+            "image:create" => &["droplet:update"],
+            "snapshot:delete" => &["image:delete"],
+            "tag:create" | "tag:delete" if self.request.ends_with("/resources") => {
+                &["droplet:update"]
+            }
+            _ => &[],
+        }
+    }
+
     /// Returns the class that decides how long operations back off.
     pub fn failure_class(&self) -> FailureClass {
         match self.kind {
@@ -164,6 +180,9 @@ impl CloudError {
         let advice = match &self.kind {
             CloudErrorKind::RateLimited { retry_after: Some(wait) } => {
                 return format!("Try again in {}s", seconds_left(*wait));
+            }
+            CloudErrorKind::MissingScope { .. } if !self.further_scopes().is_empty() => {
+                "Create a token that has all of them (docs/setup.md lists the scopes)"
             }
             CloudErrorKind::MissingScope { .. } => {
                 "Create a token that has it (docs/setup.md lists the scopes)"
@@ -218,7 +237,8 @@ impl fmt::Display for CloudError {
                 f.write_str("The response is a login page, not from DigitalOcean")
             }
             CloudErrorKind::MissingScope { scope } => {
-                write!(f, "The token lacks the scope {scope}")
+                write!(f, "The token lacks the scope {scope}")?;
+                self.further_scopes().iter().try_for_each(|other| write!(f, " or {other}"))
             }
             CloudErrorKind::NotFound => write!(f, "DigitalOcean found nothing for {request}"),
             CloudErrorKind::AccountLimit => write!(f, "An account limit is reached: {message}"),

@@ -226,7 +226,7 @@ fn a_wrong_domain_or_certificate_changes_nothing() {
 fn a_missing_scope_costs_nothing() {
     for (more, expected, message) in [
         ("", 4, "lacks the scope certificate:read"),
-        ("certificate:read", 4, "lacks the scope certificate:create"),
+        ("certificate:read", 4, "scope certificate:create or domain:read or domain:update"),
         ("certificate:read certificate:create", 1, "example.org is not managed by DigitalOcean"),
     ] {
         let scopes =

@@ -11,9 +11,10 @@ use std::process::{Command, Output};
 
 use dropscale::cluster::Metric;
 use dropscale::config::parse_str;
-use dropscale::simulator::Scenario;
+use dropscale::simulator::{ApiError, ApiFault, Scenario};
 use serde_json::{Value, json};
 
+use crate::commands::type_into;
 use crate::launcher;
 use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::Api;
@@ -201,6 +202,40 @@ fn a_token_without_the_scopes_for_a_step_is_refused_before_anything_changes() {
     );
     let (code, _, err) = home.run(&api, &["init", "--yes"]);
     assert_eq!(code, 0, "{err}");
+}
+
+#[test]
+fn a_terminal_can_overrule_the_test_of_a_scope() {
+    let api = account(PLAIN);
+    // The token is complete, but a request about a droplet that does not exist is denied.
+    api.world.with(|world| {
+        world.inject(|call| match call.method {
+            "DELETE" if call.path.starts_with("/v2/droplets/") => {
+                ApiFault::Error(ApiError::missing_scope())
+            }
+            _ => ApiFault::None,
+        });
+    });
+    let home = Home::new();
+    let (code, _, err) = home.run(&api, &["init", "--yes"]);
+    assert!(code == 4 && err.contains("probably lacks the scope droplet:delete"), "{err}");
+
+    let init = home.command(&api, &["init", "--port=80", "--max=2"]);
+    let (code, shown) = type_into(&init, "\ny\n\n");
+    assert!(code == 4 && shown.contains("Continue anyway? [y/N]"), "{shown}");
+    assert!(api.world.with(|world| world.balancers().is_empty()));
+
+    assert!(on_terminal(&init, "\ny\ny\n").contains("The cluster web is ready"));
+}
+
+#[test]
+fn a_denied_snapshot_does_not_blame_a_scope_that_the_token_has() {
+    let mut scopes: Vec<&str> = dropscale::doctor::SCOPES.split_whitespace().collect();
+    scopes.retain(|scope| *scope != "droplet:update");
+    scopes.extend(["image:create", "load_balancer:create"]);
+    let api = account(&format!("{PLAIN}\naccount.scopes = {scopes:?}"));
+    let (code, _, err) = Home::new().run(&api, &["init", "--yes"]);
+    assert!(code == 4 && err.contains("lacks the scope droplet:update. Create"), "{err}");
 }
 
 #[test]
