@@ -16,11 +16,18 @@ use crate::io::cloud::{
 use crate::model::cluster::{elapsed, format_duration};
 use crate::util::suggest::did_you_mean;
 
-const ISSUE_TIMEOUT: Duration = Duration::from_secs(600);
+/// DigitalOcean retries an order three times, 20 minutes apart.
+const ISSUE_TIMEOUT: Duration = Duration::from_secs(65 * 60);
+/// After this time, the first attempt has probably failed.
+const USUAL_ISSUE_TIME: Duration = Duration::from_secs(180);
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+const LATE_REPORT_INTERVAL: Duration = Duration::from_secs(300);
 
 const UPLOAD_ADVICE: &str = "If your DNS is elsewhere, upload a certificate in the control panel \
                              under Settings > Security, and pass --certificate NAME";
+
+const LATE_ADVICE: &str = "DigitalOcean retries every 20 minutes. Check that the domain uses its \
+                           name servers. You can stop, and continue later with the same command";
 
 pub(crate) type WantedCertificate = Wanted<AccountCertificate, NewCertificate>;
 
@@ -58,8 +65,9 @@ pub(crate) enum CertificateError {
     )]
     Failed { name: String, id: String },
     #[error(
-        "the certificate {0:?} is still pending, so no load balancer was created. Check that the \
-         domain uses DigitalOcean's name servers, and run the same command again to continue"
+        "the certificate {0:?} is still pending after an hour, so no load balancer was created. \
+         Check that the domain uses DigitalOcean's name servers, and run the same command again \
+         to continue"
     )]
     Pending(String),
 }
@@ -215,11 +223,15 @@ async fn wait_until_issued(
         }
         if waited >= next_report {
             let left = format_duration(ISSUE_TIMEOUT.saturating_sub(waited));
-            report(&format!(
-                "Waiting up to {left} for Let's Encrypt to issue {}",
-                certificate.name
-            ));
-            next_report = waited + REPORT_INTERVAL;
+            let waiting =
+                format!("Waiting up to {left} for Let's Encrypt to issue {}", certificate.name);
+            if waited < USUAL_ISSUE_TIME {
+                report(&waiting);
+                next_report = waited + REPORT_INTERVAL;
+            } else {
+                report(&format!("{waiting}. {LATE_ADVICE}"));
+                next_report = waited + LATE_REPORT_INTERVAL;
+            }
         }
         delays.wait().await;
     }

@@ -1,6 +1,7 @@
 //! `init --domain` and `init --certificate`.
 
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -246,7 +247,7 @@ fn a_certificate_that_is_not_issued_costs_nothing_and_is_not_ordered_again() {
     for (state, message) in
         [("error", "doctl compute certificate delete"), ("pending", "is still pending")]
     {
-        let api = hurried("/certificates/", Duration::from_secs(300));
+        let api = hurried("/certificates/", Duration::from_secs(1500));
         let server = rewritten(&api, move |_, body| {
             for certificate in items(body, "certificates") {
                 certificate["state"] = json!(state);
@@ -259,6 +260,20 @@ fn a_certificate_that_is_not_issued_costs_nothing_and_is_not_ordered_again() {
         assert_eq!(api.world.with(|world| world.certificates().len()), 1);
         assert_nothing_is_billed(&api);
     }
+}
+
+#[test]
+fn a_certificate_that_is_issued_at_the_last_attempt_is_waited_for() {
+    let api = hurried("/certificates/", Duration::from_secs(1200));
+    let reads = AtomicU32::new(0);
+    let server = rewritten(&api, move |path, body| {
+        if path.starts_with("certificates/") && reads.fetch_add(1, Ordering::Relaxed) < 3 {
+            body["certificate"]["state"] = json!("pending");
+        }
+    });
+    let (code, _, err) = Home::new().run(&api, &with(&["--api-url", &server.address]));
+    assert!(code == 0 && err.contains("retries every 20 minutes"), "{err}");
+    assert_has_https(&api);
 }
 
 #[test]
