@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::Init;
+use super::existing_balancer::STAYS;
 use crate::app::program::console::safe;
 use crate::app::program::exit::{Exit, Failure};
 use crate::control::setup::{
@@ -200,17 +201,24 @@ impl Init<'_> {
     }
 
     /// Finds the certificate that a load balancer has, for example from an interrupted run.
-    async fn existing_https(&self, balancer: &LoadBalancer, domains: Vec<String>) -> Https {
+    pub(super) async fn existing_https(
+        &self,
+        balancer: &LoadBalancer,
+        domains: Vec<String>,
+    ) -> Https {
         let name = &balancer.name;
-        for id in self.client.balancer_details(&balancer.id).certificate_ids {
-            match self.client.account_certificate(&id).await {
+        let certificate_ids = self.client.balancer_details(&balancer.id).certificate_ids;
+        for id in &certificate_ids {
+            match self.client.account_certificate(id).await {
                 Ok(certificate) if self.is_wanted(&certificate, &domains) => {
                     return Https::with(certificate, domains);
                 }
                 Ok(_) => {}
                 Err(error) => {
                     self.note_unchecked(&format!(
-                        "the certificate of {name}, which stays as it is. {error}"
+                        "the certificate of {name}. {error}. {STAYS}, so compare it with your \
+                         domains at {}/settings",
+                        balancer.page()
                     ));
                     return Https { domains, certificate: None };
                 }
@@ -222,10 +230,15 @@ impl Init<'_> {
                 Some(certificate) => format!("{certificate:?} for your domains"),
                 None => format!("for {}", domains.join(" and ")),
             };
+            let change = if certificate_ids.is_empty() {
+                "add an HTTPS rule with"
+            } else {
+                "give its HTTPS rule"
+            };
             self.warn(&format!(
-                "{name} has no valid certificate {wanted}, and `init` changes no existing load \
-                 balancer. Either {ADD_BY_HAND}, or create another one with --load-balancer and a \
-                 new name"
+                "{name} has no valid certificate {wanted}, and {STAYS}. At {}/settings, {change} a \
+                 certificate for all names of your site, with automatic DNS records off",
+                balancer.page()
             ));
         }
         Https { domains, certificate: None }
@@ -244,7 +257,7 @@ impl Init<'_> {
     }
 }
 
-fn distinct(domains: &[String]) -> Vec<String> {
+pub fn distinct(domains: &[String]) -> Vec<String> {
     let mut distinct = Vec::new();
     for domain in domains {
         if !distinct.contains(domain) {

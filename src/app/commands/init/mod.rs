@@ -3,6 +3,7 @@
 //! what cannot be read from the account, and `file` writes.
 
 mod args;
+mod existing_balancer;
 mod file;
 mod global_balancer;
 mod https;
@@ -183,6 +184,7 @@ pub async fn run(
     let (inventory, global_balancers) = Inventory::read_with_global(&init.cloud).await?;
     let proposed = init.choices.propose(&inventory, &configured(&init.existing), console)?;
     let Some(mut proposal) = proposed else {
+        init.review_configured_balancers(&inventory).await;
         return init.show_configured();
     };
     global_balancer::check(&global_balancers, &proposal, &inventory, args, console)?;
@@ -191,6 +193,9 @@ pub async fn run(
     }
     check_power(&proposal.base)?;
 
+    if let Wanted::Found(balancer) = &proposal.load_balancer {
+        init.review_http_flags(balancer).await;
+    }
     init.choices.ask_port(&mut proposal, console)?;
     let https = init.choose_https(&proposal).await?;
     let now = init.client.clock().now();
@@ -272,13 +277,6 @@ impl<'a> Init<'a> {
     }
 
     fn show_configured(&self) -> Result<Exit, Failure> {
-        if self.args.asks_for_https() {
-            self.warn(&format!(
-                "`init` changes no existing load balancer. If yours lacks HTTPS, {}",
-                https::ADD_BY_HAND
-            ));
-        }
-
         let names: Vec<&str> =
             self.existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
         let clusters = format!("{} already configures {}", self.path.display(), names.join(", "));

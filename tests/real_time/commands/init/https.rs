@@ -283,9 +283,38 @@ fn an_existing_load_balancer_stays_as_it_is() {
     for _ in 0..2 {
         let (code, document, err) = home.run(&api, &SHOP);
         assert!(code == 0 && err.contains("changes no existing load balancer"), "{err}");
+        assert!(err.contains("/settings, add an HTTPS rule"), "{err}");
         assert!(document["certificate"].is_null());
     }
     assert!(api.is_unchanged());
+}
+
+#[test]
+fn a_repeated_run_names_each_flag_that_the_load_balancer_does_not_match() {
+    let api = account(PLAIN);
+    let configured = Home::new();
+    let same = with(&["--health-path", "/up", "--port", "80"]);
+    assert_eq!(configured.run(&api, &same).0, 0);
+
+    let other = with(&["--health-path", "/health", "--port", "81", "--domain", "www.example.com"]);
+    for has_configuration in [true, false] {
+        let run = |arguments: &[&str]| {
+            if has_configuration {
+                configured.run(&api, arguments)
+            } else {
+                Home::new().run(&api, arguments)
+            }
+        };
+        let (code, _, err) = run(&same);
+        assert!(code == 0 && !err.contains("warning"), "{err}");
+
+        let (code, _, err) = run(&other);
+        assert_eq!((code, err.matches("/settings").count()), (0, 3), "{err}");
+        for part in ["still checks /up", "requests to port 80", "give its HTTPS rule"] {
+            assert!(err.contains(part), "{part:?} is missing from\n{err}");
+        }
+    }
+    assert_has_https(&api);
 }
 
 #[test]
