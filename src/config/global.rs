@@ -14,7 +14,7 @@ use super::renamed::{MergedAction, current_value, merged_actions};
 use crate::config::column::Column;
 use crate::config::keymap::{KeyOverride, Keymap};
 use crate::io::cloud::digitalocean::ApiUrl;
-use crate::io::ssh::{AddressChoice, Ssh};
+use crate::io::ssh::{AddressChoice, Ssh, is_user_name};
 use crate::util::suggest::did_you_mean;
 
 const API_URL_VARIABLE: &str = "DIGITALOCEAN_API_URL";
@@ -200,12 +200,6 @@ fn read_ssh(input: &mut Input<'_>) -> Ssh {
     let runtime_folder =
         input.environment.and_then(|environment| environment.variable("XDG_RUNTIME_DIR"));
     Ssh { user, address, runtime_folder: runtime_folder.map(str::to_owned) }
-}
-
-/// Rejects names that `ssh` would take for an option.
-fn is_user_name(text: &str) -> bool {
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_') && text.chars().all(is_valid)
 }
 
 fn column_names() -> Vec<&'static str> {

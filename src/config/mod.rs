@@ -56,6 +56,7 @@ pub use load::{Config, fields};
 pub(crate) use load::{ProgramConfig, load_ignoring_hooks, load_without_cluster};
 pub use moment::Moment;
 pub use new_cluster::NewCluster;
+pub(crate) use new_cluster::{ssh_user_line, with_ssh_user};
 pub(crate) use notify::Subscription;
 pub use notify::{Notify, Receiver, SecretUrl};
 pub use permissions::warn_if_readable;

@@ -7,6 +7,7 @@ use toml::Value;
 
 use crate::model::cluster::format_duration;
 use crate::model::policy::{Policy, Thresholds};
+use crate::util::toml_text::{find_top_entry, normalize};
 
 const HEAD: &str = "\
 # Configuration of dropscale. `dropscale init --print` shows all settings. Do not store the API \
@@ -185,6 +186,25 @@ impl NewCluster {
         };
         format!("{default}{}\n\n{}", text.trim_end(), self.table())
     }
+}
+
+pub(crate) fn ssh_user_line(user: &str) -> String {
+    format!("ssh_user = {}  # The user for shells, commands and logs.\n", Value::from(user))
+}
+
+/// Returns the text of a configuration file with this `ssh_user`. Comments and all other settings
+/// stay.
+pub(crate) fn with_ssh_user(text: &str, user: &str) -> String {
+    let mut text = normalize(text);
+    if let Some(entry) = find_top_entry(&text, "ssh_user") {
+        text.replace_range(entry.value, &Value::from(user).to_string());
+        return text;
+    }
+
+    // The setting must come before the first table.
+    let start = if text.starts_with(HEAD) { HEAD.len() } else { 0 };
+    text.insert_str(start, &ssh_user_line(user));
+    text
 }
 
 /// Quotes a name that is not a bare key.

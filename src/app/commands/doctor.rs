@@ -23,8 +23,8 @@ use crate::app::service::send_test;
 use crate::config::{Origin, Receiver};
 use crate::control::doctor::{
     AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
-    Survey, Topic, Unchecked, check_access, check_by_login, check_capacity, check_certificates,
-    check_unneeded_snapshots, diagnose_with,
+    Survey, SurveyLogin, Topic, Unchecked, UserSource, check_access, check_by_login,
+    check_capacity, check_certificates, check_unneeded_snapshots, diagnose_with,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -59,6 +59,9 @@ pub struct DoctorArgs {
     /// hooks. This only reads
     #[arg(long, conflicts_with_all = ["change", "report"])]
     ssh: bool,
+    /// Like --ssh, and let the survey become root with `sudo -n`, which asks for no password
+    #[arg(long, conflicts_with_all = ["change", "report"])]
+    sudo: bool,
     /// Send a test to the receivers of notifications
     #[arg(long, conflicts_with_all = ["change", "report"])]
     notify: bool,
@@ -86,8 +89,13 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     if args.notify {
         found.extend(send_notifications(observation, session, console).await?);
     }
-    if args.ssh {
-        return Box::pin(log_in_and_report(found, observation, session, console)).await;
+    if args.ssh || args.sudo {
+        let login = SurveyLogin {
+            ssh: &session.config.ssh,
+            may_use_sudo: args.sudo,
+            user_source: UserSource::Setting,
+        };
+        return Box::pin(log_in_and_report(login, found, observation, session, console)).await;
     }
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
@@ -222,6 +230,7 @@ fn report_without_login(
 }
 
 async fn log_in_and_report(
+    login: SurveyLogin<'_>,
     mut found: Vec<Diagnosis>,
     observation: &Observation,
     session: &Session,
@@ -229,16 +238,14 @@ async fn log_in_and_report(
 ) -> Result<Exit, Failure> {
     let logging_in = console.working_on("Logging in for the survey, which takes up to 20s …", None);
     let hooks = session.settings.of(&session.spec().name).hooks;
-    let LoginChecks { diagnoses, surveys } = check_by_login(
-        &session.config.ssh,
-        &session.client,
-        observation,
-        &hooks,
-        session.policy().fast_path,
-    )
-    .await;
+    let LoginChecks { diagnoses, surveys } =
+        check_by_login(login, &session.client, observation, &hooks, session.policy().fast_path)
+            .await;
     drop(logging_in);
-    found.extend(diagnoses);
+    for mut diagnosis in diagnoses {
+        diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
+        found.push(diagnosis);
+    }
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 
     if !console.is_interactive() {

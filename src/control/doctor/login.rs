@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future;
 
-use super::{Balancer, Diagnosis, Survey, Topic};
+use super::{Balancer, Diagnosis, Survey, SurveyLogin, Topic};
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{CloneHooks, HookCommand, HookError};
 use crate::io::live::{ProbeFailure, try_probe};
@@ -22,7 +22,7 @@ pub(crate) struct LoginChecks {
 }
 
 pub(crate) async fn check_by_login(
-    ssh: &Ssh,
+    login: SurveyLogin<'_>,
     client: &Client,
     observation: &Observation,
     hooks: &CloneHooks,
@@ -32,24 +32,24 @@ pub(crate) async fn check_by_login(
         return LoginChecks::default();
     };
     let name = &base.name;
+    let ssh = login.ssh;
 
     // After a failed login, further attempts could get this machine banned.
     let probe = try_probe(ssh, base).await;
     if let Err(ProbeFailure::Login(error)) = &probe {
         let problem = format!("cannot log in to {name}: {error}");
-        let failure = about_base(
-            Level::Warning,
-            problem,
-            "Nothing was checked there.",
-            "Try `dropscale ssh`",
-        );
+        let solution = match login.user_advice(error) {
+            Some(advice) => format!("Try `dropscale ssh`. {advice}"),
+            None => "Try `dropscale ssh`".to_owned(),
+        };
+        let failure = about_base(Level::Warning, problem, "Nothing was checked there.", &solution);
         return LoginChecks { diagnoses: vec![failure], surveys: Vec::new() };
     }
 
     let balancer = observation.load_balancer.as_ref().map_or(Balancer::None, Balancer::Existing);
     let (base_survey, clone_survey, mut failures) = future::join3(
-        Survey::of_base(ssh, client, base, balancer, &[]),
-        survey_oldest_clone(ssh, observation),
+        Survey::of_base(login, client, base, balancer, &[]),
+        survey_oldest_clone(login, observation),
         try_keys(ssh, base, hooks),
     )
     .await;
@@ -79,12 +79,12 @@ fn about_base(level: Level, problem: String, consequence: &str, solution: &str) 
 }
 
 /// The oldest clone has had the most time to collect data.
-async fn survey_oldest_clone(ssh: &Ssh, observation: &Observation) -> Option<Survey> {
+async fn survey_oldest_clone(login: SurveyLogin<'_>, observation: &Observation) -> Option<Survey> {
     let clones = observation.members.iter().filter(|member| member.role == Role::Clone);
     let running =
         clones.map(|clone| &clone.droplet).filter(|clone| clone.status == DropletStatus::Active);
     let oldest = running.min_by_key(|clone| clone.created_at)?;
-    Some(Survey::of_clone(ssh, oldest).await)
+    Some(Survey::of_clone(login, oldest).await)
 }
 
 /// An unrestricted key lets the survey read the service's dispatcher. With a restricted key, the

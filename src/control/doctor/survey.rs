@@ -1,23 +1,14 @@
 //! Runs `assets/survey.sh` on a droplet, and lets `model::survey` judge its output.
 
-use std::future::pending;
-use std::time::Duration;
-
 use jiff::{SignedDuration, Timestamp};
 
-use super::Diagnosis;
+use super::{Diagnosis, SurveyLogin};
 use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::Client;
-use crate::io::ssh::{RemoteCommand, Ssh, SshError, join_for_any_shell};
+use crate::io::ssh::SshError;
 use crate::model::cluster::{Droplet, LoadBalancer};
 use crate::model::findings::Level;
 use crate::model::survey::{Facts, Forwarding, Report, Topic, judge_base, judge_clone};
-
-const SCRIPT: &str = include_str!("../../../assets/survey.sh");
-
-/// The script ends itself, so that nothing stays behind if the connection is lost.
-const LAUNCHER: [&str; 7] = ["timeout", "-s", "KILL", "17", "sh", "-s", "--"];
-const TIME_LIMIT: Duration = Duration::from_secs(18);
 
 /// Older files on a base droplet are no sign of data.
 const RECENT: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -60,7 +51,7 @@ pub(crate) struct Survey {
 
 impl Survey {
     pub async fn of_base(
-        ssh: &Ssh,
+        login: SurveyLogin<'_>,
         client: &Client,
         base: &Droplet,
         balancer: Balancer<'_>,
@@ -72,26 +63,37 @@ impl Survey {
         let mut arguments = script_arguments(base, since, &forwarding.clone().unwrap_or_default());
         // A wildcard cannot be requested, but any name below it can.
         arguments.extend(domains.iter().map(|domain| domain.replace('*', "www")));
-        let facts = match run_script(ssh, base, arguments).await {
-            Ok(facts) => facts,
-            Err(error) => return Self::failed(base, &error),
+        let judge = |facts: &Facts| {
+            let mut report = judge_base(facts, base, forwarding.as_ref());
+            if let Some(reason) = &rules_error {
+                report.add_gap(Topic::Https, reason, "Run this again");
+            }
+            report
         };
-
-        let mut report = judge_base(&facts, base, forwarding.as_ref());
-        if let Some(reason) = rules_error {
-            report.add_gap(Topic::Https, &reason, "Run this again");
-        }
-        Self { droplet: base.clone(), report, facts: Some(facts) }
+        Self::run(login, base, &arguments, judge).await
     }
 
-    pub async fn of_clone(ssh: &Ssh, clone: &Droplet) -> Self {
+    pub async fn of_clone(login: SurveyLogin<'_>, clone: &Droplet) -> Self {
         let arguments = script_arguments(clone, clone.created_at, &Forwarding::default());
-        match run_script(ssh, clone, arguments).await {
-            Ok(facts) => {
-                Self { droplet: clone.clone(), report: judge_clone(&facts), facts: Some(facts) }
-            }
-            Err(error) => Self::failed(clone, &error),
+        Self::run(login, clone, &arguments, judge_clone).await
+    }
+
+    async fn run(
+        login: SurveyLogin<'_>,
+        droplet: &Droplet,
+        arguments: &[String],
+        judge: impl FnOnce(&Facts) -> Report,
+    ) -> Self {
+        let output = match login.run_script(droplet, arguments).await {
+            Ok(output) => output,
+            Err(error) => return Self::failed(login, droplet, &error),
+        };
+
+        let mut report = judge(&output.facts);
+        if let Some(failure) = output.sudo_failure {
+            failure.explain(&login.ssh.user, &mut report);
         }
+        Self { droplet: droplet.clone(), report, facts: Some(output.facts) }
     }
 
     pub fn without_login(droplet: &Droplet, remedy: &str) -> Self {
@@ -133,9 +135,14 @@ impl Survey {
         notes
     }
 
-    fn failed(droplet: &Droplet, error: &SshError) -> Self {
-        let reason = format!("the survey could not run: {error}");
-        Self::skipped(droplet, &reason, "Run this again with a login that may run any command")
+    fn failed(login: SurveyLogin<'_>, droplet: &Droplet, error: &SshError) -> Self {
+        // A message from the droplet may be a whole sentence.
+        let reason =
+            format!("the survey could not run: {}", error.to_string().trim_end_matches('.'));
+        let advice = login.user_advice(error);
+        let remedy =
+            advice.as_deref().unwrap_or("Run this again with a login that may run any command");
+        Self::skipped(droplet, &reason, remedy)
     }
 }
 
@@ -165,28 +172,4 @@ fn script_arguments(droplet: &Droplet, since: Timestamp, forwarding: &Forwarding
         path.to_owned(),
         protocol.to_owned(),
     ]
-}
-
-/// A script that was cut short still has results, which show what it has finished.
-async fn run_script(
-    ssh: &Ssh,
-    droplet: &Droplet,
-    arguments: Vec<String>,
-) -> Result<Facts, SshError> {
-    let mut words = LAUNCHER.map(str::to_owned).to_vec();
-    words.extend(arguments);
-    let command = RemoteCommand {
-        line: join_for_any_shell(&words),
-        input: SCRIPT.as_bytes().into(),
-        limit: TIME_LIMIT,
-    };
-
-    let result = ssh.run_until(droplet, &command, pending()).await;
-    let facts = Facts::parse(result.stdout.lines().iter().map(String::as_str));
-    let has_started = facts.user.is_some();
-    if has_started {
-        return Ok(facts);
-    }
-    let code = result.exit?;
-    Err(SshError::Connection(format!("the script ended with exit code {code}")))
 }

@@ -68,3 +68,21 @@ pub enum SshError {
     #[error("interrupted. If the command has started, it may still be running")]
     Interrupted,
 }
+
+impl SshError {
+    /// Returns the user that a cloud image names when it turns root away, or a placeholder. Its
+    /// forced command prints `Please login as the user "ubuntu" rather than the user "root".`
+    pub(crate) fn requested_user(&self) -> Option<&str> {
+        let Self::Connection(message) = self else { return None };
+        let (_, rest) = message.split_once("Please login as the user \"")?;
+        let (user, _) = rest.split_once('"')?;
+        // cloud-init writes NONE if it has created no user.
+        Some(if is_user_name(user) && user != "NONE" { user } else { "NAME" })
+    }
+}
+
+/// Rejects names that `ssh` would take for an option.
+pub(crate) fn is_user_name(text: &str) -> bool {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_') && text.chars().all(is_valid)
+}

@@ -8,6 +8,8 @@ use super::facts::{Facts, Section};
 
 pub const REMEDIES_PAGE: &str = "docs/preparing.md";
 
+const NEEDS_ROOT: &str = "only root sees all files, jobs and programs";
+
 /// The topics of a survey, in the order in which they are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -134,6 +136,14 @@ impl Report {
         }
     }
 
+    /// Adds to the gap for lack of root why the survey could not become root.
+    pub fn explain_missing_root(&mut self, cause: &str, remedy: &str) {
+        if let Some(gap) = self.gaps.iter_mut().find(|gap| gap.reason == NEEDS_ROOT) {
+            gap.reason = format!("{NEEDS_ROOT}, and {cause}");
+            remedy.clone_into(&mut gap.remedy);
+        }
+    }
+
     /// Ends a topic. It only passes if it was checked completely, and nothing was found.
     pub fn conclude(&mut self, topic: Topic, seen: &str) {
         let has_finding = self.findings.iter().any(|finding| finding.topic == topic);
@@ -146,8 +156,7 @@ impl Report {
     /// Notes a gap unless root has run these sections to their end.
     pub(super) fn require(&mut self, topic: Topic, facts: &Facts, sections: &[Section]) {
         if !facts.is_root() {
-            let reason = "only root sees all files, jobs and programs";
-            self.add_gap(topic, reason, "Set `ssh_user = \"root\"`, and run this again");
+            self.add_gap(topic, NEEDS_ROOT, "Pass --sudo, which lets the survey use `sudo -n`");
             return;
         }
         if let Some(section) = sections.iter().find(|section| !facts.finished.contains(section)) {

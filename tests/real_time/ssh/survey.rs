@@ -1,5 +1,6 @@
 //! How `init` and `doctor` treat a survey. The droplets answer with prepared facts.
 
+use std::fs;
 use std::time::Duration;
 
 use dropscale::simulator::Scenario;
@@ -91,4 +92,99 @@ fn the_doctor_surveys_the_base_droplet_and_one_clone() {
     );
     assert_eq!(fleet.count_connections("base"), 1);
     assert_eq!(fleet.count_connections("web001") + fleet.count_connections("web002"), 1);
+}
+
+/// Lets a droplet treat the login as a user whose sudo runs this script. Each call is recorded.
+fn install_sudo(fleet: &Fleet, droplet: &str, script: &str) {
+    fleet.write_program(&format!("{droplet}/id"), "echo ${USER_ID:-1000}");
+    fleet.write_program(&format!("{droplet}/timeout"), "echo user $(id -u)");
+    fleet.write(&format!("{droplet}/sudo_calls"), "");
+    fleet.write_program(
+        &format!("{droplet}/sudo"),
+        &format!("printf '%s\\n' $1 >> ~/sudo_calls; {script}"),
+    );
+}
+
+fn sudo_calls(fleet: &Fleet, droplet: &str) -> String {
+    fs::read_to_string(fleet.path(&format!("{droplet}/sudo_calls"))).unwrap()
+}
+
+const PERMITTING_SUDO: &str = "shift; USER_ID=0 exec \"$@\"";
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn sudo_only_runs_with_its_flag_and_never_for_root() {
+    let fleet = unprepared_droplet();
+    install_sudo(&fleet, "web-1", PERMITTING_SUDO);
+    let (code, _, err) = fleet.run(&["init", "--ssh", "--dry-run"]);
+    assert!(code == 0 && err.contains("Pass --sudo"), "{err}");
+    assert_eq!(sudo_calls(&fleet, "web-1"), "");
+
+    for user_id in [1000, 0] {
+        fleet.write_program("web-1/id", &format!("echo ${{USER_ID:-{user_id}}}"));
+        let (code, _, err) = fleet.run(&["init", "--sudo", "--dry-run"]);
+        assert!(code == 0 && !err.contains("only root") && !err.contains("a login"), "{err}");
+        assert_eq!(sudo_calls(&fleet, "web-1"), "-n\n");
+    }
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_sudo_that_wants_a_password_is_named_and_leaves_the_survey_of_a_user() {
+    let fleet = unprepared_droplet();
+    install_sudo(&fleet, "web-1", "echo 'sudo: a password is required' >&2; exit 1");
+    let (code, out, err) = fleet.run(&["init", "--sudo", "--dry-run", "-o", "json"]);
+    assert_eq!(code, 0, "{err}");
+
+    let document: Value = serde_json::from_str(&out).unwrap();
+    let gap = &document["survey"]["not_checked"][0];
+    assert!(gap["reason"].to_string().contains("(sudo: a password is required)"), "{document}");
+    assert!(gap["remedy"].to_string().contains("NOPASSWD") && gap["topics"][0] == "data", "{gap}");
+    assert_eq!(
+        (sudo_calls(&fleet, "web-1").as_str(), fleet.count_connections("web-1")),
+        ("-n\n", 1)
+    );
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_doctor_uses_sudo_on_both_droplets() {
+    let fleet = Fleet::start(1);
+    for droplet in ["base", "web001"] {
+        install_sudo(&fleet, droplet, PERMITTING_SUDO);
+    }
+    for (flag, calls) in [("--ssh", ""), ("--sudo", "-n\n")] {
+        let (_, out, _) = fleet.run(&["doctor", flag]);
+        assert_eq!(out.contains("only root sees"), calls.is_empty(), "{out}");
+        assert_eq!([sudo_calls(&fleet, "base"), sudo_calls(&fleet, "web001")], [calls; 2]);
+    }
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_user_that_an_image_asks_for_is_proposed() {
+    let greeting = r#"command="echo 'Please login as the user \"fedora\" rather than the user \"root\".';echo;exit 142" "#;
+    let fleet = unprepared_droplet();
+    fleet.restrict_key("web-1", greeting);
+    let (code, _, err) = fleet.run(&["init", "--sudo", "--dry-run"]);
+    assert!(code == 0 && err.contains("pass `--ssh-user fedora --sudo`"), "{err}");
+
+    let fleet = Fleet::start(0);
+    fleet.restrict_key("base", greeting);
+    let (_, out, _) = fleet.run(&["doctor", "--ssh"]);
+    assert!(out.contains("set `ssh_user = \"fedora\"`"), "{out}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_flag_chooses_the_user_and_a_refused_login_is_not_repeated() {
+    let fleet = unprepared_droplet();
+    fleet.write("config.toml", "ssh_user = 'no-such-user'\n");
+    fleet.refuse_once("web-1");
+    let (_, _, err) = fleet.run(&["init", "--sudo", "--ssh-user", "root", "--dry-run"]);
+    assert!(err.contains("If root may not log in, pass `--ssh-user NAME --sudo`"), "{err}");
+    assert_eq!(fleet.count_connections("web-1"), 1);
+
+    let (_, _, err) = fleet.run(&["init", "--ssh", "--ssh-user", &Fleet::user(), "--dry-run"]);
+    assert!(err.contains("PostgreSQL runs here"), "{err}");
 }

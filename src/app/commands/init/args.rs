@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::control::setup::parse_domain;
+use crate::io::ssh::is_user_name;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
@@ -55,6 +56,13 @@ pub struct InitArgs {
     /// Log in to the droplet to see whether it can be cloned. This only reads
     #[arg(long, conflicts_with_all = ["undo", "print"])]
     pub ssh: bool,
+    /// The user for all logins to droplets. It is saved as `ssh_user` [default: root]
+    #[arg(long, value_name = "NAME", value_parser = parse_user_name)]
+    #[arg(conflicts_with_all = ["undo", "print"])]
+    pub ssh_user: Option<String>,
+    /// Like --ssh, and let the survey become root with `sudo -n`, which asks for no password
+    #[arg(long, conflicts_with_all = ["undo", "print"])]
+    pub sudo: bool,
     /// Shut the droplet down while its snapshot is taken, and power it on again
     #[arg(long)]
     pub power_off: bool,
@@ -80,4 +88,17 @@ impl InitArgs {
     pub(super) fn asks_for_https(&self) -> bool {
         !self.domain.is_empty() || self.certificate.is_some()
     }
+
+    pub(super) fn asks_for_survey(&self) -> bool {
+        self.ssh || self.sudo
+    }
+}
+
+fn parse_user_name(text: &str) -> Result<String, &'static str> {
+    if is_user_name(text) {
+        return Ok(text.to_owned());
+    }
+    Err(
+        "a user name has only letters, digits, `_`, `-` and `.`, and does not start with the last two",
+    )
 }

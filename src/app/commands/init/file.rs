@@ -1,5 +1,5 @@
 //! Writes the configuration file. An existing one is never overwritten: it gets another cluster at
-//! its end.
+//! its end, or another `ssh_user`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -7,22 +7,30 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
 
 use crate::app::program::exit::{Exit, Failure};
-use crate::config::{Config, NewCluster, Origin, ProgramConfig};
+use crate::config::{Config, NewCluster, Origin, ProgramConfig, ssh_user_line, with_ssh_user};
 
 /// A configuration file with one more cluster.
 pub struct NewFile {
     text: String,
     /// Whether the file exists already.
     replaces: bool,
+    /// What a person has to add if the file cannot be written.
+    additions: String,
 }
 
 impl NewFile {
     /// Adds a cluster to the text of the file, and checks the result. Commands without `--cluster`
     /// still use the cluster that was the only one.
-    pub fn new(path: &Path, cluster: &NewCluster, existing: &Config) -> Result<Self, Failure> {
+    pub fn new(
+        path: &Path,
+        cluster: &NewCluster,
+        ssh_user: Option<&str>,
+        existing: &Config,
+    ) -> Result<Self, Failure> {
+        let additions = ssh_user.map(ssh_user_line).unwrap_or_default() + &cluster.table();
         let old = match fs::read_to_string(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => return Err(failed(path, cluster, &error)),
+            Err(error) => return Err(failed(path, &additions, &error)),
             Ok(text) => Some(text),
         };
         let default_cluster = match existing.clusters.as_slice() {
@@ -30,23 +38,32 @@ impl NewFile {
             _ => None,
         };
 
-        let text = cluster.add_to(old.as_deref().unwrap_or_default(), default_cluster);
+        let mut text = cluster.add_to(old.as_deref().unwrap_or_default(), default_cluster);
+        if let Some(user) = ssh_user {
+            text = with_ssh_user(&text, user);
+        }
         ProgramConfig::parse(&text, &path.display().to_string())?;
-        Ok(Self { text, replaces: old.is_some() })
+        Ok(Self { text, replaces: old.is_some(), additions })
     }
 
-    pub fn write(&self, path: &Path, cluster: &NewCluster) -> Result<(), Failure> {
+    pub fn write(&self, path: &Path) -> Result<(), Failure> {
         let written =
             if self.replaces { replace(path, &self.text) } else { write_new(path, &self.text) };
-        written.map_err(|error| failed(path, cluster, &error))
+        written.map_err(|error| failed(path, &self.additions, &error))
     }
 }
 
-fn failed(path: &Path, cluster: &NewCluster, error: &io::Error) -> Failure {
+/// Changes only `ssh_user` in an existing file.
+pub fn save_ssh_user(path: &Path, user: &str) -> Result<(), Failure> {
+    let explain = |error| failed(path, &ssh_user_line(user), &error);
+    let text = with_ssh_user(&fs::read_to_string(path).map_err(explain)?, user);
+    replace(path, &text).map_err(explain)
+}
+
+fn failed(path: &Path, additions: &str, error: &io::Error) -> Failure {
     let text = format!(
-        "cannot write {}: {error}. Add this to your configuration:\n\n{}",
-        path.display(),
-        cluster.table()
+        "cannot write {}: {error}. Add this to your configuration:\n\n{additions}",
+        path.display()
     );
     Failure::new(Exit::Failed, text)
 }

@@ -3,6 +3,7 @@
 //! what cannot be read from the account, and `file` writes.
 
 mod args;
+mod configured;
 mod existing_balancer;
 mod file;
 mod global_balancer;
@@ -10,6 +11,7 @@ mod https;
 mod questions;
 mod scopes;
 mod ssh_key;
+mod ssh_user;
 mod steps;
 mod survey;
 mod text;
@@ -26,6 +28,7 @@ use https::Https;
 use questions::Choices;
 use serde_json::json;
 use ssh_key::CloneKey;
+use ssh_user::UserChange;
 use tokio_util::sync::CancellationToken;
 pub use undo::undo;
 
@@ -48,6 +51,7 @@ use crate::control::setup::{
 };
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{ApiRequest, CloudError, ConsistentCloud, DynCloud, Window};
+use crate::io::ssh::Ssh;
 use crate::model::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Timing};
 use crate::model::policy::Refusal;
 use crate::util::text::capitalize;
@@ -77,6 +81,7 @@ struct SetupPlan {
     https: Https,
     survey: Survey,
     clone_key: CloneKey,
+    user_change: Option<UserChange>,
     /// Whether the base droplet is powered off while its snapshot is taken.
     power_off: bool,
     max: usize,
@@ -184,8 +189,7 @@ pub async fn run(
     let (inventory, global_balancers) = Inventory::read_with_global(&init.cloud).await?;
     let proposed = init.choices.propose(&inventory, &configured(&init.existing), console)?;
     let Some(mut proposal) = proposed else {
-        init.review_configured_balancers(&inventory).await;
-        return init.show_configured();
+        return Box::pin(init.review_configured(&inventory)).await;
     };
     global_balancer::check(&global_balancers, &proposal, &inventory, args, console)?;
     if console.format == OutputFormat::Text {
@@ -210,7 +214,10 @@ pub async fn run(
     }
 
     init.approve(&plan).await?;
-    let built = init.build(&plan).await?;
+    let built = init.build(&plan).await.map_err(|failure| {
+        let message = failure.message.map(|message| init.with_unsaved_flags(&message));
+        Failure { exit: failure.exit, message }
+    })?;
     init.finish(&plan, cluster, &built, &inventory).await
 }
 
@@ -222,6 +229,9 @@ struct Init<'a> {
     /// The configuration file, which may not exist yet.
     path: PathBuf,
     existing: Config,
+    /// The configured settings, with the user of `--ssh-user`.
+    ssh: Ssh,
+    user_change: Option<UserChange>,
     choices: Choices,
     client: Client,
     cloud: ConsistentCloud,
@@ -243,6 +253,12 @@ impl<'a> Init<'a> {
             console.warn(warning);
         }
 
+        let user_change = UserChange::find(args, &existing);
+        let mut ssh = existing.ssh.clone();
+        if let Some(change) = &user_change {
+            ssh.user.clone_from(&change.user);
+        }
+
         let choices = Choices::new(args, global)?;
         let (token, needs_token) = find_token(&choices, global, environment)?;
         advise_renewal(&token, environment);
@@ -256,7 +272,19 @@ impl<'a> Init<'a> {
         let client =
             patient_client(ClientOptions::new(existing.api_url.clone(), token.secret), console)?;
         let cloud = ConsistentCloud::new(Arc::new(client.clone()), &Timing::default()).strict();
-        Ok(Self { args, global, console, path, existing, choices, client, cloud, needs_token })
+        Ok(Self {
+            args,
+            global,
+            console,
+            path,
+            existing,
+            ssh,
+            user_change,
+            choices,
+            client,
+            cloud,
+            needs_token,
+        })
     }
 
     /// Powers on the droplets that an interrupted run has shut down for a snapshot.
@@ -276,16 +304,17 @@ impl<'a> Init<'a> {
         self.console.warn(&safe(text, self.console.style));
     }
 
-    fn show_configured(&self) -> Result<Exit, Failure> {
-        let names: Vec<&str> =
-            self.existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
-        let clusters = format!("{} already configures {}", self.path.display(), names.join(", "));
-        let text = format!("{clusters}. To add another cluster, choose its droplet with --droplet");
-        self.console.show(
-            || json!({ "success": true, "msg": text, "file": self.path }),
-            || format!("{text}\n"),
-        )?;
-        Ok(Exit::Done)
+    /// Completes a message that says to run `init` again.
+    fn with_unsaved_flags(&self, message: &str) -> String {
+        match &self.user_change {
+            Some(change) => change.add_flag(message),
+            None => message.to_owned(),
+        }
+    }
+
+    fn new_file(&self, cluster: &NewCluster) -> Result<NewFile, Failure> {
+        let ssh_user = self.user_change.as_ref().map(|change| change.user.as_str());
+        NewFile::new(&self.path, cluster, ssh_user, &self.existing)
     }
 
     /// Asks for the maximum and the SSH key. Returns the cluster's part of the configuration, and
@@ -308,9 +337,12 @@ impl<'a> Init<'a> {
         let clone_key = self.choose_ssh_key(proposal).await?;
         cluster.ssh_key = clone_key.id();
         warn_about_clones(&proposal.base, &cluster, self.console);
+        if let Some(warning) = self.user_change.as_ref().and_then(UserChange::warning) {
+            self.warn(&warning);
+        }
 
         // A mistake must be found before anything is created.
-        NewFile::new(&self.path, &cluster, &self.existing)?;
+        self.new_file(&cluster)?;
         Ok((cluster, clone_key))
     }
 
@@ -329,6 +361,7 @@ impl<'a> Init<'a> {
             has_agent: has_metrics(&self.client, &proposal.base).await?,
             used_disk: used_disk(&self.client, &proposal.base).await,
             needs_token: self.needs_token,
+            user_change: self.user_change.clone(),
             proposal,
             https,
             survey,
@@ -361,7 +394,8 @@ impl<'a> Init<'a> {
             built = self.create_resources(plan) => built?,
             Some(()) = OptionFuture::from(signals.as_mut().map(Signals::receive)) => {
                 let stopped = SetupError::Stopped;
-                console.conclude(StepEnd::Incomplete, &capitalize(&stopped.to_string()))?;
+                let text = self.with_unsaved_flags(&capitalize(&stopped.to_string()));
+                console.conclude(StepEnd::Incomplete, &text)?;
                 return Err(Failure { message: None, ..stopped.into() });
             }
         };
@@ -399,7 +433,7 @@ impl<'a> Init<'a> {
         let console = self.console;
         // An interrupted run, or a person, may have started a snapshot with another name.
         cluster.snapshot = questions::image_name(&built.snapshot, inventory);
-        NewFile::new(&self.path, &cluster, &self.existing)?.write(&self.path, &cluster)?;
+        self.new_file(&cluster)?.write(&self.path)?;
 
         let written = Flags {
             config: Some(self.path.clone()),

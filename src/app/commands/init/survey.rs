@@ -7,7 +7,9 @@ use crate::app::commands::survey::{checklist, print_lines};
 use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Ink, safe};
 use crate::app::program::exit::Failure;
-use crate::control::doctor::{Balancer, CloneIdentity, Survey, Unchecked, check_access};
+use crate::control::doctor::{
+    Balancer, CloneIdentity, Survey, SurveyLogin, Unchecked, UserSource, check_access,
+};
 use crate::control::setup::{Proposal, Wanted};
 use crate::io::cloud::NewLoadBalancer;
 use crate::model::cluster::{HealthCheck, LoadBalancer, Membership, ownership_tag};
@@ -25,7 +27,12 @@ impl Init<'_> {
             let text = safe(&format!("Surveying {} …", base.name), self.console.style);
             let _surveying = self.console.working_on(&text, None);
             let balancer = balancer(proposal, https.certificate.is_some());
-            Survey::of_base(&self.existing.ssh, &self.client, base, balancer, &https.domains).await
+            let login = SurveyLogin {
+                ssh: &self.ssh,
+                may_use_sudo: self.args.sudo,
+                user_source: UserSource::Flag,
+            };
+            Survey::of_base(login, &self.client, base, balancer, &https.domains).await
         } else {
             Survey::without_login(base, "Pass --ssh, or run `dropscale doctor --ssh` later")
         };
@@ -58,7 +65,7 @@ impl Init<'_> {
     }
 
     fn may_log_in(&self, name: &str) -> Result<bool, Failure> {
-        if self.args.ssh {
+        if self.args.asks_for_survey() {
             return Ok(true);
         }
         // A simulator invents its addresses, which may belong to someone else.

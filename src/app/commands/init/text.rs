@@ -81,6 +81,9 @@ impl SetupPlan {
             let _ = writeln!(text, "  - {}{}", step.describe(), price_suffix(&step));
         }
         let _ = writeln!(text, "  - Write the configuration to {}", self.path.display());
+        if let Some(change) = &self.user_change {
+            let _ = writeln!(text, "  - Set {}", change.describe());
+        }
 
         if self.new_certificate().is_some() {
             text.push_str(

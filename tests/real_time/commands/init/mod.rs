@@ -2,6 +2,7 @@
 
 mod https;
 mod ssh_key;
+mod ssh_user;
 
 use std::fs;
 use std::io::{Read, Write};
