@@ -245,7 +245,7 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
         &CLONE,
         names("ssh_keys", "a list of IDs or fingerprints").example(vec!["289794"]),
         "SSH keys that can log in as root. The API does not reveal those of the base droplet. \
-         Without any, DigitalOcean emails a root password for each clone.",
+         Without any, DigitalOcean emails a root password, or refuses the clone.",
     );
     let user_data_file = input.read(
         &CLONE,
