@@ -25,7 +25,8 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 
     let can_change_droplets = !missing.contains(&"droplet:update");
     if can_change_droplets && missing.contains(&"image:create") {
-        let consequence = "Without it, `dropscale deploy` cannot take a snapshot, and only releases existing ones.";
+        let consequence = "Without it, `dropscale deploy` cannot take a snapshot, and only \
+                           releases existing ones.";
         found.push(Diagnosis {
             level: Level::Info,
             consequence: consequence.to_owned(),
