@@ -352,7 +352,9 @@ count_files() {
         }
         BEGIN {
             split("php py pyc rb erb js mjs cjs ts tsx jsx vue go rs java jar class dll so sh pl " \
-                "html htm css scss map woff woff2 ttf yml yaml toml ini conf cfg service", words)
+                "html htm css scss map woff woff2 ttf yml yaml toml ini conf cfg service " \
+                "mts cts svelte astro ex exs heex beam cs cshtml kt scala twig ejs hbs pug j2 " \
+                "haml slim jbuilder sass less proto graphql rsc", words)
             for (i in words) is_code[words[i]] = 1
             split("log out err pid lock tmp swp cache pem crt key env init opts", words)
             for (i in words) is_noise[words[i]] = 1
@@ -366,6 +368,10 @@ count_files() {
             parent = substr(path, 1, length(path) - length(name) - 1)
 
             if (name == "manage.py") print "django", parent
+            if (extension in is_code && tolower(parent) ~ /upload|attachments|userfiles/) {
+                # An empty index only hides the other files, and visitors can upload pages.
+                if (name != "index.php" && extension !~ /^(html?|css)$/) programs[parent]++
+            }
             if (extension in is_code) { code[$1] = code[$2] = 1; next }
             if (extension in is_noise || name ~ /^\.|[._]log([.-]|$)|-shm$/) next
             if (name ~ /^(package.*json|celerybeat-schedule.*)$/) next
@@ -391,6 +397,7 @@ count_files() {
                 split(pair, parts, SUBSEP)
                 if (!near_code(parts[2])) apart[parts[1]] += written[pair]
             }
+            for (folder in programs) if (++program_rows <= 300) print "code", programs[folder], folder
             report(1)
             report(0)
             if (!is_cut) print "done files"

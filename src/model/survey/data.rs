@@ -55,6 +55,16 @@ const TOOL_FOLDERS: &str =
 const BUILD_FOLDERS: &str =
     "static staticfiles assets build dist target bin lib venv languages locale";
 
+const UPLOAD_FOLDERS: &str =
+    "upload uploads uploaded uploaded_files user_uploads userfiles attachments";
+
+/// Folders in which a framework puts what it has compiled, under the names of the routes.
+const COMPILED_FOLDERS: &str = ".next .nuxt .output .svelte-kit .vercel .angular _next _build";
+
+/// Folders in which a part of the application can be called "upload".
+const SOURCE_FOLDERS: &str =
+    "components pages views templates routes controllers docs locales dist build target";
+
 /// Where Laravel, Ghost, Drupal and Paperclip keep uploads.
 const UPLOAD_PATHS: [&str; 4] =
     ["/storage/app/", "/content/images/", "/sites/default/files/", "/public/system/"];
@@ -232,12 +242,33 @@ fn holds_sessions(folder: &Folder) -> bool {
 
 fn holds_uploads(facts: &Facts, folder: &Folder) -> bool {
     let path = format!("{}/", folder.path);
-    has_part(&path, "upload uploads uploaded uploaded_files user_uploads userfiles attachments")
+    (has_part(&path, UPLOAD_FOLDERS) && !holds_code(facts, folder))
         || UPLOAD_PATHS.iter().any(|known| path.contains(known))
         || facts
             .django_projects
             .iter()
             .any(|project| path.starts_with(&format!("{project}/media/")))
+}
+
+/// Returns true if a folder has the code that handles uploads, or what a build made of that code.
+fn holds_code(facts: &Facts, folder: &Folder) -> bool {
+    // A standalone build of Next.js is the application's working directory.
+    let path = folder.path.rsplit("/.next/standalone").next().unwrap_or_default();
+    if has_part(path, COMPILED_FOLDERS) && !has_part(path, "public") {
+        return true;
+    }
+    if facts.code_files.get(&folder.path).is_some_and(|count| *count >= folder.files) {
+        return true;
+    }
+    if folder.files_apart > 0 {
+        return false;
+    }
+
+    let is_beside_code = facts
+        .code_files
+        .keys()
+        .any(|code| has_part(code, UPLOAD_FOLDERS) && Path::new(&folder.path).starts_with(code));
+    is_beside_code || has_part(path, SOURCE_FOLDERS) || path.contains("/src/assets/")
 }
 
 /// Returns true for the folders of builds, tools and temporary files.

@@ -160,6 +160,8 @@ pub struct Facts {
     pub(super) health: Option<Response>,
 
     pub(super) folders: Vec<Folder>,
+    /// How many recent files of code there are in folders that are named like uploads.
+    pub(super) code_files: BTreeMap<String, u32>,
     pub(super) sqlite_files: BTreeSet<String>,
     pub(super) django_projects: Vec<String>,
     /// The folders that hold the writable layers of containers.
@@ -244,6 +246,10 @@ impl Facts {
             "health" => self.health = Some(fields.response()?),
 
             "files" => self.folders.push(fields.folder()?),
+            "code" => {
+                let count = fields.value()?;
+                self.code_files.insert(fields.rest(), count);
+            }
             "sqlite" => {
                 self.sqlite_files.insert(fields.rest());
             }

@@ -156,6 +156,24 @@ fn a_health_check_must_reach_the_application() {
 }
 
 #[test]
+fn code_that_handles_uploads_is_no_upload() {
+    assert_harmless("files 2 2 other 0 /srv/shop/.next/server/app/api/upload");
+    assert_harmless("files 2 2 other 0 /srv/shop/.next/standalone/.next/server/app/api/upload");
+    assert_harmless("files 1 1 other 0 /srv/shop/src/upload; code 2 /srv/shop/src/upload");
+    assert_harmless("files 5 0 other 0 /srv/shop/upload/icons; code 1 /srv/shop/upload");
+    assert_harmless("files 1 0 other 0 /srv/shop/src/components/Upload");
+
+    for folder in
+        ["/.next/standalone/uploads", "/.output/public/uploads", "/dist/uploads", "/upload"]
+    {
+        assert_finds(
+            &format!("files 3 3 other 0 /srv/shop{folder}; code 1 /srv/shop/upload"),
+            &format!("/srv/shop{folder} got 3 files in 30 days"),
+        );
+    }
+}
+
+#[test]
 fn what_nothing_starts_is_found() {
     let in_session = "process 40 39 0 node /user.slice/session-1.scope; listener 40 [::1]:3000";
     assert_finds(in_session, "node was started by hand");
