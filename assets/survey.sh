@@ -26,6 +26,11 @@ has() {
     command -v "$1" > /dev/null
 }
 
+has_line() {
+    case $NEWLINE$1$NEWLINE in *"$NEWLINE$2$NEWLINE"*) return 0 ;; esac
+    return 1
+}
+
 pids_named() {
     grep -lxE "$1" /proc/[0-9]*/comm | cut -d / -f 3
 }
@@ -98,6 +103,85 @@ listeners() {
 
 # --- What starts at boot ---
 
+# Prints the folder of each pm2 that an enabled service restores.
+restored_pm2_homes() {
+    {
+        grep -l '^ExecStart=.*pm2 resurrect' /etc/systemd/system/*.wants/*.service
+        grep -L '^ExecStart=.*pm2[^ ]* start' /etc/systemd/system/*.wants/pm2-*.service
+    } | while read -r file; do
+        home=$(sed -n 's/^Environment=.*PM2_HOME=\([^ "]*\).*/\1/p' "$file")
+        user=$(sed -n 's/^User=//p' "$file")
+        [ -n "$user" ] || user=$(echo "$file" | sed -n 's|.*/pm2-\(.*\)\.service|\1|p')
+        realpath -e "${home:-$(getent passwd "${user:-root}" | cut -d : -f 6)/.pm2}"
+    done | sort -u
+}
+
+# Compares the list in the folder HOME with the applications that the DAEMON runs, if there is one.
+compare_pm2_list() {
+    {
+        grep -lx "PPid:.${2:-none}" /proc/[0-9]*/status | while read -r child; do
+            echo 'running'
+            # In cluster mode, a single variable has all settings as JSON.
+            tr '\000' '\n' < "${child%status}environ" | sed '/^pm2_env=/s/[,{]"/\n"/g' |
+                sed -E 's/^"([a-z_]+)":"?([^"}]*).*/\1=\2/'
+        done
+        [ -r "$1/dump.pm2" ] &&
+            sed -nE 's/^  \{$/saved/p; s/^    "([a-z_]+)": "?(.*[^",])"?,?$/\1=\2/p' "$1/dump.pm2"
+    } | awk -F = -v user="$(stat -c %U "$1")" '
+        function program(app) { return value[app, "pm_exec_path"] " " value[app, "pm_cwd"] }
+        function has_match(app, side,    other) {
+            for (other in list) {
+                if (list[other] != side || program(other) != program(app)) continue
+                # The second case is an application that was renamed.
+                if (value[other, "name"] == value[app, "name"]) return 1
+                if (!((list[app], value[other, "name"]) in named)) return 1
+            }
+        }
+        # The name of a command is its whole line.
+        function report(keyword, app) {
+            split(value[app, "name"], words, " ")
+            print keyword, user, words[1]
+        }
+        $0 == "running" || $0 == "saved" { list[++count] = $0; next }
+        !((count, $1) in value) { value[count, $1] = substr($0, length($1) + 2) }
+        END {
+            for (app = 1; app <= count; app++) {
+                is_module = value[app, "pmx_module"] == "true"
+                is_stopped = list[app] == "saved" && value[app, "status"] ~ /^(stopped|errored)$/
+                is_job = value[app, "autorestart"] == "false"
+                if (is_module || is_stopped || is_job || value[app, "pm_exec_path"] == "") delete list[app]
+                else named[list[app], value[app, "name"]] = 1
+            }
+            for (app in list) {
+                if (list[app] == "running" && !has_match(app, "saved")) report("pm2-unsaved", app)
+                if (list[app] == "saved" && !has_match(app, "running")) report("pm2-stale", app)
+            }
+        }' | sort -u
+}
+
+pm2_lists() {
+    homes=$(restored_pm2_homes)
+    running_homes=
+    for pid in $(pids_named 'PM2 .*'); do
+        # A container starts its own.
+        [ "$(stat -Lc %d:%i "/proc/$pid/root")" = "$(stat -c %d:%i /)" ] || continue
+        home=$(tr '\000' '\n' < "/proc/$pid/environ" | sed -n 's/^PM2_HOME=//p')
+        home=$(realpath -e "$home") || continue
+        if has_line "$homes" "$home"; then
+            echo "pm2 $pid restored $(stat -c %U "$home")"
+            compare_pm2_list "$home" "$pid"
+        else
+            echo "pm2 $pid forgotten $(stat -c %U "$home")"
+        fi
+        running_homes=$running_homes$NEWLINE$home
+    done
+    # Only root sees whose daemon runs.
+    [ "$(id -u)" = 0 ] || return
+    for home in $homes; do
+        has_line "$running_homes" "$home" || compare_pm2_list "$home"
+    done
+}
+
 units() {
     [ -d /run/systemd/system ] || return
     properties=Id,UnitFileState,FragmentPath,WantedBy,RequiredBy,TriggeredBy
@@ -119,9 +203,7 @@ units() {
     done
     grep -qE '^ExecStart=.*docker(-compose)? ' /etc/systemd/system/*.wants/*.service &&
         echo 'starts-containers'
-    for file in /root/.pm2/dump.pm2 /home/*/.pm2/dump.pm2; do
-        [ -s "$file" ] && echo 'pm2-saved'
-    done
+    pm2_lists
     for file in /var/lib/systemd/linger/*; do
         [ -f "$file" ] && echo "lingers $(id -u "${file##*/}")"
     done

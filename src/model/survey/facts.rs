@@ -100,6 +100,20 @@ pub struct VpnKey {
     pub path: String,
 }
 
+/// A daemon of pm2.
+#[derive(Debug)]
+pub struct Pm2 {
+    /// Whether an enabled service restores this daemon's list, and not just another user's.
+    pub is_restored: bool,
+    pub user: String,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Pm2Application {
+    pub user: String,
+    pub name: String,
+}
+
 #[derive(Debug)]
 pub struct Response {
     /// 0 if there was no response.
@@ -141,7 +155,11 @@ pub struct Facts {
     pub(super) units: BTreeMap<String, Unit>,
     pub(super) enabled_services: BTreeSet<String>,
     pub(super) has_unit_for_containers: bool,
-    pub(super) has_saved_pm2_list: bool,
+    pub(super) pm2_daemons: BTreeMap<Pid, Pm2>,
+    /// What pm2 runs, but has not saved.
+    pub(super) unsaved_applications: Vec<Pm2Application>,
+    /// What pm2 has saved, but does not run.
+    pub(super) stale_applications: Vec<Pm2Application>,
     pub(super) lingering_users: Vec<Uid>,
     pub(super) boot_scripts: Vec<String>,
 
@@ -221,7 +239,11 @@ impl Facts {
                 self.enabled_services.insert(fields.rest());
             }
             "starts-containers" => self.has_unit_for_containers = true,
-            "pm2-saved" => self.has_saved_pm2_list = true,
+            "pm2" => {
+                self.pm2_daemons.insert(fields.value()?, fields.pm2()?);
+            }
+            "pm2-unsaved" => self.unsaved_applications.push(fields.pm2_application()?),
+            "pm2-stale" => self.stale_applications.push(fields.pm2_application()?),
             "lingers" => self.lingering_users.push(fields.value()?),
             "boot-script" => self.boot_scripts.push(fields.rest()),
 
@@ -352,6 +374,14 @@ impl<'a> Fields<'a> {
             ports: self.value()?,
             covers_vpc: self.unread.split(' ').all(|side| matches!(side, "any" | "private")),
         })
+    }
+
+    fn pm2(&mut self) -> Option<Pm2> {
+        Some(Pm2 { is_restored: self.word()? == "restored", user: self.value()? })
+    }
+
+    fn pm2_application(&mut self) -> Option<Pm2Application> {
+        Some(Pm2Application { user: self.value()?, name: self.value()? })
     }
 
     fn visit(&mut self) -> Option<Visit> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::data::database_product;
-use super::facts::{Facts, Process, Section};
+use super::facts::{Facts, Pm2Application, Process, Section};
 use super::report::{Report, Risk, Topic};
 use crate::model::cluster::short_list;
 
@@ -15,7 +15,14 @@ const BY_HAND: Risk = Risk {
 };
 const NOT_ENABLED: Risk = Risk { remedy: "Enable it with `systemctl enable`", ..BY_HAND };
 const NO_LINGERING: Risk = Risk { remedy: "Run `loginctl enable-linger` as its user", ..BY_HAND };
-const PM2_NOT_SAVED: Risk = Risk { remedy: "Run `pm2 startup` and `pm2 save`", ..BY_HAND };
+const PM2_NOT_SAVED: Risk =
+    Risk { remedy: "Run `pm2 startup` and `pm2 save` as that user", ..BY_HAND };
+const PM2_UNSAVED: Risk = Risk { remedy: "Run `pm2 save` as that user", ..BY_HAND };
+const PM2_STALE: Risk = Risk {
+    topic: Topic::Starts,
+    consequence: "A clone would start it, and it could take your application's port.",
+    remedy: "Run `pm2 save --force` as that user",
+};
 const NO_RESTART_POLICY: Risk =
     Risk { remedy: "Give it the restart policy `unless-stopped`", ..BY_HAND };
 
@@ -37,6 +44,7 @@ pub fn judge(facts: &Facts, is_queue_worker: bool, report: &mut Report) {
     let mut programs: BTreeSet<&str> =
         facts.containers.iter().map(|container| container.name.as_str()).collect();
     if facts.finished.contains(&Section::Units) {
+        judge_pm2(facts, report);
         for process in facts.processes.values() {
             if must_start(facts, process, is_queue_worker) {
                 judge_process(facts, process, report);
@@ -106,11 +114,6 @@ fn must_start(facts: &Facts, process: &Process, is_queue_worker: bool) -> bool {
 
 fn judge_process(facts: &Facts, process: &Process, report: &mut Report) {
     if is_under_pm2(facts, process) {
-        let has_unit = facts.enabled_services.iter().any(|service| service.starts_with("pm2"));
-        let lacks_list = facts.is_root() && !facts.has_saved_pm2_list;
-        if !has_unit || lacks_list {
-            report.add(&PM2_NOT_SAVED, "pm2 does not restore its applications at boot".to_owned());
-        }
         return;
     }
 
@@ -125,6 +128,42 @@ fn judge_process(facts: &Facts, process: &Process, report: &mut Report) {
         }
     } else if !starts_at_boot(facts, service, MAX_STARTER_DEPTH) {
         report.add(&NOT_ENABLED, format!("{service} runs, but is not enabled"));
+    }
+}
+
+/// Each user has their own pm2, with its own list and its own service.
+fn judge_pm2(facts: &Facts, report: &mut Report) {
+    for (pid, pm2) in &facts.pm2_daemons {
+        let Some(daemon) = facts.processes.get(pid) else { continue };
+        if pm2.is_restored || daemon.is_in_container() {
+            continue;
+        }
+        // A service can also start the applications from a file, without a saved list.
+        let has_service =
+            daemon.service().is_some_and(|service| facts.enabled_services.contains(service));
+        // Any command of pm2 leaves a daemon behind.
+        let has_applications = facts.processes.values().any(|process| process.parent == *pid);
+        if has_applications && !has_service {
+            let user = &pm2.user;
+            let evidence = format!("pm2 does not restore its applications at boot for {user}");
+            report.add(&PM2_NOT_SAVED, evidence);
+        }
+    }
+
+    for application in &facts.unsaved_applications {
+        let Pm2Application { user, name } = application;
+        let problem = if facts.stale_applications.contains(application) {
+            "has saved it with another path"
+        } else {
+            "has not saved it"
+        };
+        report.add(&PM2_UNSAVED, format!("pm2 runs {name} for {user}, but {problem}"));
+    }
+    for application in &facts.stale_applications {
+        if !facts.unsaved_applications.contains(application) {
+            let Pm2Application { user, name } = application;
+            report.add(&PM2_STALE, format!("pm2 has saved {name} for {user}, but does not run it"));
+        }
     }
 }
 

@@ -179,10 +179,16 @@ fn what_nothing_starts_is_found() {
     assert_finds(in_session, "node was started by hand");
     assert_harmless(&format!("{in_session}; label 40 editor"));
 
-    let under_pm2 =
-        format!("process 39 1 0 PM2 /user.slice/session-1.scope; {in_session}; pm2-saved");
-    assert_finds(&under_pm2, "pm2 does not restore its applications at boot");
-    assert_harmless(&format!("{under_pm2}; enabled pm2-root.service"));
+    let pm2 = "process 39 1 0 PM2 /user.slice/session-1.scope; enabled pm2-nodejs.service";
+    assert_finds(
+        &format!("{pm2}; {in_session}; pm2 39 forgotten root"),
+        "pm2 does not restore its applications at boot for root",
+    );
+    assert_harmless(&format!("{pm2}; {in_session}; pm2 39 restored root"));
+    assert_harmless(&format!("{pm2}; pm2 39 forgotten root"));
+    assert_harmless(&format!(
+        "process 39 1 0 PM2 /shop.service; enabled shop.service; {in_session}; pm2 39 forgotten root"
+    ));
 
     let by_socket = "unit shop.service disabled own shop.socket; unit shop.socket";
     assert_finds(&format!("{by_socket} disabled own"), "shop.service runs, but is not enabled");
