@@ -13,6 +13,9 @@ use crate::model::survey::{Facts, Forwarding, Report, Topic, judge_base, judge_c
 /// Older files on a base droplet are no sign of data.
 const RECENT: SignedDuration = SignedDuration::from_hours(30 * 24);
 
+/// A certificate can have 100 names, and each one costs a request.
+const MAX_CERTIFICATE_NAMES: usize = 8;
+
 /// What sends requests to a base droplet.
 pub(crate) enum Balancer<'a> {
     None,
@@ -63,6 +66,14 @@ impl Survey {
         let mut arguments = script_arguments(base, since, &forwarding.clone().unwrap_or_default());
         // A wildcard cannot be requested, but any name below it can.
         arguments.extend(domains.iter().map(|domain| domain.replace('*', "www")));
+        if domains.is_empty()
+            && let Some(forwarding) = &forwarding
+        {
+            arguments.push("found".to_owned());
+            let names = forwarding.certificate_names.iter().filter(|name| !name.contains('*'));
+            arguments.extend(names.take(MAX_CERTIFICATE_NAMES).cloned());
+        }
+
         let judge = |facts: &Facts| {
             let mut report = judge_base(facts, base, forwarding.as_ref());
             if let Some(reason) = &rules_error {

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::{ApiRequest, NewLoadBalancer};
+use crate::model::cluster::covers_domain;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CertificateState {
@@ -35,10 +36,9 @@ pub(crate) struct NewCertificate {
 }
 
 impl AccountCertificate {
-    /// Returns true if browsers accept it for this domain. A wildcard stands for exactly one label.
+    /// Returns true if browsers accept it for this domain.
     pub fn covers(&self, domain: &str) -> bool {
-        let parent = domain.split_once('.').map_or("", |(_, parent)| parent);
-        self.domains.iter().any(|name| name == domain || name.strip_prefix("*.") == Some(parent))
+        covers_domain(&self.domains, domain)
     }
 
     pub fn is_called(&self, name_or_id: &str) -> bool {

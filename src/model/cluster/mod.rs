@@ -56,7 +56,7 @@ pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
 pub(crate) use resources::access::{
     AllowList, FirewallRule, FirewallRules, RuleDirection, TrustedSource,
 };
-pub(crate) use resources::certificate::Certificate;
+pub(crate) use resources::certificate::{Certificate, covers_domain};
 pub(crate) use resources::database::Database;
 pub use resources::droplet::{
     Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size,

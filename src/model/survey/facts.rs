@@ -19,6 +19,8 @@ pub enum Section {
     Containers,
     Network,
     Jobs,
+    Sites,
+    Bans,
     Requests,
     Files,
 }
@@ -114,12 +116,56 @@ pub struct Pm2Application {
     pub name: String,
 }
 
+/// How a site is reached on the port that the load balancer sends visitors to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// It also gets the requests for names that no site has.
+    Default,
+    ByName,
+    OtherPort,
+}
+
+/// A server block of nginx, a virtual host of Apache, or a site of Caddy.
+#[derive(Debug)]
+pub struct Site {
+    pub reach: Reach,
+    /// They can be wildcards. `?` stands for a pattern that the script cannot print.
+    pub names: Vec<String>,
+    /// Numbers for the folders and programs that it serves. 0 is the web server itself.
+    pub sources: BTreeSet<u32>,
+    /// The files in which it tells the application that the visitor uses HTTP.
+    pub scheme_files: Vec<String>,
+    /// The files in which it limits requests by the address of the connection.
+    pub limit_files: Vec<String>,
+    /// Whether it takes the visitor's address from the load balancer.
+    pub sees_visitors: bool,
+    /// Whether one of its names matches the droplet's address, which the health check asks for.
+    pub gets_check: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Page {
+    /// The welcome page of a web server.
+    Default,
+    /// Nothing, or a word such as "OK".
+    Signal,
+    /// A file that the web server sends by itself.
+    File,
+    Own,
+}
+
 #[derive(Debug)]
 pub struct Response {
     /// 0 if there was no response.
     pub status: u16,
-    pub is_default_page: bool,
+    pub page: Page,
     pub location: String,
+}
+
+impl Response {
+    pub fn is_redirect(&self) -> bool {
+        (300..400).contains(&self.status)
+    }
 }
 
 /// A request with a domain and `X-Forwarded-Proto: https`.
@@ -128,6 +174,24 @@ pub struct Visit {
     pub host: String,
     pub path: String,
     pub response: Response,
+}
+
+impl Visit {
+    /// Returns the host and the path that it is redirected to.
+    pub fn redirect_target(&self) -> Option<(&str, &str)> {
+        if !self.response.is_redirect() {
+            return None;
+        }
+        let location = &self.response.location;
+        let Some((_, url)) = location.split_once("://") else {
+            return Some((&self.host, location));
+        };
+        let (host, path) = match url.find(['/', '?']) {
+            Some(end) => url.split_at(end),
+            None => (url, "/"),
+        };
+        Some((host.trim_end_matches(":443"), path))
+    }
 }
 
 /// The recent files of one owner in one folder, without code and logs.
@@ -174,8 +238,18 @@ pub struct Facts {
     pub(super) vpn_keys: Vec<VpnKey>,
     pub(super) first_boot_scripts: Vec<String>,
 
+    pub(super) sites: BTreeMap<u32, Site>,
+    /// The domains in the configurations and certificates of the web servers.
+    pub(super) configured_names: BTreeSet<String>,
+    /// The jails of fail2ban that close the visitors' port.
+    pub(super) jails: BTreeSet<String>,
+
     pub(super) visits: Vec<Visit>,
+    /// Requests for names that may belong to the site: targets of redirects, and `www`.
+    pub(super) other_visits: Vec<Visit>,
     pub(super) health: Option<Response>,
+    /// Whether the health check gets the same page as a request for `/` without a domain.
+    pub(super) is_health_front_page: bool,
 
     pub(super) folders: Vec<Folder>,
     /// How many recent files of code there are in folders that are named like uploads.
@@ -264,7 +338,20 @@ impl Facts {
             }
             "first-boot" => self.first_boot_scripts.push(fields.rest()),
 
+            "site" => {
+                self.sites.insert(fields.value()?, fields.site()?);
+            }
+            keyword if keyword.starts_with("site-") => self.read_site_detail(keyword, fields)?,
+            "name" => {
+                self.configured_names.insert(fields.rest());
+            }
+            "jail" => {
+                self.jails.insert(fields.rest());
+            }
+
             "visit" => self.visits.push(fields.visit()?),
+            "other" => self.other_visits.push(fields.visit()?),
+            "health-is-front-page" => self.is_health_front_page = true,
             "health" => self.health = Some(fields.response()?),
 
             "files" => self.folders.push(fields.folder()?),
@@ -277,6 +364,25 @@ impl Facts {
             }
             "django" => self.django_projects.push(fields.rest()),
             "layer" => self.container_layers.push(fields.value()?),
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn read_site_detail(&mut self, keyword: &str, fields: &mut Fields<'_>) -> Option<()> {
+        let site = self.sites.get_mut(&fields.value()?)?;
+        match keyword {
+            "site-name" => {
+                site.names.push(fields.rest());
+                self.configured_names.insert(fields.rest());
+            }
+            "site-source" => {
+                site.sources.insert(fields.value()?);
+            }
+            "site-scheme" => site.scheme_files.push(fields.rest()),
+            "site-limit" => site.limit_files.push(fields.rest()),
+            "site-gets-check" => site.gets_check = true,
+            "site-sees-visitors" => site.sees_visitors = true,
             _ => return None,
         }
         Some(())
@@ -324,6 +430,8 @@ impl<'a> Fields<'a> {
             "containers" => Some(Section::Containers),
             "network" => Some(Section::Network),
             "jobs" => Some(Section::Jobs),
+            "sites" => Some(Section::Sites),
+            "bans" => Some(Section::Bans),
             "requests" => Some(Section::Requests),
             "files" => Some(Section::Files),
             _ => None,
@@ -384,16 +492,40 @@ impl<'a> Fields<'a> {
         Some(Pm2Application { user: self.value()?, name: self.value()? })
     }
 
+    fn site(&mut self) -> Option<Site> {
+        let reach = match self.word()? {
+            "default" => Reach::Default,
+            "on" => Reach::ByName,
+            _ => Reach::OtherPort,
+        };
+        Some(Site {
+            reach,
+            names: Vec::new(),
+            sources: BTreeSet::new(),
+            scheme_files: Vec::new(),
+            limit_files: Vec::new(),
+            sees_visitors: false,
+            gets_check: false,
+        })
+    }
+
     fn visit(&mut self) -> Option<Visit> {
-        Some(Visit { host: self.value()?, path: self.value()?, response: self.response()? })
+        Some(Visit {
+            host: self.word()?.to_ascii_lowercase(),
+            path: self.value()?,
+            response: self.response()?,
+        })
     }
 
     fn response(&mut self) -> Option<Response> {
-        Some(Response {
-            status: self.value()?,
-            is_default_page: self.word()? == "default",
-            location: self.rest(),
-        })
+        let status = self.value()?;
+        let page = match self.word()? {
+            "default" => Page::Default,
+            "signal" => Page::Signal,
+            "file" => Page::File,
+            _ => Page::Own,
+        };
+        Some(Response { status, page, location: self.rest() })
     }
 
     fn folder(&mut self) -> Option<Folder> {

@@ -1,10 +1,11 @@
 //! Judges the droplet's answers to requests like those of the load balancer.
 
-use super::Forwarding;
-use super::facts::{Facts, Response, Section, Visit};
+use super::facts::{Facts, Page, Section, Visit};
 use super::network::server_on;
 use super::report::{Report, Risk, Topic};
+use super::{Endpoint, Forwarding, names, sites};
 use crate::model::cluster::HealthCheck;
+use crate::util::sort::Sort;
 
 const REDIRECT_LOOP: Risk = Risk {
     topic: Topic::Https,
@@ -20,6 +21,11 @@ const NO_HTTPS: Risk = Risk {
     topic: Topic::Https,
     consequence: "Links with https:// would fail once the domain has moved.",
     remedy: "Give it a certificate, as `init --domain` does for a new one",
+};
+const WRONG_SCHEME: Risk = Risk {
+    topic: Topic::Https,
+    consequence: "After the move, the application may refuse every form and login.",
+    remedy: "Pass on the load balancer's `X-Forwarded-Proto`",
 };
 const BLIND_CHECK: Risk = Risk {
     topic: Topic::HealthCheck,
@@ -41,14 +47,18 @@ pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut Report) {
                 format!("{} serves HTTPS, but the load balancer does not", server_on(facts, 443)),
             );
         }
+        if forwarding.offers_https {
+            judge_scheme(facts, site, report);
+            names::judge(facts, &forwarding.certificate_names, report);
+        }
         report.conclude(Topic::Https, &format!("found no redirect loop on port {}", site.port));
     }
     if let Some(check) = &forwarding.health_check {
-        judge_health_check(facts, check, report);
+        judge_health_check(facts, check, forwarding.site, report);
     }
 }
 
-fn serves_https(facts: &Facts) -> bool {
+pub(super) fn serves_https(facts: &Facts) -> bool {
     facts.listeners.iter().any(|listener| listener.port == 443)
 }
 
@@ -87,8 +97,27 @@ fn judge_visits(facts: &Facts, port: u16, report: &mut Report) {
         );
         return;
     };
-    if facts.visits.iter().all(|visit| visit.response.is_default_page) {
+    if facts.visits.iter().all(|visit| visit.response.page == Page::Default) {
         report.add(&NOT_SERVED, format!("{} gets a default page on port {port}", first.host));
+    }
+}
+
+fn judge_scheme(facts: &Facts, endpoint: Endpoint, report: &mut Report) {
+    if endpoint.uses_tls {
+        return;
+    }
+    if !facts.finished.contains(&Section::Sites) {
+        report.add_unfinished(Topic::Https, Section::Sites);
+        return;
+    }
+
+    let server = server_on(facts, endpoint.port);
+    for visit in &facts.visits {
+        let Some(site) = sites::answering(facts, &visit.host) else { continue };
+        for file in &site.scheme_files {
+            let evidence = format!("{server} tells the application that visitors use HTTP");
+            report.add(&WRONG_SCHEME, format!("{evidence}, in {file}"));
+        }
     }
 }
 
@@ -107,26 +136,16 @@ fn leads_to_itself(facts: &Facts, start: &Visit) -> bool {
 }
 
 fn redirects_to(from: &Visit, to: &Visit) -> bool {
-    let Some((host, path)) = redirect_target(&from.response, &from.host) else { return false };
+    let Some((host, path)) = from.redirect_target() else { return false };
     host.eq_ignore_ascii_case(&to.host) && path == to.path
 }
 
-/// Returns the host and the path of a redirect.
-fn redirect_target<'a>(response: &'a Response, own_host: &'a str) -> Option<(&'a str, &'a str)> {
-    if !(300..400).contains(&response.status) {
-        return None;
-    }
-    let Some((_, url)) = response.location.split_once("://") else {
-        return Some((own_host, &response.location));
-    };
-    let (host, path) = match url.find('/') {
-        Some(slash) => url.split_at(slash),
-        None => (url, "/"),
-    };
-    Some((host.trim_end_matches(":443"), path))
-}
-
-fn judge_health_check(facts: &Facts, check: &HealthCheck, report: &mut Report) {
+fn judge_health_check(
+    facts: &Facts,
+    check: &HealthCheck,
+    site: Option<Endpoint>,
+    report: &mut Report,
+) {
     if check.protocol == "tcp" {
         let reason = "the load balancer only tests whether the port is open";
         report.add_gap(Topic::HealthCheck, reason, "An HTTP check would test the application");
@@ -153,7 +172,7 @@ fn judge_health_check(facts: &Facts, check: &HealthCheck, report: &mut Report) {
                 "Check a path that answers with status 200",
             );
         }
-        _ if response.is_default_page => {
+        _ if response.page == Page::Default => {
             report.add(&BLIND_CHECK, format!("{request} gets a default page"));
         }
         _ => {
@@ -162,8 +181,37 @@ fn judge_health_check(facts: &Facts, check: &HealthCheck, report: &mut Report) {
             {
                 let failure = format!("{} gets status {}", visit.host, visit.response.status);
                 report.add(&BLIND_CHECK, format!("{request} passes, but {failure}"));
+            } else if site.is_some_and(|site| site.port == check.port)
+                && let Some(host) = host_that_the_check_misses(facts, response.page)
+            {
+                report.add(&BLIND_CHECK, format!("{request} gets another site than {host}"));
             }
         }
     }
     report.conclude(Topic::HealthCheck, &format!("{request} gets status {status}"));
+}
+
+/// Returns a name whose application the health check does not reach, because a placeholder or
+/// another site answers it.
+fn host_that_the_check_misses(facts: &Facts, checked_page: Page) -> Option<&str> {
+    let is_deliberate = checked_page == Page::Signal || !facts.is_health_front_page;
+    if is_deliberate {
+        return None;
+    }
+    // A site that consists of files works as long as its web server does.
+    let is_file = |visit: &Visit| matches!(visit.response.page, Page::File | Page::Default);
+    if facts.visits.iter().any(is_file) {
+        return None;
+    }
+
+    let mut visits: Vec<&Visit> = facts.visits.iter().collect();
+    visits.stable_sort_by_key(|visit| (visit.host.len(), visit.host.clone()));
+    for visit in visits {
+        let shows_page = matches!(visit.response.status, 200..300 | 401 | 403 | 404);
+        let gets_other_page = checked_page == Page::File && shows_page;
+        if gets_other_page || sites::is_apart_from_default(facts, &visit.host) {
+            return Some(&visit.host);
+        }
+    }
+    None
 }

@@ -1,17 +1,21 @@
 //! Judges whether a droplet can be cloned, from the facts that `assets/survey.sh` prints on it.
 //!
-//! `facts` parses that output. `data`, `http`, `start`, `network` and `once` each judge a topic,
-//! and `report` holds their results. A finding is a guess, so it never prevents anything.
+//! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network` and `once`
+//! judge it, `sites` finds the web server's site for a request, and `report` holds the results. A
+//! finding is a guess, so it never prevents anything.
 
 mod data;
 mod facts;
 mod http;
+mod names;
 mod network;
 mod once;
 mod report;
+mod sites;
 mod start;
 #[cfg(test)]
 mod tests;
+mod visitors;
 
 pub(crate) use facts::Facts;
 pub(crate) use report::{Finding, REMEDIES_PAGE, Report, Topic};
@@ -32,6 +36,8 @@ pub(crate) struct Forwarding {
     pub site: Option<Endpoint>,
     pub health_check: Option<HealthCheck>,
     pub offers_https: bool,
+    /// The names of its certificate, in lower case. Empty if they are unknown.
+    pub certificate_names: Vec<String>,
     pub uses_proxy_protocol: bool,
 }
 
@@ -44,6 +50,7 @@ pub(crate) fn judge_base(facts: &Facts, base: &Droplet, forwarding: Option<&Forw
     network::judge(facts, base, forwarding, &mut report);
     if let Some(forwarding) = forwarding {
         http::judge(facts, forwarding, &mut report);
+        visitors::judge(facts, forwarding, &mut report);
     }
     report
 }

@@ -19,6 +19,7 @@ pub enum Topic {
     Data,
     Https,
     HealthCheck,
+    Visitors,
     Starts,
     Network,
     RunsOnce,
@@ -34,6 +35,7 @@ impl Topic {
             Self::Data => "Data",
             Self::Https => "HTTPS",
             Self::HealthCheck => "Health check",
+            Self::Visitors => "Visitors",
             Self::Starts => "Starts",
             Self::Network => "Network",
             Self::RunsOnce => "Runs once",
@@ -50,6 +52,7 @@ impl Topic {
             Self::Data => "data",
             Self::Https => "https",
             Self::HealthCheck => "health-check",
+            Self::Visitors => "visitors-addresses",
             Self::Starts => "starts",
             Self::Network => "network",
             Self::RunsOnce => "runs-once",
@@ -108,6 +111,8 @@ pub struct Report {
     pub gaps: Vec<Gap>,
     /// What was seen in the topics that have neither a finding nor a gap.
     pub passed: BTreeMap<Topic, String>,
+    /// The names of the site that the certificate lacks.
+    pub uncovered_names: Vec<String>,
 }
 
 impl Report {
@@ -172,6 +177,10 @@ impl Report {
             Section::Requests => {
                 ("`curl` is missing or did not finish", "Install curl, and run this again")
             }
+            Section::Sites | Section::Bans => (
+                "the configuration of the web server or of fail2ban could not be read",
+                "Compare it with docs/preparing.md yourself",
+            ),
             Section::Units => ("systemd did not answer", "Reboot the droplet to see what starts"),
             Section::Containers => {
                 ("Docker did not answer", "Run this again when `docker ps` works")

@@ -5,8 +5,8 @@ use super::*;
 /// nginx and gunicorn as enabled services, with nothing on the disk.
 const STATELESS: &str = include_str!("../../../tests/surveys/stateless.txt");
 
-fn judge(output: &str) -> Report {
-    let forwarding = Forwarding {
+fn forwarding() -> Forwarding {
+    Forwarding {
         site: Some(Endpoint { port: 80, uses_tls: false }),
         health_check: Some(HealthCheck {
             protocol: "http".to_owned(),
@@ -14,9 +14,24 @@ fn judge(output: &str) -> Report {
             path: "/".to_owned(),
         }),
         offers_https: true,
+        certificate_names: ["shop.example.com", "a.com", "www.a.com", "*.b.com"]
+            .map(str::to_owned)
+            .to_vec(),
         uses_proxy_protocol: false,
-    };
-    judge_base(&Facts::parse(output.lines()), &Droplet::example(1, "web-1"), Some(&forwarding))
+    }
+}
+
+fn judge_behind(forwarding: &Forwarding, output: &str) -> Report {
+    judge_base(&Facts::parse(output.lines()), &Droplet::example(1, "web-1"), Some(forwarding))
+}
+
+fn judge(output: &str) -> Report {
+    judge_behind(&forwarding(), output)
+}
+
+/// Replaces the stateless site's visit with lines, which semicolons separate.
+fn visited(lines: &str) -> String {
+    STATELESS.replace("visit shop.example.com / 200 own", &lines.replace("; ", "\n"))
 }
 
 fn evidence(report: &Report) -> String {
@@ -39,7 +54,7 @@ fn assert_harmless(lines: &str) {
 #[test]
 fn a_stateless_site_passes_every_topic() {
     let report = judge(STATELESS);
-    assert_eq!(report.passed.len(), 6, "{report:?}");
+    assert_eq!(report.passed.len(), 7, "{report:?}");
     assert_eq!(report.passed[&Topic::Starts], "gunicorn and nginx start at boot");
 }
 
@@ -48,7 +63,7 @@ fn what_was_not_seen_never_passes() {
     for end in STATELESS.lines().filter(|line| line.starts_with("done")) {
         let report = judge(&STATELESS.replace(end, ""));
         assert!(
-            report.findings.is_empty() && report.gaps.len() == 1 && report.passed.len() < 6,
+            report.findings.is_empty() && report.gaps.len() == 1 && report.passed.len() < 7,
             "{end}: {report:?}"
         );
     }
@@ -156,6 +171,84 @@ fn a_health_check_must_reach_the_application() {
 }
 
 #[test]
+fn a_placeholder_is_found_while_the_application_works() {
+    let front = "health-is-front-page";
+    assert_finds(
+        &format!("health 200 file; {front}"),
+        "GET / without a domain gets another site than shop.example.com",
+    );
+    assert_harmless("health 200 file");
+    assert_harmless(&format!("health 200 own; {front}"));
+    assert_harmless(&format!("health 200 signal; {front}"));
+    assert_harmless(&format!("health 200 file; {front}; visit a.com / 200 file"));
+}
+
+#[test]
+fn a_name_of_the_site_that_the_certificate_lacks_is_found() {
+    let to_www = "visit shop.example.com / 301 own https://www.shop.example.com/";
+    let to_other = "visit shop.example.com / 301 own https://c.com/";
+    let from_www = "visit www.b.com / 200 own; other b.com / 301 own https://www.b.com/";
+    for (lines, expected) in [
+        (
+            format!("{to_www}; visit www.shop.example.com / 200 own"),
+            "www.shop.example.com, to which shop.example.com redirects",
+        ),
+        (
+            format!("{to_other}; other c.com / 302 own /login; name c.com"),
+            "c.com, to which shop.example.com redirects",
+        ),
+        (
+            format!("{to_other}; other c.com / 200 own"),
+            "c.com, to which shop.example.com redirects",
+        ),
+        (format!("{from_www}; name b.com"), "b.com, which redirects to www.b.com"),
+        (
+            "visit www.b.com / 200 own; other b.com / 200 own; name b.com; listener 10 *:443"
+                .into(),
+            "b.com, which this droplet serves beside www.b.com",
+        ),
+    ] {
+        let report = judge(&visited(&lines));
+        assert_eq!(evidence(&report), format!("the certificate lacks {expected}"));
+        assert_eq!(report.uncovered_names, [expected.split(',').next().unwrap()]);
+    }
+
+    for lines in [
+        from_www,
+        to_other,
+        &format!("{to_other}; other c.com / 200 file"),
+        &format!("{to_other}; other c.com / 200 own; visit a.com / 200 own"),
+        &format!("{to_www}; visit www.shop.example.com / 404 own"),
+        "visit a.com / 301 own https://x.b.com/; other x.b.com / 200 own; name x.b.com",
+        "visit a.com / 200 own; visit old.com / 301 own https://a.com/; name old.com; name a.com",
+    ] {
+        assert_eq!(evidence(&judge(&visited(lines))), "", "{lines}");
+    }
+}
+
+#[test]
+fn a_certificate_with_unknown_names_neither_passes_nor_fails() {
+    let unknown = Forwarding { certificate_names: Vec::new(), ..forwarding() };
+    let output = visited("visit c.com / 301 own https://www.c.com/; visit www.c.com / 200 own");
+    let report = judge_behind(&unknown, &output);
+    assert!(report.findings.is_empty() && report.gaps[0].topics == [Topic::Https], "{report:?}");
+    assert!(judge_behind(&unknown, STATELESS).gaps.is_empty());
+}
+
+#[test]
+fn the_scheme_only_matters_if_the_load_balancer_ends_https() {
+    let output = format!("{STATELESS}site 1 default\nsite-scheme 1 /etc/nginx/proxy_params");
+    assert_eq!(judge(&output).findings.len(), 1);
+
+    let plain = Forwarding { offers_https: false, ..forwarding() };
+    let encrypted =
+        Forwarding { site: Some(Endpoint { port: 80, uses_tls: true }), ..forwarding() };
+    for forwarding in [plain, encrypted] {
+        assert_eq!(evidence(&judge_behind(&forwarding, &output)), "");
+    }
+}
+
+#[test]
 fn code_that_handles_uploads_is_no_upload() {
     assert_harmless("files 2 2 other 0 /srv/shop/.next/server/app/api/upload");
     assert_harmless("files 2 2 other 0 /srv/shop/.next/standalone/.next/server/app/api/upload");
@@ -239,12 +332,14 @@ fn what_must_exist_once_is_found_until_it_is_tied_to_a_host() {
 #[test]
 fn each_remedy_has_its_section() {
     use Topic::*;
-    let page = include_str!("../../../docs/preparing.md").to_lowercase().replace(' ', "-");
+    let page = include_str!("../../../docs/preparing.md").to_lowercase();
+    let page = page.replace(' ', "-").replace('\'', "");
     for topic in [
         Droplet,
         Data,
         Https,
         HealthCheck,
+        Visitors,
         Starts,
         Network,
         RunsOnce,
@@ -259,7 +354,8 @@ fn each_remedy_has_its_section() {
     }
 }
 
-const ANY_LINE: &str = "(user|done|process|label|size|listener|unit|ufw|cron|visit|health|files|sqlite|layer)\
+const ANY_LINE: &str = "(user|done|process|label|size|listener|unit|ufw|cron|visit|health|files|sqlite|layer\
+    |site|site-name|site-source|site-limit|other|name|jail|pm2|code)\
     ( (0|10|20|301|4294967295|own|other|shop.service|/|/uploads|https://é|\\*:80|\\PC{0,4})){0,6}";
 
 proptest! {

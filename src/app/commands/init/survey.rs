@@ -26,7 +26,7 @@ impl Init<'_> {
         let mut survey = if self.may_log_in(&base.name)? {
             let text = safe(&format!("Surveying {} …", base.name), self.console.style);
             let _surveying = self.console.working_on(&text, None);
-            let balancer = balancer(proposal, https.certificate.is_some());
+            let balancer = balancer(proposal, https);
             let login = SurveyLogin {
                 ssh: &self.ssh,
                 may_use_sudo: self.args.sudo,
@@ -120,7 +120,7 @@ impl Init<'_> {
     }
 }
 
-fn balancer(proposal: &Proposal, has_https: bool) -> Balancer<'_> {
+fn balancer<'a>(proposal: &'a Proposal, https: &Https) -> Balancer<'a> {
     if !proposal.needs_load_balancer {
         return Balancer::None;
     }
@@ -133,7 +133,12 @@ fn balancer(proposal: &Proposal, has_https: bool) -> Balancer<'_> {
                 port: new.port,
                 path: new.health_path.clone(),
             }),
-            offers_https: has_https,
+            offers_https: https.certificate.is_some(),
+            certificate_names: match &https.certificate {
+                Some(Wanted::Found(certificate)) => certificate.domains.clone(),
+                Some(Wanted::Missing(ordered)) => ordered.domains.clone(),
+                None => Vec::new(),
+            },
             uses_proxy_protocol: false,
         }),
     }

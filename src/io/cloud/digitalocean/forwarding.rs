@@ -26,7 +26,25 @@ impl Client {
     pub(crate) async fn forwarding(&self, balancer: &LoadBalancer) -> Result<Forwarding> {
         let request = ApiRequest::get(&["load_balancers", &balancer.id.0], "load_balancer:read");
         let forwarding = self.one::<Settings, Forwarding>(request, "load_balancer").await?;
-        Ok(Forwarding { health_check: balancer.health_check.as_deref().cloned(), ..forwarding })
+        Ok(Forwarding {
+            health_check: balancer.health_check.as_deref().cloned(),
+            certificate_names: self.certificate_names(balancer).await,
+            ..forwarding
+        })
+    }
+
+    /// Returns no names unless all are known. The scope for reading them is optional.
+    async fn certificate_names(&self, balancer: &LoadBalancer) -> Vec<String> {
+        let mut names = Vec::new();
+        for id in self.balancer_details(&balancer.id).certificate_ids {
+            match self.account_certificate(&id).await {
+                Ok(certificate) if !certificate.domains.is_empty() => {
+                    names.extend(certificate.domains);
+                }
+                _ => return Vec::new(),
+            }
+        }
+        names
     }
 }
 
@@ -51,6 +69,7 @@ impl TryFrom<Settings> for Forwarding {
             site,
             health_check: None,
             offers_https: rule.entry_port == 443,
+            certificate_names: Vec::new(),
             uses_proxy_protocol: settings.enable_proxy_protocol == Some(true),
         })
     }

@@ -11,3 +11,10 @@ pub(crate) struct Certificate {
     pub is_managed: bool,
     pub has_failed: bool,
 }
+
+/// Returns true if browsers accept a certificate with these names for a domain. A wildcard stands
+/// for exactly one label.
+pub(crate) fn covers_domain(names: &[String], domain: &str) -> bool {
+    let parent = domain.split_once('.').map_or("", |(_, parent)| parent);
+    names.iter().any(|name| name == domain || name.strip_prefix("*.") == Some(parent))
+}
