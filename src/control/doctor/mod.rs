@@ -27,6 +27,8 @@ mod snapshot;
 mod ssh_keys;
 mod survey;
 mod survey_login;
+#[cfg(test)]
+mod survey_tests;
 mod targets;
 mod token;
 mod unchecked;

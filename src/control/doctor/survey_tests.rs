@@ -1,0 +1,67 @@
+//! Lets the survey's script read the configurations in `tests/surveys/configurations.sh`, and
+//! judges what it prints.
+
+use std::process::Command;
+use std::{env, fs};
+
+use crate::model::cluster::{Droplet, HealthCheck};
+use crate::model::survey::{Endpoint, Facts, Forwarding, judge_base};
+
+fn read(path: &str) -> String {
+    fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+/// Runs commands in an empty folder, and leaves its path out of their output.
+fn run(commands: &str, awk: &str) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().canonicalize().unwrap().display().to_string();
+    fs::write(folder.path().join("case"), format!("ln -s {awk} awk\n{commands}")).unwrap();
+
+    let output = Command::new("sh")
+        .arg("case")
+        .current_dir(&path)
+        .env("PATH", format!("{path}:{}", env::var("PATH").unwrap()))
+        .env("LC_ALL", "C")
+        .output()
+        .unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{errors}");
+    String::from_utf8(output.stdout).unwrap().replace(&format!("{path}/"), "")
+}
+
+fn evidence(output: &str) -> Vec<String> {
+    let check = HealthCheck { protocol: "http".to_owned(), port: 80, path: "/".to_owned() };
+    let forwarding = Forwarding {
+        site: Some(Endpoint { port: 80, uses_tls: false }),
+        health_check: Some(check),
+        offers_https: true,
+        ..Forwarding::default()
+    };
+    let lines = format!("{}health-is-front-page\n{output}", read("tests/surveys/stateless.txt"));
+    let facts = Facts::parse(lines.lines());
+    let report = judge_base(&facts, &Droplet::example(1, "web-1"), Some(&forwarding));
+    report.findings.into_iter().map(|finding| finding.evidence).collect()
+}
+
+#[test]
+#[cfg_attr(not(has_awks), ignore = "needs gawk and mawk")]
+fn each_configuration_gets_its_findings_and_no_others() {
+    let script = read("assets/survey.sh");
+    let (functions, _) = script.rsplit_once("\nmain \"$@\"").unwrap();
+    let cases = read("tests/surveys/configurations.sh");
+    let (helpers, cases) = cases.split_once("\n## ").unwrap();
+
+    let mut failures = Vec::new();
+    for case in cases.split("\n## ") {
+        let expected: Vec<&str> =
+            case.lines().filter_map(|line| line.strip_prefix("# Finds: ")).collect();
+        for awk in ["/usr/bin/gawk", "/usr/bin/mawk"] {
+            let output = run(&format!("{functions}\n{helpers}\n## {case}"), awk);
+            let found = evidence(&output);
+            if found != expected || output.contains("SECRET") {
+                failures.push(format!("{case}\n{awk} finds {found:?} in\n{output}"));
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}

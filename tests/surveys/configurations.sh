@@ -1,0 +1,223 @@
+# shellcheck shell=sh disable=SC2016,SC2034
+# Configurations that assets/survey.sh reads. Each case starts with "##", runs in an empty folder,
+# and lists all of its findings. The site is shop.example.com, and its server is always "nginx".
+
+root='' port=80 site=http:80 address=10.116.0.2
+SHOP='listen 80; server_name shop.example.com;'
+PASS='proxy_pass http://127.0.0.1:8000;'
+ZONE='limit_req_zone $binary_remote_addr zone=one:10m rate=5r/s;'
+echo 'proxy_set_header Host $host; proxy_set_header X-Forwarded-Proto $scheme;' > proxy_params
+
+configure() {
+    printf '%s\n' "$2" > main
+    read_configuration "$1" "$PWD/main"
+}
+
+nginx() {
+    configure "$NGINX" "events {} http { $1
+}"
+}
+
+# Takes more lines for the default site, and for the whole server.
+apache() {
+    configure "$APACHE" "LoadModule headers_module x
+$2
+<VirtualHost *:80>
+    ServerName shop.example.com
+    ProxyPass / http://SECRET@127.0.0.1:8000/
+    $1
+</VirtualHost>"
+}
+
+fail2ban() {
+    printf '%b' '[DEFAULT]\nenabled = false\nport = 0:65535\naction = %(action_)s\n' \
+        '[sshd]\nenabled = true\n[nginx-botsearch]\nport = http,https\n' > jail.conf
+    printf '%b' "$1" > jail.local
+    jails "$PWD"
+}
+
+# Compares a list of NAME:SCRIPT:STATUS with the application "shop", which runs /srv/2/app.js.
+pm2() {
+    for saved; do
+        echo "$saved" | awk -F : '{
+            print "  {\n    \"env\": {\n      \"name\": \"SECRET\"\n    },"
+            print "    \"name\": \"" $1 "\",\n    \"pm_exec_path\": \"" $2 "\","
+            print "    \"status\": \"" $3 "\",\n    \"pm_cwd\": \"/srv\"\n  },"
+        }'
+    done > dump.pm2
+    mkfifo started
+    env name=shop pm_exec_path=/srv/2/app.js pm_cwd=/srv sh -c ': > started; exec tail -f case' > /dev/null &
+    cat started
+    compare_pm2_list "$PWD" $$ | sed 's/ [^ ]* / web /'
+    kill $!
+}
+
+## The header is overwritten in an included file
+nginx "server { $SHOP location / { include proxy_params; $PASS } }"
+# Finds: nginx tells the application that visitors use HTTP, in proxy_params
+
+## The header is written by hand, and inherited
+mkdir sites
+printf 'server {\r\n proxy_set_header\n "x-forwarded-proto" "http"; location @app { %s } }' "$PASS" > sites/a
+nginx 'include sites/*;'
+# Finds: nginx tells the application that visitors use HTTP, in sites/a
+
+## The header is sent twice
+nginx "server { $SHOP location / { include proxy_params; proxy_set_header X-Forwarded-Proto https; $PASS } }"
+# Finds: nginx tells the application that visitors use HTTP, in proxy_params
+
+## The header is passed on
+nginx 'map $http_x_forwarded_proto $proto { default $http_x_forwarded_proto; "" $scheme; }'"
+server { $SHOP location / { proxy_set_header X-Forwarded-Proto \$proto; $PASS } }"
+
+## A location with headers of its own inherits none
+nginx "server { $SHOP include proxy_params; location / { proxy_set_header Host a; $PASS } }"
+
+## Comments and strings are no settings
+nginx "server { $SHOP location / { # include proxy_params;
+add_header A 'SECRET; }
+include proxy_params;'; $PASS } }"
+
+## Other ports, sites and services do not count
+nginx "server { $SHOP location / { $PASS } location /ws/ { include proxy_params; $PASS }
+location /stats.js { include proxy_params; proxy_pass https://stats.example.org/a.js; } }
+server { listen 443 ssl; server_name shop.example.com; location / { include proxy_params; $PASS } }
+server { listen 80; server_name admin.example.com; location / { include proxy_params; $PASS } }"
+
+## A limit for each address
+nginx "$ZONE server { $SHOP location /login { limit_req zone=one burst=5; $PASS } }"
+# Finds: nginx has a limit for each address, in main
+
+## A limit on connections, through a map, for a site that still redirects to HTTPS
+nginx 'map $request_method $key { default ""; POST $binary_remote_addr; } limit_conn_zone $key zone=c:1m;'"
+server { $SHOP return 301 https://a; }
+server { listen 443; server_name shop.example.com; limit_conn c 2; location / { $PASS } }"
+# Finds: nginx has a limit for each address, in main
+
+## Only other proxies are trusted
+nginx "$ZONE limit_req zone=one; set_real_ip_from 173.245.48.0/20; set_real_ip_from 172.17.0.0/16;
+real_ip_header X-Forwarded-For; server { $SHOP }"
+# Finds: nginx has a limit for each address, in main
+
+## The load balancer is trusted, but its header is not read
+nginx "$ZONE limit_req zone=one; set_real_ip_from 10.0.0.0/8; server { $SHOP }"
+# Finds: nginx has a limit for each address, in main
+
+## The visitor's address is restored
+nginx "$ZONE set_real_ip_from 10.116.0.0/20; real_ip_header X-Forwarded-For;
+server { $SHOP limit_req zone=one; }"
+fail2ban '[nginx-botsearch]\nenabled = true\n'
+
+## Limits that are unused, dry, keyed on something else, or lifted for the VPC
+nginx "$ZONE"' limit_req_zone $server_name zone=all:1m rate=9r/s;
+limit_req_zone $http_x_forwarded_for zone=header:1m rate=9r/s;
+geo $outside { default 1; 10.0.0.0/8 0; } map $outside $key { 0 ""; 1 $binary_remote_addr; }
+limit_conn_zone $key zone=c:1m;'"
+server { $SHOP limit_req zone=all; limit_req zone=header; limit_conn c 1;
+location /a { limit_req zone=one; limit_req_dry_run on; } }"
+
+## A jail on the web ports
+fail2ban '[nginx-botsearch]\nenabled = true\n[shop]\nenabled: yes\nlogpath = /var/www/SECRET.log\n'
+# Finds: the jail nginx-botsearch of fail2ban guards port 80
+# Finds: the jail shop of fail2ban guards port 80
+
+## A jail whose action names the port
+fail2ban '[login]\nenabled = true\nport = 1\naction = iptables-multiport[name=a, port="443,80"]\n'
+# Finds: the jail login of fail2ban guards port 80
+
+## Jails that are off, spare the VPC, only notify, or guard something else
+fail2ban '[nginx-botsearch]\n#enabled = true\n[recidive]\nenabled = true\n[pam-generic]\nenabled = true
+[postfix]\nenabled = true\nport = smtp,465\n[a]\nenabled = true\nport = http\naction = sendmail
+[b]\nenabled = true\nport = http\nignoreip = 127.0.0.1/8\n  10.0.0.0/8\n'
+
+## The default site is a placeholder
+nginx "server { return 200 'Soon'; } server { $SHOP location / { $PASS } }"
+# Finds: GET / without a domain gets another site than shop.example.com
+
+## The default site is another application
+nginx "server { $SHOP location / { $PASS } }
+server { listen 80 default_server; location / { proxy_pass http://localhost:3000; } }"
+# Finds: GET / without a domain gets another site than shop.example.com
+
+## The default site leads to the same application
+nginx "upstream shop { server localhost:8000; } server { location / { proxy_pass http://shop/; } }
+server { $SHOP location / { $PASS } }"
+
+## The site takes the requests for an address from the default site
+nginx "server { return 200 'Soon'; } server { $SHOP server_name '' '~^[0-9.]+\$'; location / { $PASS } }"
+
+## A pattern may name the site
+nginx "server { location / { include proxy_params; $PASS } } server { server_name ~SECRET; root /a; }"
+
+## Apache overwrites the header
+apache 'RequestHeader set "X-Forwarded-Proto" expr=%{REQUEST_SCHEME}'
+# Finds: nginx tells the application that visitors use HTTP, in main
+
+## Apache only adds a missing header
+apache 'RequestHeader setifempty X-Forwarded-Proto http'
+
+## Apache limits each address
+apache '' 'LoadModule evasive20_module x'
+# Finds: nginx has a limit for each address, in main
+
+## Apache restores the visitor's address
+apache 'RemoteIPHeader X-Forwarded-For' 'LoadModule evasive20_module x
+LoadModule remoteip_module x
+RemoteIPInternalProxy 10.0.0.0/8'
+
+## Apache's first site is a placeholder
+mkdir sites
+printf '<VirtualHost *:80>\nDocumentRoot /var/www/html\n</VirtualHost>\n' > sites/000.conf
+apache '' 'IncludeOptional sites/*.conf'
+# Finds: GET / without a domain gets another site than shop.example.com
+
+## Caddy overwrites the header unless it is told otherwise
+configure "$CADDY" ':80
+reverse_proxy localhost:8000'
+# Finds: nginx tells the application that visitors use HTTP, in main
+
+## Caddy trusts the VPC
+configure "$CADDY" '{
+    servers {
+        trusted_proxies static private_ranges
+    }
+}
+:80 {
+    reverse_proxy localhost:8000
+}'
+
+## Caddy serves one snippet under all names
+configure "$CADDY" '(site) {
+    reverse_proxy localhost:8000 {
+        header_up X-Forwarded-Proto https
+    }
+}
+http://shop.example.com {
+    import site
+}
+http:// {
+    import site
+}'
+
+## Caddy has a placeholder
+configure "$CADDY" ':80 {
+    respond "Soon"
+}
+http://www.example.com, http://*.example.com {
+    reverse_proxy :8000 {
+        trusted_proxies 10.0.0.0/8
+    }
+}'
+# Finds: GET / without a domain gets another site than shop.example.com
+
+## pm2 has saved another application
+pm2 'hello SECRET:/srv/hello.js:online'
+# Finds: pm2 runs shop for web, but has not saved it
+# Finds: pm2 has saved hello for web, but does not run it
+
+## pm2 has saved an earlier release
+pm2 shop:/srv/1/app.js:online
+# Finds: pm2 runs shop for web, but has saved it with another path
+
+## pm2 has saved the application under its old name, and one that is stopped
+pm2 app:/srv/2/app.js:online hello:/srv/hello.js:stopped
