@@ -18,6 +18,7 @@ mod tests;
 mod visitors;
 
 pub(crate) use facts::Facts;
+pub(crate) use names::www_twin;
 pub(crate) use report::{Finding, REMEDIES_PAGE, Report, Topic};
 
 use crate::model::cluster::{Droplet, HealthCheck};

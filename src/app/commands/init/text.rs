@@ -12,10 +12,10 @@ use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::config::NewCluster;
-use crate::control::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted};
+use crate::control::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted, parse_domain};
 use crate::model::cluster::{Droplet, LoadBalancer, plural, short_list};
 use crate::model::findings::Level;
-use crate::model::survey::REMEDIES_PAGE;
+use crate::model::survey::{REMEDIES_PAGE, www_twin};
 
 /// Describes what was found.
 pub fn found(proposal: &Proposal, style: Style) -> String {
@@ -150,20 +150,37 @@ impl SetupPlan {
         )
     }
 
-    /// Returns a command that reaches the site through the load balancer, whatever DNS says.
+    /// Returns a command that requests each name from the load balancer, whatever DNS says.
     fn test_command(&self, ip: &str) -> String {
-        let hosts = self.https.hosts();
-        let host = hosts.first().map_or("YOUR-DOMAIN", String::as_str);
-        if self.https.certificate.is_none() {
-            return format!("curl -i --resolve {host}:80:{ip} http://{host}/");
+        let mut hosts = self.https.hosts();
+        for name in &self.survey.report.uncovered_names {
+            if parse_domain(name).is_ok() && !hosts.contains(name) {
+                hosts.push(name.clone());
+            }
+        }
+        if hosts.is_empty() {
+            hosts.push("YOUR-DOMAIN".to_owned());
         }
 
-        // A redirect to another name of the site must not leave the load balancer.
-        let mut command = format!("curl -iL --resolve {host}:443:{ip}");
-        for other in hosts.iter().skip(1) {
-            let _ = write!(command, " --resolve {other}:443:{ip}");
+        let has_https = self.https.certificate.is_some();
+        let (flags, scheme, port) =
+            if has_https { ("-iL", "https", 443) } else { ("-i", "http", 80) };
+        let mut command = format!("curl {flags}");
+        if hosts.len() > 1 {
+            command.push_str(" --fail-early");
         }
-        format!("{command} https://{host}/")
+        for host in &hosts {
+            let _ = write!(command, " --resolve {host}:{port}:{ip}");
+            // A redirect to or from `www` must not leave the load balancer, and seem to work.
+            let twin = www_twin(host);
+            if has_https && !hosts.contains(&twin) {
+                let _ = write!(command, " --resolve {twin}:{port}:{ip}");
+            }
+        }
+        for host in &hosts {
+            let _ = write!(command, " {scheme}://{host}/");
+        }
+        command
     }
 
     /// Says how visitors get to a new load balancer.

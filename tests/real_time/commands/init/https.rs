@@ -14,7 +14,8 @@ use crate::rewritten_api::{forward, items, rewritten};
 use crate::simulated_api::{Api, SkippingClock};
 
 const SHOP: [&str; 4] = ["init", "--yes", "--domain", "shop.example.com"];
-const TEST: &str = "curl -iL --resolve shop.example.com:443:192.0.2.80 https://shop.example.com/";
+const TEST: &str = "curl -iL --resolve shop.example.com:443:192.0.2.80 \
+                    --resolve www.shop.example.com:443:192.0.2.80 https://shop.example.com/";
 
 fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&SHOP, more].concat()
@@ -353,7 +354,8 @@ fn the_test_sends_every_name_of_the_certificate_to_the_load_balancer() {
     add_certificate(&api, "all", &["*.example.com", "example.com"], 1);
     let (_, document, err) = Home::new().run(&api, &["init", "--yes", "--certificate", "all"]);
     let resolve = "--resolve example.com:443:192.0.2.80 --resolve www.example.com:443:192.0.2.80";
-    assert_eq!(document["test"], format!("curl -iL {resolve} https://example.com/"), "{err}");
+    let urls = "https://example.com/ https://www.example.com/";
+    assert_eq!(document["test"], format!("curl -iL --fail-early {resolve} {urls}"), "{err}");
 }
 
 #[test]
