@@ -117,6 +117,29 @@ restored_pm2_homes() {
     done | sort -u
 }
 
+# Prints "saved" and the settings of each application. pm2 indents this JSON, except when it stops.
+read_pm2_list() {
+    awk 'BEGIN { RS = "\"" }
+        in_string {
+            text = text $0
+            if (match($0, /\\+$/) && RLENGTH % 2) next
+            in_string = 0
+            if (depth == 1 && is_value) print key "=" text
+            key = text
+            next
+        }
+        {
+            is_value = /^[ \n]*:[ \n]*$/
+            if (depth == 1 && /^[ \n]*:/ && match($0, /true|false/)) print key "=" substr($0, RSTART, RLENGTH)
+            for (rest = $0; match(rest, /[{}]/); rest = substr(rest, RSTART + 1)) {
+                if (substr(rest, RSTART, 1) == "}") depth--
+                else if (++depth == 1) print "saved"
+            }
+            in_string = 1
+            text = ""
+        }' "$1"
+}
+
 # Compares the list in the folder HOME with the applications that the DAEMON runs, if there is one.
 compare_pm2_list() {
     {
@@ -126,8 +149,7 @@ compare_pm2_list() {
             tr '\000' '\n' < "${child%status}environ" | sed '/^pm2_env=/s/[,{]"/\n"/g' |
                 sed -E 's/^"([a-z_]+)":"?([^"}]*).*/\1=\2/'
         done
-        [ -r "$1/dump.pm2" ] &&
-            sed -nE 's/^  \{$/saved/p; s/^    "([a-z_]+)": "?(.*[^",])"?,?$/\1=\2/p' "$1/dump.pm2"
+        [ -r "$1/dump.pm2" ] && read_pm2_list "$1/dump.pm2"
     } | awk -F = -v user="$(stat -c %U "$1")" '
         function program(app) { return value[app, "pm_exec_path"] " " value[app, "pm_cwd"] }
         function has_match(app, side,    other) {

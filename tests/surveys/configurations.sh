@@ -45,6 +45,10 @@ pm2() {
             print "    \"status\": \"" $3 "\",\n    \"pm_cwd\": \"/srv\"\n  },"
         }'
     done > dump.pm2
+    compare_saved_list
+}
+
+compare_saved_list() {
     mkfifo started
     env name=shop pm_exec_path=/srv/2/app.js pm_cwd=/srv sh -c ': > started; exec tail -f case' > /dev/null &
     cat started
@@ -221,3 +225,8 @@ pm2 shop:/srv/1/app.js:online
 
 ## pm2 has saved the application under its old name, and one that is stopped
 pm2 app:/srv/2/app.js:online hello:/srv/hello.js:stopped
+
+## pm2 has rewritten its list as one line when it stopped
+printf '%s' '[{"env":{"name":"SECRET"},"args":["}","a\"b\\"],"name":"shop","pm_exec_path":"/srv/2/app.js",' \
+    '"pm_cwd":"/srv"},{"name":"job","pm_exec_path":"/srv/job.js","autorestart":false}]' > dump.pm2
+compare_saved_list
