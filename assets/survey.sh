@@ -763,7 +763,7 @@ server_names() {
 
 # Requests SCHEME:PORT, HOST and PATH from this droplet, whatever the host's DNS says.
 # Sets status, size, page and location. A page is a known "default" page, a "signal" such as OK,
-# a "file" that the web server sends by itself, or else the site's "own".
+# a static "file", or else the site's "own".
 request_once() {
     url=${1%:*}://$2$3
     port=${1#*:}

@@ -12,15 +12,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 const TMUX_FORMAT: &str = "#{client_utf8}|#{client_termname}|#{client_termfeatures}";
 
-/// What reaches the terminal. By default, nothing is known.
+/// What tmux or screen passes on to the terminal that it runs in. The default means unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Passage {
+pub struct OuterTerminal {
     pub passes_utf8: Option<bool>,
     /// The `TERM` outside of tmux, unless tmux has found 256 colours whatever that name says.
     pub limiting_term: Option<String>,
 }
 
-impl Passage {
+impl OuterTerminal {
     /// Starts a program only inside tmux or screen.
     pub fn ask(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name| variable(name).is_some_and(|value| !value.is_empty());

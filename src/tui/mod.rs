@@ -69,6 +69,6 @@ pub use crate::config::keymap::Keymap;
 #[doc(hidden)]
 pub use crate::control::worker::cluster_flag;
 #[doc(hidden)]
-pub use crate::io::multiplexer::Passage;
+pub use crate::io::multiplexer::OuterTerminal;
 #[doc(hidden)]
 pub use crate::util::text::is_utf8;

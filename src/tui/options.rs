@@ -15,7 +15,7 @@ use crate::config::keymap::Keymap;
 use crate::io::cloud::{Clock, SystemClock};
 use crate::io::live::LiveSource;
 use crate::io::logs::LogReader;
-use crate::io::multiplexer::{Passage, is_multiplexed};
+use crate::io::multiplexer::{OuterTerminal, is_multiplexed};
 use crate::io::ssh::Ssh;
 
 #[derive(Clone)]
@@ -67,21 +67,21 @@ impl Options {
         ascii: bool,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Self {
-        Self::detect_behind(&Passage::default(), theme, colors, ascii, variable)
+        Self::detect_behind(&OuterTerminal::default(), theme, colors, ascii, variable)
     }
 
     /// Like [`Self::detect`], with what tmux or screen passes on.
     #[doc(hidden)]
     pub fn detect_behind(
-        passage: &Passage,
+        outer: &OuterTerminal,
         theme: Theme,
         colors: Option<Colors>,
         ascii: bool,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Self {
         Self {
-            theme: fit_theme(theme, colors, passage, &variable),
-            ascii: ascii || !passage.shows_utf8(&variable),
+            theme: fit_theme(theme, colors, outer, &variable),
+            ascii: ascii || !outer.shows_utf8(&variable),
             multiplexer: Multiplexer::detect(&variable),
             keymap: Keymap::default(),
             columns: None,
@@ -108,7 +108,7 @@ impl Options {
 fn fit_theme(
     theme: Theme,
     setting: Option<Colors>,
-    passage: &Passage,
+    outer: &OuterTerminal,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Theme {
     let colors = setting.unwrap_or_else(|| Colors::detect(&variable));
@@ -119,9 +119,7 @@ fn fit_theme(
     let is_reduced = match colors {
         Colors::None => false,
         Colors::Basic => true,
-        Colors::Indexed => {
-            passage.limiting_term.as_deref().is_some_and(|term| !names_palette(term))
-        }
+        Colors::Indexed => outer.limiting_term.as_deref().is_some_and(|term| !names_palette(term)),
     };
     if is_reduced && setting.is_none() && theme.has_built_in_colors() {
         return Theme::REDUCED;

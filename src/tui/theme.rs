@@ -56,8 +56,8 @@ impl Colors {
         let has_true_color =
             matches!(variable("COLORTERM").as_deref(), Some("truecolor" | "24bit"));
         // xterm and PuTTY have the palette, although their names promise only eight colours.
-        let is_modest = matches!(term.as_str(), "xterm" | "putty");
-        let is_indexed = has_true_color || is_modest || names_palette(&term);
+        let has_unnamed_palette = matches!(term.as_str(), "xterm" | "putty");
+        let is_indexed = has_true_color || has_unnamed_palette || names_palette(&term);
         if is_indexed && !is_console { Self::Indexed } else { Self::Basic }
     }
 }

@@ -28,7 +28,7 @@ use crate::control::worker::{
 };
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{Hooks, Processes, SharedSettings};
-use crate::io::multiplexer::Passage;
+use crate::io::multiplexer::OuterTerminal;
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::Group;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
@@ -371,7 +371,13 @@ pub fn options(
 
     Ok(Options {
         mouse: global.flags.mouse,
-        ..Options::detect_behind(&Passage::ask(variable), theme, colors, global.ascii, variable)
+        ..Options::detect_behind(
+            &OuterTerminal::ask(variable),
+            theme,
+            colors,
+            global.ascii,
+            variable,
+        )
     })
 }
 

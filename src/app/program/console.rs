@@ -19,7 +19,7 @@ use super::signals;
 use super::yaml::to_yaml;
 use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::config::Environment;
-use crate::io::multiplexer::Passage;
+use crate::io::multiplexer::OuterTerminal;
 use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 
 /// The standard streams and their settings.
@@ -114,7 +114,7 @@ impl Style {
         };
         let variable = |name: &str| environment.variable(name).map(str::to_owned);
         let shows_utf8 = if is_terminal {
-            Passage::ask(variable).shows_utf8(variable)
+            OuterTerminal::ask(variable).shows_utf8(variable)
         } else {
             is_utf8(variable)
         };

@@ -1,5 +1,5 @@
-//! What the user is told about the token of `doctl auth login`, which expires. Only doctl can renew
-//! it, and the client then finds the new one in doctl's file.
+//! Warns that the token of `doctl auth login` expires, and explains how to renew it. Only doctl can
+//! renew the token, and the client then reads the new one from doctl's file.
 
 use jiff::Timestamp;
 

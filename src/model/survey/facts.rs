@@ -149,7 +149,7 @@ pub enum Page {
     Default,
     /// Nothing, or a word such as "OK".
     Signal,
-    /// A file that the web server sends by itself.
+    /// A static file.
     File,
     Own,
 }

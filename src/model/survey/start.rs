@@ -15,7 +15,7 @@ const BY_HAND: Risk = Risk {
 };
 const NOT_ENABLED: Risk = Risk { remedy: "Enable it with `systemctl enable`", ..BY_HAND };
 const NO_LINGERING: Risk = Risk { remedy: "Run `loginctl enable-linger` as its user", ..BY_HAND };
-const PM2_NOT_SAVED: Risk =
+const PM2_NOT_RESTORED: Risk =
     Risk { remedy: "Run `pm2 startup` and `pm2 save` as that user", ..BY_HAND };
 const PM2_UNSAVED: Risk = Risk { remedy: "Run `pm2 save` as that user", ..BY_HAND };
 const PM2_STALE: Risk = Risk {
@@ -146,7 +146,7 @@ fn judge_pm2(facts: &Facts, report: &mut Report) {
         if has_applications && !has_service {
             let user = &pm2.user;
             let evidence = format!("pm2 does not restore its applications at boot for {user}");
-            report.add(&PM2_NOT_SAVED, evidence);
+            report.add(&PM2_NOT_RESTORED, evidence);
         }
     }
 

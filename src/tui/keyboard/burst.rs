@@ -13,8 +13,8 @@ const MAX_PAUSE: Duration = Duration::from_millis(60);
 /// Quick fingers press two keys at almost the same time.
 const MIN_TEXT_KEYS: usize = 3;
 
-/// No text repeats the key that confirms so often, but a script that waits for its effect does.
-const MIN_INSISTENT_REPEATS: usize = 8;
+/// A script may repeat `y` until it takes effect. Ordinary text never repeats a letter this often.
+const MIN_CONFIRMATION_REPEATS: usize = 8;
 
 /// Characters that arrive without a pause.
 #[derive(Debug)]
@@ -65,13 +65,13 @@ impl Burst {
         self.ends_with_confirmation &= key == self.last_key;
         self.count(key, at);
         self.keys_after_change += 1;
-        if self.insists() {
+        if self.repeats_confirmation() {
             self.ends_at = at;
         }
     }
 
-    fn insists(&self) -> bool {
-        self.ends_with_confirmation && self.keys_after_change >= MIN_INSISTENT_REPEATS
+    fn repeats_confirmation(&self) -> bool {
+        self.ends_with_confirmation && self.keys_after_change >= MIN_CONFIRMATION_REPEATS
     }
 
     fn count(&mut self, key: KeyCode, at: Instant) {
@@ -89,7 +89,8 @@ impl Burst {
     /// Returns true if the whole burst is text. An addition may be followed by one key, such as
     /// Enter. Other changes may not, because "dye" and "bye" are words.
     pub fn is_text(&self, only_adds: bool) -> bool {
-        let goes_on = self.keys_after_change > usize::from(only_adds) && !self.insists();
+        let goes_on =
+            self.keys_after_change > usize::from(only_adds) && !self.repeats_confirmation();
         self.keys >= MIN_TEXT_KEYS && (self.stage == Stage::Unrelated || goes_on)
     }
 }

@@ -36,7 +36,7 @@ impl<O: TerminalOutput> Screen<O> {
         }
     }
 
-    /// Returns how much was written since the last call.
+    /// Returns the number of bytes written, and resets it.
     pub fn take_written_bytes(&mut self) -> usize {
         std::mem::take(&mut self.written_bytes)
     }

@@ -1,6 +1,6 @@
 //! Colours and characters are readable without a setting, on black and on white.
 
-use dropscale::tui::Passage;
+use dropscale::tui::OuterTerminal;
 use ratatui::style::{Modifier, Style};
 
 use super::*;
@@ -17,7 +17,7 @@ const XTERM_ANSWER: &str = "1|xterm|256,bpaste,RGB,title\n";
 fn detect(theme: Theme, colors: Option<Colors>, set: &[(&str, &str)], answer: &str) -> Options {
     let variable =
         |name: &str| set.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
-    Options::detect_behind(&Passage::from_tmux(answer), theme, colors, false, variable)
+    Options::detect_behind(&OuterTerminal::from_tmux(answer), theme, colors, false, variable)
 }
 
 fn theme_in(set: &[(&str, &str)], answer: &str) -> Theme {

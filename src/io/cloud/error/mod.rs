@@ -238,7 +238,10 @@ impl fmt::Display for CloudError {
             }
             CloudErrorKind::MissingScope { scope } => {
                 write!(f, "The token lacks the scope {scope}")?;
-                self.further_scopes().iter().try_for_each(|other| write!(f, " or {other}"))
+                for other in self.further_scopes() {
+                    write!(f, " or {other}")?;
+                }
+                Ok(())
             }
             CloudErrorKind::NotFound => write!(f, "DigitalOcean found nothing for {request}"),
             CloudErrorKind::AccountLimit => write!(f, "An account limit is reached: {message}"),

@@ -57,8 +57,9 @@ impl HealthCheck {
         // The certificate is not for this address.
         let flags = if uses_tls { "-gik" } else { "-gi" };
         let mut words = vec!["curl", "-q", flags, "-m", "5", "--noproxy", address];
-        // For another port than the usual one, curl would add it to the header.
-        if self.port != if uses_tls { 443 } else { 80 } {
+        // curl would add any other port to the header.
+        let default_port = if uses_tls { 443 } else { 80 };
+        if self.port != default_port {
             words.extend(["-H", &host_header]);
         }
         words.push(&url);
