@@ -1,12 +1,14 @@
 //! The base droplet, which no release replaces.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use dropscale::cluster::Metric;
 use dropscale::scaling::Change;
 
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::watch;
+use super::verdict::answer;
+use crate::scaling::bench::Bench;
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_stays_while_the_base_droplet_serves_another_version() {
@@ -85,4 +87,66 @@ async fn the_base_droplet_never_loses_the_tag_of_the_cluster() {
     cluster(1, "load_balancer.tag = 'web'")
         .refuses("built --retire-base", "To switch without downtime")
         .await;
+}
+
+/// Three clones, and a base droplet that was taken out for an update.
+async fn cluster_with_detached_base() -> Bench {
+    let mut bench = cluster(3, "");
+    bench.configure().max = 8;
+    bench.run(Change::Detach(bench.look().await.base.unwrap())).await;
+    bench
+}
+
+async fn is_base_attached(bench: &Bench) -> bool {
+    bench.look().await.base_member().unwrap().attached
+}
+
+/// Lets version `a` fail once its second clone exists.
+fn fail_in_second_batch(bench: &Bench) {
+    let has_failed = AtomicBool::new(false);
+    answer(bench, 200.0, move |image, world| {
+        let new_clones = world.droplets().filter(|it| world.droplet_image(it).name == "a");
+        has_failed.fetch_or(new_clones.count() > 1, Ordering::Relaxed);
+        f64::from(image == "a" && has_failed.load(Ordering::Relaxed))
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_base_droplet_returns_before_any_old_clone_leaves() {
+    let bench = cluster_with_detached_base().await;
+    let said = bench.deploy("a --fresh --retire-base").await.succeeds().said;
+    let position = |text| said.find(text).expect(&said);
+    assert!(position("a is in use now") < position("Putting web-base back"), "{said}");
+    assert!(position("Putting web-base back") < position("Removing web001"), "{said}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_droplet_that_has_returned_leaves_with_its_version() {
+    // The clones only need a fourth one if the minimum has come to need the base droplet.
+    for (min, clones) in [(1, 3), (4, 4)] {
+        let mut bench = cluster_with_detached_base().await;
+        fail_in_second_batch(&bench);
+        bench.start("a --fresh --retire-base").await;
+        bench.serve_until(|seen| seen.base_member().unwrap().serves()).await;
+
+        bench.configure().min = min;
+        let extremes = watch(&bench);
+        bench.deploy("a").await.fails();
+        assert_eq!(
+            (bench.versions(), is_base_attached(&bench).await),
+            (vec![OLD.into(); clones], false)
+        );
+        assert!(extremes.0.load(Ordering::Relaxed) >= min);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_during_the_release_takes_the_base_droplet_out_even_at_the_maximum() {
+    let mut bench = cluster_with_detached_base().await;
+    bench.start("a --fresh --retire-base").await;
+    bench.serve_until(|seen| seen.base_member().unwrap().serves() && seen.count() == 4).await;
+
+    bench.configure().max = 4;
+    bench.deploy("--undo").await.succeeds();
+    assert_eq!((bench.versions(), is_base_attached(&bench).await), (vec![OLD.into(); 3], false));
 }

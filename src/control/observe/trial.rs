@@ -397,7 +397,7 @@ async fn read_rollback(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Tr
 /// Returns the highest recent CPU usage of some droplets with the version to roll back to. Failing
 /// ones do too little to be a measure.
 async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f64> {
-    if rollout.outdated().is_empty() {
+    if rollout.outdated().is_empty() && rollout.returned_bad_base().is_none() {
         return None;
     }
 

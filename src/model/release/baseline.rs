@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::Rollout;
 use super::verdict::CHECKS;
 use crate::model::cluster::{
-    ReleaseFailure, ReleaseKind, ReleaseRecord, Responses, Role, Trial, last, quantile,
+    ReleaseFailure, ReleaseKind, ReleaseRecord, Responses, Trial, last, quantile,
 };
 use crate::model::policy::ReleasePolicy;
 
@@ -175,10 +175,8 @@ pub(super) struct Baseline<'a> {
 impl<'a> Baseline<'a> {
     pub fn new(trial: &Trial, rollout: &Rollout<'a>) -> Self {
         let serving = || rollout.observation.serving();
-        let new_clones = serving()
-            .filter(|member| member.role == Role::Clone && rollout.has_target(member))
-            .count();
-        let share = new_clones.max(1) as f64 / serving().count().max(1) as f64;
+        let new_droplets = serving().filter(|member| rollout.brings_version(member)).count();
+        let share = new_droplets.max(1) as f64 / serving().count().max(1) as f64;
 
         let samples = EarlierSamples::new(trial, rollout, 1.0 - share);
         let requests = quantile(samples.calm.iter().map(|step| step.all), 50).unwrap_or(1.0);

@@ -7,6 +7,7 @@
 //! back that the load does not allow, `rollback` hurries after a failure, and `effort` estimates the
 //! time. `blockage` finds the way out where it cannot go on, and `progress` has the words.
 
+mod base_return;
 mod baseline;
 pub(crate) mod batches;
 mod blame;

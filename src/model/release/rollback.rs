@@ -113,15 +113,18 @@ impl Rollout<'_> {
     }
 
     /// Returns true if the other droplets are known to carry the load, and keep the minimum.
-    fn can_do_without(&self, ids: &BTreeSet<DropletId>) -> bool {
-        let observation = self.observation;
-        let rest = observation.serving().filter(|member| !ids.contains(&member.droplet.id)).count();
-        let is_bearable =
-            |cpu: f64| cpu * observation.serving().count() as f64 <= BEARABLE_CPU * rest as f64;
-        let cpu = observation.trial.as_ref().and_then(|trial| trial.good_cpu);
+    pub(super) fn can_do_without(&self, ids: &BTreeSet<DropletId>) -> bool {
         // After a failure, it is doubtful that the successors will work.
-        cpu.is_some_and(is_bearable)
-            && observation.can_spare_all(ids, self.policy.min)
-            && observation.release_backoffs.is_empty()
+        self.is_bearable_without(ids) == Some(true)
+            && self.observation.can_spare_all(ids, self.policy.min)
+            && self.observation.release_backoffs.is_empty()
+    }
+
+    /// Returns whether the other droplets would carry the load, if that is known.
+    pub(super) fn is_bearable_without(&self, ids: &BTreeSet<DropletId>) -> Option<bool> {
+        let observation = self.observation;
+        let cpu = observation.trial.as_ref()?.good_cpu?;
+        let rest = observation.serving().filter(|member| !ids.contains(&member.droplet.id)).count();
+        Some(cpu * observation.serving().count() as f64 <= BEARABLE_CPU * rest as f64)
     }
 }

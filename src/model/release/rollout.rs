@@ -60,6 +60,20 @@ impl<'a> Rollout<'a> {
         self.release.state == ReleaseState::Trial
     }
 
+    /// Returns true until the canary has taken another droplet's place. It is the oldest clone of
+    /// the new version.
+    pub(super) fn is_round_of_canary(&self) -> bool {
+        let mut clones = self.observation.members.iter().filter(|it| it.role == Role::Clone);
+        let oldest_new = clones.find(|clone| self.has_target(clone) && self.is_new(clone));
+        let has_one_successor = self.observation.replacements().count() == 1;
+        has_one_successor && oldest_new.is_some_and(|clone| clone.replaces.is_some())
+    }
+
+    /// Returns true if a droplet was created during this release.
+    pub(super) fn is_new(&self, member: &Member) -> bool {
+        member.droplet.created_at.as_second() >= self.record.at.as_second()
+    }
+
     /// Returns true while the version can be rejected. One that was in use before needs only its
     /// health check.
     pub fn is_judged(&self) -> bool {
@@ -90,6 +104,15 @@ impl<'a> Rollout<'a> {
         !self.differs(clone, self.target()) && !self.is_dropped_by_renewal(clone)
     }
 
+    /// Returns true for the droplets through which the release has brought its version to visitors.
+    pub(super) fn brings_version(&self, member: &Member) -> bool {
+        match member.role {
+            Role::Clone => self.has_target(member),
+            Role::Base => self.returns_base() && !self.is_trial(),
+            Role::Guest => false,
+        }
+    }
+
     pub fn is_outdated(&self, clone: &Member) -> bool {
         let is_concerned = !self.is_withdrawal()
             || self.release.other.is_of(&clone.droplet, self.spec) == Some(true);
@@ -113,7 +136,8 @@ impl<'a> Rollout<'a> {
     }
 
     pub fn must_retire_base(&self) -> bool {
-        self.record.retires_base && self.other_base().is_some()
+        let is_requested = self.record.retires_base && self.other_base().is_some();
+        is_requested || self.returned_bad_base().is_some()
     }
 
     /// Returns true if the base droplet waits outside, to serve this version once it is accepted.
@@ -125,6 +149,9 @@ impl<'a> Rollout<'a> {
     /// Returns true if the cluster needs one more clone for good: in place of the base droplet, or
     /// so that anything serves the version.
     pub fn needs_lasting_clone(&self) -> bool {
+        if let Some(base) = self.returned_bad_base() {
+            return self.needs_successor_of_bad_base(base);
+        }
         if self.must_retire_base() {
             return true;
         }
@@ -226,6 +253,7 @@ impl<'a> Rollout<'a> {
     /// Returns the base droplet if it has to be retired, and a clone can take its place for good.
     fn base_ready_to_retire(&self) -> Option<DropletId> {
         let is_ready = self.must_retire_base()
+            && self.needs_lasting_clone()
             && self.check_base_can_leave().is_ok()
             && self.room(LASTING).is_ok();
         if is_ready { self.observation.base } else { None }

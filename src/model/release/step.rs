@@ -10,7 +10,7 @@ use super::verdict::{CheckResult, Evidence};
 use super::{Blockage, Rollout, is_replaceable};
 use crate::model::cluster::{
     Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, Problem,
-    RETIRED_TAG, ReleaseFailure, ReleaseState, UNPREPARED_TAG, Verdict, Version,
+    ReleaseFailure, UNPREPARED_TAG, Verdict, Version,
 };
 use crate::model::policy::{NotReleased, Policy, Refusal};
 
@@ -235,6 +235,10 @@ impl Rollout<'_> {
     }
 
     fn choose_step(&self) -> Result<NextStep, Refusal> {
+        if self.can_bad_base_leave_first() {
+            return Ok(NextStep::Do(StepAction::RetireBase));
+        }
+
         let (starting, ready): (Vec<&Member>, _) =
             self.observation.replacements().partition(|clone| clone.is_unfinished());
         let (successors, needless): (Vec<&Member>, _) =
@@ -253,6 +257,9 @@ impl Rollout<'_> {
             Evidence::Doubt(_) | Evidence::Fine => {}
         }
 
+        if self.must_return_base_first() {
+            return Ok(NextStep::Do(StepAction::ReturnBase));
+        }
         if starting.iter().any(|clone| self.has_target(clone)) {
             return Ok(NextStep::Wait(Waiting::Start(ids(starting))));
         }
@@ -312,18 +319,11 @@ impl Rollout<'_> {
             NextStep::Wait(Waiting::Start(late))
         } else if self.must_return_base() {
             NextStep::Do(StepAction::ReturnBase)
+        } else if self.returned_bad_base().is_some() {
+            NextStep::Do(StepAction::RetireBase)
         } else {
             NextStep::Do(StepAction::Finish)
         }
-    }
-
-    fn must_return_base(&self) -> bool {
-        let is_out = |base: &Member| {
-            base.stage().is_detached()
-                || (base.is_in_rotation() && base.droplet.has_tag(RETIRED_TAG))
-        };
-        let is_accepted = self.release.state == ReleaseState::Accepted;
-        is_accepted && self.returns_base() && self.observation.base_member().is_some_and(is_out)
     }
 
     /// The step for new droplets that have started.

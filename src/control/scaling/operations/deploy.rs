@@ -147,10 +147,12 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
          billed. {KEEP_BASE}"
     );
 
-    if rollout.must_retire_base() {
+    if rollout.returned_bad_base().is_some() && !rollout.needs_lasting_clone() {
+        format!("\n{name} leaves the load balancer again, and keeps running.")
+    } else if rollout.must_retire_base() {
         format!("\nOne more clone ({price}) {retired}")
     } else if rollout.record.returns_base {
-        format!("\nThen {name} returns to the load balancer.")
+        format!("\nAs soon as the canary has passed, {name} returns to the load balancer.")
     } else if rollout.record.retires_base && rollout.is_trial() && base.is_in_rotation() {
         let old_price =
             rollout.observation.size(&rollout.release.in_use.size).and_then(|size| size.price);
@@ -243,7 +245,7 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
             "{limit}, so the first clone leaves to make room, and gets no successor"
         ));
     }
-    if !rollout.record.retires_base
+    if !rollout.must_retire_base()
         && let Some(base) = rollout.other_base()
     {
         warnings.push(warn_of_outdated_base(base, rollout));
