@@ -258,8 +258,7 @@ fn may_understate(load: RemainingLoad, step: SeriesStep<'_>, observation: &Obser
     let is_older = newest_cpu_sample(observation).is_some_and(|sample| sample.at <= previous_at);
 
     let error_factor = (load.remaining + step.droplets.len()) as f64 / load.remaining as f64;
-    let worst = RemainingLoad { after_percent: load.after_percent * error_factor, ..load };
-    is_older && worst.is_overloaded()
+    is_older && load.scaled(error_factor).is_overloaded()
 }
 
 fn is_scale_up_due(decision: &Decision) -> bool {

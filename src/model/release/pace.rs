@@ -197,7 +197,7 @@ impl Rollout<'_> {
     fn shortage_without(&self, leaving: &[DropletId]) -> Option<RemainingLoad> {
         let load = RemainingLoad::without(leaving, self.observation, self.policy)?;
         let is_as_before = self.usage_at_start().is_some_and(|percent| {
-            percent < TIGHT_CPU_PERCENT && load.after_percent <= percent + NOISE_PERCENT
+            percent < TIGHT_CPU_PERCENT && load.shared_percent <= percent + NOISE_PERCENT
         });
         (load.is_tight() && !is_as_before).then_some(load)
     }

@@ -10,6 +10,7 @@ use crate::control::next::{
 };
 use crate::control::worker::Evaluation;
 use crate::model::cluster::{DropletId, Metric, Observation};
+use crate::model::policy::target::is_saturated;
 use crate::util::text::capitalize;
 
 /// Autoscaling sees a free lock and takes it within this many refreshes.
@@ -109,6 +110,12 @@ impl Driver<'_> {
 
             match unless_stopped(&self.stop, self.controller.evaluate()).await? {
                 Ok(evaluation) if evaluation.observation.lock().is_none() => {
+                    // Only the errors tell a backup from a droplet that is overloaded.
+                    if has_full_droplet(&evaluation.observation)
+                        && self.controller.observer.add_shown(Metric::Errors)
+                    {
+                        continue;
+                    }
                     self.observation = Some(Arc::clone(&evaluation.observation));
                     return Ok(evaluation);
                 }
@@ -121,6 +128,11 @@ impl Driver<'_> {
             }
         }
     }
+}
+
+fn has_full_droplet(observation: &Observation) -> bool {
+    let mut readings = observation.serving().filter_map(|it| it.readings.get(&Metric::Cpu));
+    observation.load_balancer.is_some() && readings.any(|cpu| is_saturated(Metric::Cpu, cpu.value))
 }
 
 fn overloaded(overload: Overload) -> DriverError {

@@ -26,7 +26,7 @@ const MIN_USUAL_SAMPLES: usize = 3;
 const FEW_RESPONSES: f64 = 60.0;
 
 /// Visitors are fine with up to this share of errors.
-const HARMLESS_ERROR_SHARE: f64 = 0.01;
+pub(crate) const HARMLESS_ERROR_SHARE: f64 = 0.01;
 
 /// Droplets are idle below this share of their processors, or this share of their work before.
 const IDLE_SHARE: f64 = 0.3;

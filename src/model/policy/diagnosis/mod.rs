@@ -23,7 +23,7 @@ mod text;
 use std::collections::BTreeMap;
 
 use harm::Harm;
-pub(crate) use harm::RESPONSE_STEPS;
+pub(crate) use harm::{HARMLESS_ERROR_SHARE, RESPONSE_STEPS};
 pub(super) use health_trial::HealthTrial;
 use jiff::Timestamp;
 use metric_trial::MetricTrial;
