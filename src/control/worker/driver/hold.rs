@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Driver, DriverError, STOP_TIMEOUT};
 use crate::control::scaling::host_name;
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold};
 use crate::model::policy::Refusal;
 
@@ -26,7 +26,9 @@ pub(crate) struct Hold {
     cloud: Arc<dyn DynCloud>,
     spec: Arc<ClusterSpec>,
     base: DropletId,
-    nonce: Nonce,
+    /// The clone that is being replaced. It gets the tag too.
+    clone: Option<DropletId>,
+    pub nonce: Nonce,
     stop: CancellationToken,
     /// The tags that may exist, oldest first.
     tags: Vec<String>,
@@ -49,6 +51,7 @@ impl Driver<'_> {
             cloud: Arc::clone(&self.controller.cloud),
             spec,
             base,
+            clone: None,
             nonce: (self.controller.nonces)(),
             stop: self.stop.clone(),
             tags: Vec::new(),
@@ -58,6 +61,10 @@ impl Driver<'_> {
 }
 
 impl Hold {
+    pub fn on_clone(self, clone: DropletId) -> Self {
+        Self { clone: Some(clone), ..self }
+    }
+
     /// Holds for as long as `work` takes. The work goes on if the tag cannot be written, because
     /// each of its steps checks the minimum and the load anyway.
     pub async fn during<T>(mut self, work: impl Future<Output = T>) -> T {
@@ -93,7 +100,7 @@ impl Hold {
         self.tags.retain(|other| *other != tag);
         self.tags.push(tag.clone());
 
-        let problem = match timeout(WRITE_TIMEOUT, self.cloud.add_tag(&tag, self.base)).await {
+        let problem = match timeout(WRITE_TIMEOUT, self.write(&tag)).await {
             Ok(Ok(())) => {
                 self.is_failing = false;
                 self.delete_oldest(self.tags.len() - 1).await;
@@ -109,6 +116,15 @@ impl Hold {
             );
         }
         self.is_failing = true;
+    }
+
+    async fn write(&self, tag: &str) -> Result<(), CloudError> {
+        self.cloud.add_tag(tag, self.base).await?;
+        if let Some(clone) = self.clone {
+            // This fails once the clone has been deleted.
+            let _ = self.cloud.tag_droplet(tag, clone).await;
+        }
+        Ok(())
     }
 
     /// Stops at the first error. The rest expires, unless a later call deletes it.

@@ -10,6 +10,7 @@
 mod hold;
 pub(super) mod reboots;
 pub(super) mod replacement;
+mod rivals;
 mod series;
 mod turn;
 

@@ -1,6 +1,7 @@
 //! Replaces one clone by a series of two operations: a scale-up, and a scale-down of that clone.
 //! Nothing records that they belong together, so a kill between them leaves both clones.
 
+use super::rivals::Precedence;
 use super::series::require_done;
 use super::{Driver, DriverError};
 use crate::control::next::{BlockReason, Purpose};
@@ -27,6 +28,8 @@ pub struct Replacement {
     pub operations: Vec<OperationState>,
     /// Whether an operation was left unfinished, which recovery will continue.
     is_step_unfinished: bool,
+    /// Whether another replacement of the same clone has removed it.
+    was_left_to_rival: bool,
 }
 
 impl Replacement {
@@ -38,12 +41,18 @@ impl Replacement {
             is_removed: false,
             operations: Vec::new(),
             is_step_unfinished: false,
+            was_left_to_rival: false,
         }
     }
 
     /// Says what has become of both clones, and how to do the rest.
     pub(crate) fn describe(&self, observation: Option<&Observation>) -> String {
         let old = &self.droplet.name;
+        if self.was_left_to_rival {
+            return format!(
+                "{old} was removed by another replacement, so this one changed nothing"
+            );
+        }
         let (state, remedy) = match (&self.added, self.is_removed) {
             (Some(new), true) if new.name == *old => {
                 return format!("{old} was replaced by a new clone with the same name");
@@ -93,10 +102,40 @@ impl Driver<'_> {
         replacement: &mut Replacement,
         begin: StepSink<'_>,
     ) -> Result<(), DriverError> {
-        let hold = self.prepare_hold().await?;
-        hold.during(self.run_both_steps(replacement, begin)).await?;
+        let clone = replacement.droplet.id;
+        loop {
+            let mut precedence = self.replace_unless_rivalled(replacement, begin).await?;
+            if precedence == Precedence::Ours {
+                break;
+            }
+            if precedence == Precedence::Theirs {
+                precedence = self.wait_for_rivals(clone, None).await?;
+            }
+            if precedence == Precedence::Done {
+                replacement.was_left_to_rival = true;
+                return Ok(());
+            }
+        }
         // The jobs of a queue worker can take hours, and there is no next step to keep room for.
         self.finish_removal(replacement).await
+    }
+
+    async fn replace_unless_rivalled(
+        &mut self,
+        replacement: &mut Replacement,
+        begin: StepSink<'_>,
+    ) -> Result<Precedence, DriverError> {
+        let clone = replacement.droplet.id;
+        let hold = self.prepare_hold().await?.on_clone(clone);
+        let nonce = hold.nonce.clone();
+        hold.during(async {
+            let precedence = self.wait_for_rivals(clone, Some(&nonce)).await?;
+            if precedence == Precedence::Ours {
+                self.run_both_steps(replacement, begin).await?;
+            }
+            Ok(precedence)
+        })
+        .await
     }
 
     async fn run_both_steps(

@@ -1,12 +1,13 @@
 //! The hold of a series. Between two steps the lock is free, and autoscaling would remove the
 //! droplet that the next step needs to spare. Earlier releases ignore the tag.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
 use super::fields::{host_label, parse_unix_seconds};
-use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elapsed};
+use crate::model::cluster::{ClusterSpec, Droplet, Nonce, Observation, Tag, TagValue, elapsed};
 
 /// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
 /// runs.
@@ -14,7 +15,7 @@ use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elap
 pub(crate) struct SeriesHold {
     pub until: Timestamp,
     /// Keeps the tags of two series apart.
-    nonce: Nonce,
+    pub nonce: Nonce,
     host: String,
 }
 
@@ -45,29 +46,42 @@ impl SeriesHold {
         self.until > now && elapsed(now, self.until) <= Self::LIFETIME * 2
     }
 
-    /// Says why nothing scales down. The series may have been killed, so this names the tag's end.
-    pub fn describe(&self, now: Timestamp) -> String {
-        let place = if self.host.is_empty() { String::new() } else { format!(" on {}", self.host) };
-        let minutes = elapsed(now, self.until).as_secs().div_ceil(60).max(1);
-        format!(
-            "nothing scales down during a series of reboots, commands or replacements{place} (if \
-             it was killed, that ends within {minutes}m)"
-        )
-    }
-}
-
-impl Observation {
-    /// Returns the holds on the cluster's droplets, including those that have ended.
-    pub(crate) fn series_holds(&self, spec: &ClusterSpec) -> impl Iterator<Item = SeriesHold> {
-        let tags = self.members.iter().flat_map(|member| &member.droplet.tags);
-        tags.filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
+    pub fn of_droplet(droplet: &Droplet, spec: &ClusterSpec) -> impl Iterator<Item = Self> {
+        droplet.tags.iter().filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
             TagValue::SeriesHold(hold) => Some(hold),
             _ => None,
         })
     }
 
+    /// Says why nothing scales down.
+    pub fn describe(&self, now: Timestamp) -> String {
+        let whereabouts = self.whereabouts(now);
+        format!(
+            "nothing scales down during a series of reboots, commands or replacements{whereabouts}"
+        )
+    }
+
+    /// Says why a second replacement of a clone waits.
+    pub fn describe_rival(&self, clone: &str, now: Timestamp) -> String {
+        format!("Waiting for another replacement of {clone}{}", self.whereabouts(now))
+    }
+
+    /// The series may have been killed, so this names the tag's end.
+    fn whereabouts(&self, now: Timestamp) -> String {
+        let place = if self.host.is_empty() { String::new() } else { format!(" on {}", self.host) };
+        let minutes = elapsed(now, self.until).as_secs().div_ceil(60).max(1);
+        format!("{place} (if it was killed, that ends within {minutes}m)")
+    }
+}
+
+impl Observation {
+    /// Returns the holds on the cluster's droplets, including those that have ended.
+    pub(crate) fn series_holds(&self, spec: &ClusterSpec) -> BTreeSet<SeriesHold> {
+        self.members.iter().flat_map(|it| SeriesHold::of_droplet(&it.droplet, spec)).collect()
+    }
+
     /// Returns the hold that applies now: of several, the one that ends last.
     pub(crate) fn series_hold(&self, spec: &ClusterSpec) -> Option<SeriesHold> {
-        self.series_holds(spec).filter(|hold| hold.applies(self.at)).max()
+        self.series_holds(spec).into_iter().filter(|hold| hold.applies(self.at)).max()
     }
 }

@@ -425,8 +425,9 @@ const AUTOSCALING: &[TagKind] = &[
         scope: TagScope::Prefix,
         fields: "<until>:<nonce>:<host>",
         read: |fields| SeriesHold::from_fields(fields).map(TagValue::SeriesHold),
-        carrier: Carrier::Base,
-        meaning: "A [series](operations.md#a-series) is running, so nothing scales down",
+        carrier: Carrier::BaseOrClone,
+        meaning: "A [series](series.md) is running, so nothing scales down. A clone \
+                  has it while `replace` replaces it",
         end: "with the series, or after 5 minutes without renewal",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],

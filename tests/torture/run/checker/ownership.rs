@@ -112,6 +112,10 @@ impl Checker {
             // Deleted everywhere when the release needs it no longer.
             _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
             _ if is_check_tag(tag) => was.tags.contains(tag) || (is_clone && is.has_operation()),
+            // `replace` marks the clone that it replaces.
+            _ if tag.starts_with("dropscale-series:") => {
+                is_base || is_clone || self.touched.contains_key(&id)
+            }
             _ if tag == UNPREPARED_TAG => was.tags.contains(tag) && is.is_pending(),
             _ if tag.starts_with("dropscale-preparing:") => {
                 was.tags.contains(tag)
