@@ -62,6 +62,7 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     if observation.releasing.is_none() {
         tags.extend(observation.busy_releases(spec).map(|busy| busy.tag(prefix)));
     }
+    tags.extend(observation.obsolete_caveats_tags().iter().map(|tag| tag.tag(prefix)));
 
     for run in observation.single_runs(spec) {
         if elapsed(run.at, now) > Presence::EXPIRY {

@@ -4,8 +4,8 @@ use super::result::OperationError;
 use super::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Backoff, BusyRelease, DropletId, Observation, Release, ReleaseRecord, SnapshotProof,
-    SnapshotRequest, Tag, TagValue, elapsed, parse_releasing, parse_replaces,
+    Backoff, BusyRelease, CaveatsTag, DropletId, Observation, Release, ReleaseRecord,
+    SnapshotProof, SnapshotRequest, Tag, TagValue, elapsed, parse_releasing, parse_replaces,
 };
 use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
@@ -121,6 +121,21 @@ pub async fn approve_deletions(
     for proof in &work.run.operation.approved_snapshots {
         let tag = proof.approval_tag(&work.run.spec.clone_prefix, record.id, record.at);
         work.change(|| work.run.cloud.create_tag(&tag)).await?;
+    }
+    Ok(())
+}
+
+/// Writes the caveats of the running release in place of any earlier ones.
+pub async fn write_caveats(
+    work: &DropletWork<'_>,
+    caveats: CaveatsTag,
+    observation: &Observation,
+) -> Result<(), OperationError> {
+    let spec = &work.run.spec;
+    let base = observation.require_base(spec).map_err(Refusal::from)?.droplet.id;
+    work.tag(&caveats.tag(&spec.clone_prefix), base).await?;
+    for earlier in observation.caveats_tags() {
+        work.run.attempt(work.run.cloud.delete_tag(&earlier.tag(&spec.clone_prefix))).await;
     }
     Ok(())
 }

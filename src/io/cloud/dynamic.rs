@@ -32,6 +32,7 @@ macro_rules! requests {
             fn with_log(&self, recent: &RecentRequests) -> Arc<dyn DynCloud>;
             fn load_balancer_billing(&self, id: &LoadBalancerId) -> BalancerBilling;
             fn counts_some_requests(&self, id: &LoadBalancerId) -> bool;
+            fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool;
             fn clock(&self) -> &ServerClock;
             fn usage(&self) -> Usage;
         }
@@ -51,6 +52,10 @@ macro_rules! requests {
 
             fn counts_some_requests(&self, id: &LoadBalancerId) -> bool {
                 Cloud::counts_some_requests(self, id)
+            }
+
+            fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool {
+                Cloud::has_sticky_sessions(self, id)
             }
 
             fn clock(&self) -> &ServerClock {

@@ -183,6 +183,12 @@ pub trait Cloud: Send + Sync + 'static {
         false
     }
 
+    /// Returns true if a load balancer that has been read keeps each visitor on one droplet.
+    #[doc(hidden)]
+    fn has_sticky_sessions(&self, _id: &LoadBalancerId) -> bool {
+        false
+    }
+
     /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may
     /// exist: search for its name.
     fn create_load_balancer(

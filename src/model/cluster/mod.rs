@@ -45,6 +45,7 @@ pub use metrics::series::{LabelledSeries, Sample, Series};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, Observation};
 pub use problem::Problem;
+pub(crate) use releases::caveats::{Caveats, CaveatsTag};
 pub(crate) use releases::proof::{SnapshotProof, SnapshotRequest};
 pub use releases::record::{ReleaseKind, ReleaseRecord};
 pub use releases::release::{

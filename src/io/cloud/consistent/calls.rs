@@ -223,6 +223,10 @@ impl Cloud for ConsistentCloud {
         self.cloud.counts_some_requests(id)
     }
 
+    fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool {
+        self.cloud.has_sticky_sessions(id)
+    }
+
     async fn private_images(&self) -> Result<Vec<Image>> {
         self.cloud.private_images().await
     }

@@ -357,6 +357,10 @@ impl Cloud for Client {
         self.balancer_details(id).counts_some_requests
     }
 
+    fn has_sticky_sessions(&self, id: &LoadBalancerId) -> bool {
+        self.balancer_details(id).has_sticky_sessions
+    }
+
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
         let request = ApiRequest::create_load_balancer(new);
         Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))

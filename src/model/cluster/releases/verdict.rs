@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::caveats::Caveats;
+
 /// Tags cannot contain a decimal point, so a share of 1 is written as this number.
 const BASIS_POINTS: f64 = 1e4;
 
@@ -33,7 +35,7 @@ pub enum Unchecked {
     NoHttp,
     #[error("the cluster has no load balancer")]
     NoLoadBalancer,
-    #[error("the load balancer reports too few requests")]
+    #[error("there are too few requests to compare")]
     FewRequests,
     #[error("`release.error_rise` is off")]
     Off,
@@ -172,10 +174,27 @@ impl Verdict {
     }
 
     pub(crate) fn reason(&self) -> String {
+        self.reason_with(Caveats::default())
+    }
+
+    /// Returns the answer, its reason and the caveats, in one or more sentences.
+    pub(crate) fn describe(&self, caveats: Caveats) -> String {
+        format!("{}: {}{}", self.word(), self.reason_with(caveats), caveats.remarks())
+    }
+
+    pub(crate) fn reason_with(&self, caveats: Caveats) -> String {
         match self {
             Self::Works { requests, before, since } => {
                 let errors = compare_errors(*before, *since);
-                format!("about {} requests, {errors}", round_count(*requests))
+                let estimate = if caveats.has_sticky_sessions { "at most" } else { "about" };
+                format!("{estimate} {} requests, {errors}", round_count(*requests))
+            }
+            Self::NotChecked(Unchecked::FewRequests) if caveats.was_overloaded => {
+                "only the health check, because the cluster was too busy for a comparison"
+                    .to_owned()
+            }
+            Self::Fails(failure @ ReleaseFailure::Strict) if caveats.was_overloaded => {
+                format!("{failure}. The cluster was too busy for a comparison")
             }
             Self::NotChecked(why @ Unchecked::NoLoadBalancer) => {
                 format!("only `clone.check` can judge it, because {why}")
@@ -206,7 +225,11 @@ fn compare_errors(before: Option<f64>, since: f64) -> String {
 /// Formats a count with two significant digits: `1,800`.
 fn round_count(count: f64) -> String {
     let unit = 10_f64.powf((count.max(10.0).log10() - 1.0).floor());
-    let mut text = format!("{:.0}", (count / unit).round() * unit);
+    group_digits(format!("{:.0}", (count / unit).round() * unit))
+}
+
+/// Puts a comma before every third digit of a whole number.
+pub(super) fn group_digits(mut text: String) -> String {
     for at in (1..text.len().saturating_sub(2)).rev().step_by(3) {
         text.insert(at, ',');
     }

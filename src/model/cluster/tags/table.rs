@@ -11,8 +11,8 @@ use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
-    Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
-    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
+    Backoff, CaveatsTag, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord,
+    ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -502,6 +502,18 @@ const RECORDS: &[TagKind] = &[
         end: "after 20 newer ones",
         removers: &[Remover::Undo],
         signs: &[Sign::Managed, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale-caveats:",
+        scope: TagScope::Prefix,
+        fields: "<number>:<time>:<errors>:<responses>:<letters>",
+        read: |fields| CaveatsTag::from_fields(fields).map(TagValue::Caveats),
+        carrier: Carrier::Base,
+        meaning: "What the result of the last release adds to its verdict: unusual server errors, \
+                  an overload (`o`) or sticky sessions (`s`)",
+        end: "with the next release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
     },
     TagKind {
         start: "dropscale-taking:",

@@ -6,9 +6,9 @@ use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
-    Backoff, BusyRelease, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence,
-    Release, ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest,
-    TemporaryLimits,
+    Backoff, BusyRelease, CaveatsTag, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause,
+    Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof,
+    SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -64,6 +64,7 @@ pub(crate) enum TagValue<'a> {
     Replaces(DropletId, Timestamp),
     ScalingRecord(ScalingRecord),
     ReleaseRecord(ReleaseRecord),
+    Caveats(CaveatsTag),
     SnapshotRequest(SnapshotRequest),
     SnapshotProof(SnapshotProof),
     /// The confirmed plan of this release has named the snapshot.
@@ -136,6 +137,7 @@ impl TagValue<'_> {
             | Self::SingleRun(SingleRun { at, .. })
             | Self::Releasing(_, at)
             | Self::BusyRelease(BusyRelease { at, .. })
+            | Self::Caveats(CaveatsTag { at, .. })
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
             Self::Pause(Pause { until })
             | Self::SeriesHold(SeriesHold { until, .. })

@@ -147,6 +147,7 @@ fn examples(prefix: &str) -> Vec<String> {
         SingleRun { at, host: "bastion".to_owned() }.tag(prefix),
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
         ReleaseRecord::implied(&release, at).tag(prefix),
+        format!("dropscale-caveats:{prefix}:7:{}:412:9000:os", at.as_second()),
         SnapshotRequest::new(DropletId(7), at, "web-1").tag(prefix),
         SnapshotProof::new(DropletId(7), 2, "web-1").tag(prefix),
     ]
@@ -195,6 +196,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Replaces(droplet, at) => replaces_tag(droplet, at),
             TagValue::ScalingRecord(record) => record.tag(prefix),
             TagValue::ReleaseRecord(record) => record.tag(prefix),
+            TagValue::Caveats(caveats) => caveats.tag(prefix),
             TagValue::ApprovedDeletion { release, started_at, proof } => {
                 proof.approval_tag(prefix, release, started_at)
             }

@@ -98,7 +98,7 @@ impl Checker {
         let prefix = &self.spec.clone_prefix;
         let is_for_base = |tag: &str| {
             self.spec.is_base_tag(tag)
-                || ["dropscale:prepare:", "dropscale-series:", "dropscale-busy:"]
+                || ["dropscale:prepare:", "dropscale-busy:", "dropscale-caveats:"]
                     .iter()
                     .any(|start| tag.starts_with(start))
                 || ReleaseRecord::parse(prefix, tag).is_some()

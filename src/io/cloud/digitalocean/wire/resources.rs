@@ -39,6 +39,8 @@ pub struct LoadBalancer {
     forwarding_rules: Vec<ForwardingRule>,
     #[serde(default, deserialize_with = "optional")]
     redirect_http_to_https: bool,
+    #[serde(default, deserialize_with = "optional")]
+    sticky_sessions: Value,
     /// A global load balancer has its certificates here.
     #[serde(default, deserialize_with = "optional")]
     domains: Vec<Domain>,
@@ -175,6 +177,7 @@ pub struct BalancerDetails {
     /// A certificate from Let's Encrypt gets a new ID with each renewal.
     pub certificate_ids: BTreeSet<String>,
     pub counts_some_requests: bool,
+    pub has_sticky_sessions: bool,
 }
 
 impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
@@ -190,6 +193,7 @@ impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
             billing,
             certificate_ids: ids.collect(),
             counts_some_requests: wire.counts_some_requests(),
+            has_sticky_sessions: wire.sticky_sessions["type"] == "cookies",
         };
         Ok((wire.try_into()?, details))
     }

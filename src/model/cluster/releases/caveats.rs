@@ -1,0 +1,114 @@
+//! What the result of a release has to say besides its verdict. The released record cannot grow, so
+//! this is a tag of its own, which earlier versions of dropscale ignore. Most releases need none.
+//!
+//! `dropscale-caveats:<prefix>:<number>:<time>:<errors>:<responses>:<letters>`
+
+use jiff::Timestamp;
+
+use super::verdict::group_digits;
+use crate::model::cluster::tags::fields::parse_unix_seconds;
+use crate::model::cluster::{Observation, ReleaseRecord, Responses, Tag, TagValue};
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Caveats {
+    /// The server errors among all responses since the version serves, if they stand out.
+    errors: u64,
+    responses: u64,
+    /// Whether the canary's trial has ended because an overload did not.
+    pub was_overloaded: bool,
+    pub has_sticky_sessions: bool,
+}
+
+impl Caveats {
+    /// The warning for the plan of a release.
+    pub const STICKY_WARNING: &str = "the load balancer has sticky sessions, so only new visitors \
+                                      reach the canary, and a broken version can pass. \
+                                      `clone.check` can check more";
+
+    /// Only the last two hours are read, so a long release keeps its highest count.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts")]
+    pub fn note_errors(&mut self, sum: &Responses) {
+        let errors = sum.server_errors.round() as u64;
+        if errors > self.errors {
+            self.errors = errors;
+            self.responses = (sum.all.round() as u64).max(errors);
+        }
+    }
+
+    /// Returns them as further sentences, each of which starts with a full stop.
+    pub fn remarks(&self) -> String {
+        let mut text = String::new();
+        if self.errors > 0 {
+            let errors = group_digits(self.errors.to_string());
+            let responses = group_digits(self.responses.to_string());
+            let verb = if self.errors == 1 { "was a server error" } else { "were server errors" };
+            text = format!(". During the release, {errors} of {responses} responses {verb}");
+        }
+        if self.has_sticky_sessions {
+            text += ". With sticky sessions, only new visitors reached the canary, so it may have \
+                     had very few requests";
+        }
+        text
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CaveatsTag {
+    /// The number with which the release began.
+    pub release: u32,
+    pub at: Timestamp,
+    pub caveats: Caveats,
+}
+
+impl CaveatsTag {
+    pub fn from_fields(fields: &str) -> Option<Self> {
+        let [release, at, errors, responses, letters] = fields.split(':').collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        let caveats = Caveats {
+            errors: errors.parse().ok()?,
+            responses: responses.parse().ok()?,
+            was_overloaded: letters.contains('o'),
+            has_sticky_sessions: letters.contains('s'),
+        };
+        Some(Self { release: release.parse().ok()?, at: parse_unix_seconds(at)?, caveats })
+    }
+
+    pub fn tag(&self, prefix: &str) -> String {
+        let Caveats { errors, responses, was_overloaded, has_sticky_sessions } = self.caveats;
+        let overloaded = if was_overloaded { "o" } else { "" };
+        let sticky = if has_sticky_sessions { "s" } else { "" };
+        format!(
+            "dropscale-caveats:{prefix}:{}:{}:{errors}:{responses}:{overloaded}{sticky}",
+            self.release,
+            self.at.as_second()
+        )
+    }
+}
+
+impl Observation {
+    /// Returns those on the base droplet, including what earlier releases have left.
+    pub(crate) fn caveats_tags(&self) -> impl Iterator<Item = CaveatsTag> {
+        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        tags.filter_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::Caveats(tag) => Some(tag),
+            _ => None,
+        })
+    }
+
+    /// Returns the caveats of a release. They are kept until the next one starts.
+    pub(crate) fn caveats(&self, record: &ReleaseRecord) -> Caveats {
+        let newest = self.caveats_tags().filter(|tag| tag.release == record.id).max();
+        newest.map(|tag| tag.caveats).unwrap_or_default()
+    }
+
+    /// Returns the tags that a newer one or a later release has made obsolete.
+    pub(crate) fn obsolete_caveats_tags(&self) -> Vec<CaveatsTag> {
+        let newest = self.caveats_tags().max();
+        let last_release = self.release_record().map(|record| record.id);
+        let is_obsolete =
+            |tag: &CaveatsTag| Some(*tag) != newest || Some(tag.release) < last_release;
+        self.caveats_tags().filter(is_obsolete).collect()
+    }
+}
