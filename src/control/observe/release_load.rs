@@ -1,4 +1,5 @@
-//! Reads the CPU usage by which a release is paced, where autoscaling does not read it anyway.
+//! Reads the CPU usage by which a release is paced and judged, where autoscaling does not read it
+//! anyway.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use super::{Samples, convert, load};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletSeries, LoadBalancerSeries, LoadSample, Member, Metric,
-    Observation, Reading, Sample, elapsed,
+    Observation, Reading, ReleaseState, Sample, elapsed,
 };
 use crate::model::policy::Policy;
 use crate::model::policy::target::LOOKBACK_STEPS;
@@ -56,13 +57,14 @@ impl ReleaseLoadReader {
         }
 
         let policy = Policy::default();
-        let rollout = Rollout::running(observation, spec, &policy);
-        if !rollout.is_some_and(|rollout| rollout.depends_on_load()) {
+        let Some(rollout) = Rollout::running(observation, spec, &policy) else { return Ok(()) };
+        if !rollout.depends_on_load() {
             return Ok(());
         }
 
         let interval = spec.timing.metrics_step / 2;
-        if self.last.is_none() && observation.serving().count() > MOST_DROPLETS {
+        let is_large = observation.serving().count() > MOST_DROPLETS;
+        if self.last.is_none() && is_large && !rollout.has_worse_responses() {
             if self.calm_at.is_some_and(|at| elapsed(at, now) < interval) {
                 return Ok(());
             }
@@ -197,9 +199,17 @@ pub(super) async fn read_cpu(
     Ok(convert::droplet(Metric::Cpu, &fetched, &droplet.size))
 }
 
-/// Returns serving droplets of all ages. The old ones know the load before the release.
+/// Returns serving droplets of all ages. The old ones know the load before the release, and a canary
+/// shows what the new version needs.
 fn choose(observation: &Observation) -> Vec<Member> {
     let distance = observation.serving().count().div_ceil(MOST_DROPLETS).max(1);
-    let chosen = observation.serving().step_by(distance);
-    chosen.map(|member| Member { is_sampled: true, ..member.clone() }).collect()
+    let is_trial = observation.release.as_ref().is_some_and(|it| it.state == ReleaseState::Trial);
+
+    let mut chosen = Vec::new();
+    for (index, member) in observation.serving().enumerate() {
+        if index % distance == 0 || (is_trial && member.replaces.is_some()) {
+            chosen.push(Member { is_sampled: true, ..member.clone() });
+        }
+    }
+    chosen
 }

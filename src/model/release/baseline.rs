@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::Rollout;
 use super::verdict::CHECKS;
 use crate::model::cluster::{
-    ReleaseFailure, ReleaseKind, ReleaseRecord, Responses, Trial, last, quantile,
+    Observation, ReleaseFailure, ReleaseKind, ReleaseRecord, Responses, Trial, last, quantile,
 };
 use crate::model::policy::ReleasePolicy;
 
@@ -15,13 +15,25 @@ use crate::model::policy::ReleasePolicy;
 const LEVEL_SAMPLES: usize = 9;
 
 /// How many standard deviations of the usual variation a change must exceed.
-const DEVIATIONS: f64 = 4.0;
+pub(super) const DEVIATIONS: f64 = 4.0;
 
 /// However much the share of server errors has varied, a larger rise is not usual.
 const MOST_USUAL_RISE: f64 = 0.1;
 
 /// With this much more successful traffic, overload can explain errors and slowness.
 const MORE_TRAFFIC: f64 = 1.3;
+
+/// Droplets with up to this many times as many requests have a similar load.
+const SIMILAR_LOAD: f64 = 1.3;
+
+/// From this factor on, a rise in the requests for each droplet is no noise.
+const RISEN_LOAD: f64 = 1.1;
+
+/// A queue of requests makes responses at least this many times slower.
+const QUEUEING_SLOWDOWN: f64 = 3.0;
+
+/// By how much, relative to the new droplets' share, errors can differ from it and still match it.
+pub(super) const MATCH: f64 = 0.15;
 
 /// Smaller changes are not gross, whatever the share of the new droplets.
 const LEAST_SLOWDOWN_MS: f64 = 25.0;
@@ -159,8 +171,41 @@ pub(super) fn usual_errors_below(sample: &Responses, earlier: &[Responses]) -> O
     (sample.error_share() - level > usual_rise).then_some(level)
 }
 
+/// Returns the share of the requests that fail, among those that would have succeeded before.
+pub(super) fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
+    (sample.error_share() - errors_before) / (1.0 - errors_before)
+}
+
+/// Returns the responses of a sample for each droplet that served. The nearest known count stands
+/// in for an unknown one.
+fn load_of(sample: &Responses, observation: &Observation) -> f64 {
+    let history = &observation.history;
+    let next = history.partition_point(|load| load.at < sample.at);
+    let droplets = match history.get(next).or(history.last()) {
+        Some(load) => load.serving,
+        None => observation.serving().count() as f64,
+    };
+    sample.all / droplets.max(1.0)
+}
+
+/// The response time of an earlier sample, at its responses for each droplet.
+struct TimeAtLoad {
+    load: f64,
+    p95_ms: f64,
+}
+
+/// Returns the samples for which the number of droplets is known.
+fn times_at_loads(samples: &[Responses], observation: &Observation) -> Vec<TimeAtLoad> {
+    let Some(oldest) = observation.history.first() else { return Vec::new() };
+    let known = samples.iter().filter(|sample| sample.at >= oldest.at);
+    known
+        .filter_map(|it| Some(TimeAtLoad { load: load_of(it, observation), p95_ms: it.p95_ms? }))
+        .collect()
+}
+
 /// What responses are compared with.
 pub(super) struct Baseline<'a> {
+    observation: &'a Observation,
     limits: &'a ReleasePolicy,
     is_trial: bool,
     /// The share of the traffic that the new version gets.
@@ -170,6 +215,11 @@ pub(super) struct Baseline<'a> {
     p95_ms: Option<UsualValue>,
     /// Successful responses per sample.
     successes: Option<f64>,
+    /// Responses per sample for each droplet.
+    load: Option<f64>,
+    times: Vec<TimeAtLoad>,
+    /// All earlier responses together.
+    total: Option<Responses>,
 }
 
 impl<'a> Baseline<'a> {
@@ -182,7 +232,10 @@ impl<'a> Baseline<'a> {
         let requests = quantile(samples.calm.iter().map(|step| step.all), 50).unwrap_or(1.0);
         let chance_of_share = |share| chance(share, requests);
         let no_chance = |_| 0.0;
+        let observation = rollout.observation;
+        let loads = last(&samples.calm, LEVEL_SAMPLES).iter().map(|it| load_of(it, observation));
         Self {
+            observation,
             limits: &rollout.policy.release,
             is_trial: rollout.is_trial(),
             share,
@@ -193,7 +246,17 @@ impl<'a> Baseline<'a> {
             successes: samples
                 .usual(|step| Some(step.successes()), no_chance)
                 .map(|usual| usual.level),
+            load: quantile(loads, 50),
+            times: times_at_loads(&samples.calm, observation),
+            total: Responses::sum(&samples.calm),
         }
+    }
+
+    /// The share of server errors among all earlier responses. On a quiet site, most samples have
+    /// none, so their median says little.
+    pub fn overall_error_share(&self) -> f64 {
+        let overall = self.total.map_or(0.0, |total| total.error_share());
+        overall.max(self.errors_before().unwrap_or(0.0))
     }
 
     /// The share of server errors before, if there were requests.
@@ -211,18 +274,64 @@ impl<'a> Baseline<'a> {
         if let Some(failure) = self.check_client_errors(&sum, traffic) {
             return Some(failure);
         }
-        self.check_time(&sum, traffic)
+        let loads = steps.iter().map(|step| load_of(step, self.observation));
+        self.check_time(&sum, traffic, quantile(loads, 50)?)
+    }
+
+    pub fn has_more_errors(&self, steps: &[Responses]) -> bool {
+        Responses::sum(steps).is_some_and(|sum| self.check_errors(&sum).is_some())
+    }
+
+    /// Returns true if about as many requests fail as the new droplets get.
+    pub fn errors_match_share(&self, step: &Responses) -> bool {
+        (self.failing_part_of_share(step) - 1.0).abs() <= MATCH
+    }
+
+    /// Like [`Self::errors_match_share`], and also true if more fail.
+    pub fn errors_reach_share(&self, step: &Responses) -> bool {
+        self.failing_part_of_share(step) >= 1.0 - MATCH
+    }
+
+    fn failing_part_of_share(&self, step: &Responses) -> f64 {
+        newly_failing(step, self.errors_before().unwrap_or(0.0)) / self.share
+    }
+
+    pub fn has_load_risen(&self, step: &Responses) -> bool {
+        self.load.is_some_and(|usual| load_of(step, self.observation) > usual * RISEN_LOAD)
+    }
+
+    /// Returns true if a sample is slow, and no earlier one had nearly as many requests for each
+    /// droplet.
+    pub fn is_slow_at_untried_load(&self, step: &Responses) -> bool {
+        let (Some(usual_load), Some(usual), Some(p95_ms)) = (self.load, self.p95_ms, step.p95_ms)
+        else {
+            return false;
+        };
+        let load = load_of(step, self.observation);
+        let is_untried = load > usual_load * SIMILAR_LOAD && self.time_at(load).is_none();
+        let slowdown = self.limits.slowdown.unwrap_or(QUEUEING_SLOWDOWN).min(QUEUEING_SLOWDOWN);
+        is_untried && p95_ms > usual.level * slowdown
+    }
+
+    /// Returns the median response time of the earlier samples with a similar load.
+    fn time_at(&self, load: f64) -> Option<f64> {
+        let similar = load / SIMILAR_LOAD..=load * SIMILAR_LOAD;
+        let times = self.times.iter().filter(|time| similar.contains(&time.load));
+        quantile(times.map(|time| time.p95_ms), 50)
     }
 
     /// Returns true if a sample is worse, and overload cannot be the reason: that needs more
     /// traffic, and makes responses slower.
     pub fn is_clearly_worse(&self, step: &Responses) -> bool {
         let is_worse = self.compare(std::slice::from_ref(step)).is_some();
-        let is_as_fast = match (step.p95_ms, self.p95_ms) {
+        is_worse && (self.is_as_fast(step) || self.traffic(step.successes()) < MORE_TRAFFIC)
+    }
+
+    pub fn is_as_fast(&self, step: &Responses) -> bool {
+        match (step.p95_ms, self.p95_ms) {
             (Some(now), Some(usual)) => now < usual.level * MORE_TRAFFIC,
             _ => false,
-        };
-        is_worse && (is_as_fast || self.traffic(step.successes()) < MORE_TRAFFIC)
+        }
     }
 
     /// How many times as many responses succeed as before.
@@ -288,8 +397,13 @@ impl<'a> Baseline<'a> {
         (is_gross && has_lost_successes).then_some(ReleaseFailure::ClientErrors { before, since })
     }
 
-    fn check_time(&self, sum: &Responses, traffic: f64) -> Option<ReleaseFailure> {
-        let UsualValue { level: before_ms, variation } = self.p95_ms?;
+    fn check_time(&self, sum: &Responses, traffic: f64, load: f64) -> Option<ReleaseFailure> {
+        let UsualValue { level, variation } = self.p95_ms?;
+        let is_busier = self.load.is_some_and(|usual| load > usual * RISEN_LOAD);
+        let before_ms = match self.time_at(load) {
+            Some(similar_ms) if is_busier => similar_ms.max(level),
+            _ => level,
+        };
         let since_ms = sum.p95_ms?;
         let is_slow = since_ms > before_ms * self.limits.slowdown? * traffic.max(1.0);
         let is_clear = since_ms - before_ms > LEAST_SLOWDOWN_MS.max(DEVIATIONS * variation);

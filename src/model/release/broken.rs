@@ -3,14 +3,13 @@
 //! canary, and have the size of its share of the traffic.
 
 use super::Rollout;
-use super::baseline::Baseline;
+use super::baseline::{Baseline, MATCH, newly_failing};
 use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed};
 
 /// With fewer old droplets, a short outage of all of them looks too much like a broken canary.
 const LEAST_OLD_DROPLETS: usize = 3;
 
-/// By how much, relative to the canary's share, errors can differ from it and still match it.
-const MATCH: f64 = 0.15;
+/// Like [`MATCH`], where an outage could look the same.
 const EXACT_MATCH: f64 = 0.02;
 
 /// An outage of all droplets for half a step leaves at least this share of errors in two samples
@@ -22,10 +21,11 @@ impl Rollout<'_> {
     /// served only during a part of the first one.
     pub(super) fn broken_canary(
         &self,
+        responses: &[Responses],
         trial: &Trial,
         baseline: &Baseline<'_>,
     ) -> Option<ReleaseFailure> {
-        let [first, complete] = &trial.since[..] else { return None };
+        let [first, complete] = responses else { return None };
         let previous = trial.between.last().or(trial.before.last())?;
         let old_droplets = self.observation.serving().filter(|member| member.replaces.is_none());
         if !self.is_trial() || old_droplets.count() < LEAST_OLD_DROPLETS {
@@ -53,11 +53,6 @@ impl Rollout<'_> {
         }
         None
     }
-}
-
-/// Returns the share of the requests that fail, among those that would have succeeded before.
-fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
-    (sample.error_share() - errors_before) / (1.0 - errors_before)
 }
 
 fn are_errors_of_canary(first_share: f64, complete_share: f64, canary_share: f64) -> bool {

@@ -2,10 +2,12 @@
 //! steps out, and the control loop drives them.
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state
-//! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones
-//! against a `baseline`, holds a `suspicion`, or rejects a `broken` canary early. `pace` holds steps
-//! back that the load does not allow, `rollback` hurries after a failure, and `effort` estimates the
-//! time. `blockage` finds the way out where it cannot go on, and `progress` has the words.
+//! machine, `rollout` knows which droplets it has to replace, and `verdict` judges the new ones.
+//! For that, `evidence` compares their responses with a `baseline`: it leaves out what an `overload`
+//! explains, holds a `suspicion`, rejects a `broken` canary early, and adds up the errors of a
+//! `quiet` site. `pace` holds steps back that the load does not allow, `base_return` puts the base
+//! droplet back, `rollback` hurries after a failure, and `effort` estimates the time. `blockage`
+//! finds the way out where it cannot go on, and `progress` has the words.
 
 mod base_return;
 mod baseline;
@@ -14,8 +16,11 @@ mod blame;
 mod blockage;
 mod broken;
 mod effort;
+mod evidence;
+mod overload;
 mod pace;
 mod progress;
+mod quiet;
 mod renewal;
 mod request;
 mod rollback;

@@ -10,22 +10,20 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::batches::TRIAL_HALF_STEPS;
+use super::evidence::Evidence;
 use super::rollout::{LASTING, TEMPORARY};
-use super::verdict::{CHECKS, Evidence, passed_checks};
+use super::verdict::{CHECKS, passed_checks};
 use super::{NextStep, Rollout, StepAction, Waiting, droplet_names, next_step};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LoadSample, Member, Metric, Nonce, Observation, Responses, elapsed,
+    ClusterSpec, DropletId, LoadSample, Member, Metric, Nonce, Observation, elapsed,
     format_time_left,
 };
 use crate::model::policy::{Policy, RemainingLoad, TIGHT_CPU_PERCENT, usage_of_smallest};
 
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
-/// From this mean CPU usage on, the busiest droplet can be full, which makes responses slow.
-const CROWDED_CPU_PERCENT: f64 = 85.0;
-
 /// Samples of a steady load differ by this much.
-const NOISE_PERCENT: f64 = 3.0;
+pub(super) const NOISE_PERCENT: f64 = 3.0;
 
 /// The next step of a release, as far as the load allows it.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,15 +34,21 @@ pub(crate) enum PacedStep {
     Held(LoadHold),
 }
 
-/// Droplets that have been replaced, and stay because the load needs them.
+/// A wait for less load.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LoadHold {
-    droplets: Vec<DropletId>,
-    /// What the first of them would leave behind.
-    load: RemainingLoad,
+    held: HeldStep,
     time_left: Duration,
     /// Whether a clone could be added, and no machine is going to do that.
     awaits_person: bool,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+enum HeldStep {
+    /// The responses are bad, but the load explains that.
+    Verdict,
+    /// These droplets have been replaced, and the first of them would leave this load behind.
+    Departure { droplets: Vec<DropletId>, load: RemainingLoad },
 }
 
 /// Like [`next_step`], for those who make the step or announce it.
@@ -58,6 +62,9 @@ pub(crate) fn next_paced_step(
     match (step, Rollout::running(observation, spec, policy)) {
         // Requests fail until a rollback has ended, so it never waits.
         (NextStep::Do(action), Some(rollout)) if !rollout.is_rolling_back() => rollout.pace(action),
+        (step @ NextStep::Wait(Waiting::Verdict | Waiting::Doubt(_)), Some(rollout)) => {
+            rollout.hold_of_verdict().map_or(PacedStep::Go(step), PacedStep::Held)
+        }
         (step, _) => PacedStep::Go(step),
     }
 }
@@ -76,25 +83,34 @@ impl PacedStep {
     }
 }
 
-/// The released type has no variant for a hold, so it reports a pending removal.
+/// The released type has no variant for a hold, so it reports the step as pending.
 impl From<PacedStep> for NextStep {
     fn from(paced: PacedStep) -> Self {
         match paced {
             PacedStep::Go(step) => step,
             PacedStep::Forced(action, _) => Self::Do(action),
-            PacedStep::Held(hold) => Self::Wait(Waiting::Removal(hold.droplets)),
+            PacedStep::Held(hold) => match hold.held {
+                HeldStep::Verdict => Self::Wait(Waiting::Verdict),
+                HeldStep::Departure { droplets, .. } => Self::Wait(Waiting::Removal(droplets)),
+            },
         }
     }
 }
 
 impl LoadHold {
     pub fn describe(&self, observation: &Observation) -> String {
-        let mut text = format!(
-            "Waiting for less load before taking out {}: {}. In {}, the release goes on anyway",
-            droplet_names(&self.droplets, observation),
-            self.load,
-            format_time_left(self.time_left)
-        );
+        let time_left = format_time_left(self.time_left);
+        let mut text = match &self.held {
+            HeldStep::Verdict => format!(
+                "Waiting for less load before judging the version, because the cluster is too \
+                 busy for a comparison. In {time_left}, the trial ends without one"
+            ),
+            HeldStep::Departure { droplets, load } => format!(
+                "Waiting for less load before taking out {}: {load}. In {time_left}, the release \
+                 goes on anyway",
+                droplet_names(droplets, observation),
+            ),
+        };
         if self.awaits_person {
             text.push_str(". To make room now, run `dropscale up`");
         }
@@ -103,6 +119,20 @@ impl LoadHold {
 }
 
 impl Rollout<'_> {
+    fn hold(&self, held: HeldStep, time_left: Duration) -> LoadHold {
+        let awaits_person = self.observation.scaled_by().is_none() && self.room(LASTING).is_ok();
+        LoadHold { held, time_left, awaits_person }
+    }
+
+    fn hold_of_verdict(&self) -> Option<LoadHold> {
+        let samples = self.sorted_samples();
+        let is_waited_for = self.is_trial() || matches!(self.evidence(), Evidence::Doubt(_));
+        if !samples.ends_with_overload() || samples.is_overload_lasting() || !is_waited_for {
+            return None;
+        }
+        Some(self.hold(HeldStep::Verdict, self.duration_of_steps(samples.steps_left_to_wait())))
+    }
+
     fn pace(&self, action: StepAction) -> PacedStep {
         match action {
             StepAction::Remove(leaving) => self.pace_departure(&leaving, StepAction::Remove),
@@ -137,14 +167,8 @@ impl Rollout<'_> {
             || self.usage_at_start().is_some_and(|percent| percent >= TIGHT_CPU_PERCENT);
         let time_left = self.time_left_to_wait();
         if !was_busy && !time_left.is_zero() {
-            let awaits_person =
-                self.observation.scaled_by().is_none() && self.room(LASTING).is_ok();
-            return PacedStep::Held(LoadHold {
-                droplets: leaving.to_vec(),
-                load,
-                time_left,
-                awaits_person,
-            });
+            let held = HeldStep::Departure { droplets: leaving.to_vec(), load };
+            return PacedStep::Held(self.hold(held, time_left));
         }
 
         // The load needs the new droplets too, so they stay. One place is enough for swapping.
@@ -215,7 +239,7 @@ impl Rollout<'_> {
             .is_some_and(|mean| usage_of_smallest(mean * share, &serving) >= TIGHT_CPU_PERCENT)
     }
 
-    fn usage_at_start(&self) -> Option<f64> {
+    pub(super) fn usage_at_start(&self) -> Option<f64> {
         let started_at = self.record.at;
         let mean = cpu(self.cpu_sample_before(started_at)?)?;
         let old: Vec<&Member> =
@@ -240,27 +264,6 @@ impl Rollout<'_> {
         self.policy.paced(LONGEST_WAIT).saturating_sub(waited)
     }
 
-    /// Returns the responses that say something about the version. After its canary has passed,
-    /// those around a time at which the whole cluster was overloaded do not.
-    pub(super) fn without_overload(&self, responses: &[Responses]) -> Vec<Responses> {
-        if self.is_trial() {
-            return responses.to_vec();
-        }
-
-        let step = self.spec.timing.metrics_step;
-        let history = self.observation.history.iter();
-        let overloads: Vec<Timestamp> = history
-            .filter(|sample| cpu(sample).is_some_and(|percent| percent >= CROWDED_CPU_PERCENT))
-            .map(|sample| sample.at)
-            .collect();
-        let is_near = |at: Timestamp, overload: Timestamp| {
-            elapsed(at.min(overload), at.max(overload)) <= step
-        };
-        let mut telling = responses.to_vec();
-        telling.retain(|sample| !overloads.iter().any(|overload| is_near(sample.at, *overload)));
-        telling
-    }
-
     /// Returns true if the CPU usage can change the next step, so that it is worth its requests.
     pub fn depends_on_load(&self) -> bool {
         if self.is_rolling_back() {
@@ -272,8 +275,9 @@ impl Rollout<'_> {
             let is_proven = !self.is_judged() || passed_checks(clone, observation) >= CHECKS;
             !self.has_target(clone) || (is_proven && !self.is_trial())
         };
-        let is_suspected = !self.is_trial() && !matches!(self.evidence(), Evidence::Fine);
-        self.is_marked_busy() || is_suspected || observation.replacements().any(may_hand_over)
+        self.is_marked_busy()
+            || observation.replacements().any(may_hand_over)
+            || self.has_worse_responses()
     }
 }
 

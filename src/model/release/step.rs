@@ -5,8 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::evidence::Evidence;
 use super::rollout::is_removable;
-use super::verdict::{CheckResult, Evidence};
+use super::verdict::CheckResult;
 use super::{Blockage, Rollout, is_replaceable};
 use crate::model::cluster::{
     Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, Problem,
@@ -331,7 +332,7 @@ impl Rollout<'_> {
         if let Some(detached) = successors.iter().find(|clone| clone.stage().is_detached()) {
             return self.step_for_detached(detached);
         }
-        if !self.is_judged() {
+        if !self.is_judged() || self.has_last_batch_passed() {
             return self.examine_health(successors);
         }
 
@@ -360,7 +361,8 @@ impl Rollout<'_> {
         }
     }
 
-    /// The step for new droplets of a version that was in use before. They only have to be healthy.
+    /// The step for new droplets of a version that was in use before, or has passed for good. They
+    /// only have to be healthy.
     fn examine_health(&self, successors: &[&Member]) -> Result<NextStep, Refusal> {
         let is_proven = true;
         let mut healthy = Vec::new();

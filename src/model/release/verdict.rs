@@ -1,10 +1,8 @@
 //! Judges the droplets of a new version.
 
-use std::time::Duration;
-
 use super::Rollout;
 use super::baseline::Baseline;
-use super::suspicion::Suspicion;
+use super::overload::SortedSamples;
 use crate::model::cluster::{
     Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role, Trial,
     Unchecked, Verdict, elapsed, last,
@@ -22,9 +20,6 @@ const WORSE: f64 = 1.25;
 /// The metrics that are compared, and the smallest difference that is worth a remark.
 const COMPARED: [(Metric, f64); 3] =
     [(Metric::Cpu, 10.0), (Metric::Load, 0.2), (Metric::Memory, 10.0)];
-
-/// A doubt ends while its first samples are still read.
-const LONGEST_DOUBT_STEPS: u32 = JUDGED_STEPS - 10;
 
 /// Responses can arrive this many samples later than health checks.
 const RESPONSE_LAG: usize = 2;
@@ -104,13 +99,6 @@ fn times_error(observation: &Observation) -> Option<&String> {
         Some(Problem::MetricsUnread { error, .. }) if lacks_times => Some(error),
         _ => None,
     }
-}
-
-/// What the responses say about a version so far.
-pub(super) enum Evidence {
-    Fine,
-    Doubt(ReleaseFailure),
-    Against(ReleaseFailure),
 }
 
 /// What the health check says about a new droplet so far.
@@ -199,39 +187,6 @@ impl Rollout<'_> {
             && self.require_metrics().is_ok()
     }
 
-    /// A broken canary speaks against a version, and so do three bad samples in a row. If they are
-    /// only worse together, it is in doubt, but not for ever.
-    pub(super) fn evidence(&self) -> Evidence {
-        if !self.is_judged() {
-            return Evidence::Fine;
-        }
-        let Some(trial) = &self.observation.trial else { return Evidence::Fine };
-
-        let baseline = Baseline::new(trial, self);
-        if let Some(failure) = self.broken_canary(trial, &baseline) {
-            return Evidence::Against(failure);
-        }
-
-        let limits = &self.policy.release;
-        let responses = self.without_overload(&trial.since);
-        let suspicion = Suspicion::find(&responses, &baseline, limits.min_requests.unwrap_or(1.0));
-        let Some(Suspicion { since, failure, .. }) = suspicion else { return Evidence::Fine };
-
-        let recent = last(&responses, CHECKS);
-        if recent.len() == CHECKS && recent.iter().all(|sample| baseline.is_clearly_worse(sample)) {
-            return Evidence::Against(failure);
-        }
-
-        let Some(minutes) = limits.doubt_minutes else { return Evidence::Fine };
-        let longest = self.spec.timing.metrics_step * LONGEST_DOUBT_STEPS;
-        let patience = Duration::from_secs_f64(minutes * 60.0).min(longest);
-        if elapsed(since, self.observation.at) >= patience && self.require_metrics().is_ok() {
-            Evidence::Against(failure)
-        } else {
-            Evidence::Doubt(failure)
-        }
-    }
-
     /// Judges new droplets whose responses have raised no suspicion. `None` if it is too early.
     pub(super) fn judge(&self, successors: &[&Member]) -> Option<Verdict> {
         let observation = self.observation;
@@ -251,11 +206,16 @@ impl Rollout<'_> {
         }
 
         let trial = observation.trial.as_ref()?;
-        let samples = responses_since_joining(trial);
-        if self.awaits_responses(trial, samples, successors) {
+        if self.awaits_responses(trial, since_joining(&trial.since, trial), successors) {
             return None;
         }
-        self.judge_responses(trial, samples)
+
+        let samples = self.sorted_samples();
+        if self.awaits_end_of_overload(&samples, trial) {
+            return None;
+        }
+        let counted = if samples.is_overload_lasting() { &[] } else { &samples.counted[..] };
+        self.judge_responses(trial, since_joining(counted, trial))
     }
 
     /// Returns true if there are too few samples, and more can be expected.
@@ -265,14 +225,31 @@ impl Rollout<'_> {
         samples: &[Responses],
         successors: &[&Member],
     ) -> bool {
-        // Without a time for doubts, only a clear failure counts. The first sample cannot show one,
-        // because the new droplets served only during a part of it.
-        let needed = if self.policy.release.doubt_minutes.is_none() { CHECKS + 1 } else { CHECKS };
+        let needed = self.samples_needed();
         let has_traffic = !trial.before.is_empty() || !samples.is_empty();
         let is_early = successors
             .iter()
             .any(|clone| passed_checks(clone, self.observation) < needed + RESPONSE_LAG);
         samples.len() < needed && has_traffic && is_early
+    }
+
+    /// Without a time for doubts, only a clear failure counts. The first sample cannot show one,
+    /// because the new droplets served only during a part of it.
+    pub(super) fn samples_needed(&self) -> usize {
+        if self.policy.release.doubt_minutes.is_none() { CHECKS + 1 } else { CHECKS }
+    }
+
+    /// Returns true if an overload has left the canary with too few samples that count. A later
+    /// batch goes on without them, because its version has passed once.
+    fn awaits_end_of_overload(&self, samples: &SortedSamples, trial: &Trial) -> bool {
+        let longest_silence = self.duration_of_steps(CHECKS + RESPONSE_LAG);
+        let is_recent =
+            |sample: &Responses| elapsed(sample.at, self.observation.at) < longest_silence;
+        self.is_trial()
+            && !samples.overloaded.is_empty()
+            && !samples.is_overload_lasting()
+            && samples.counted.len() < self.samples_needed()
+            && trial.since.last().is_some_and(is_recent)
     }
 
     fn judge_responses(&self, trial: &Trial, samples: &[Responses]) -> Option<Verdict> {
@@ -331,9 +308,9 @@ impl Rollout<'_> {
     }
 }
 
-/// Returns the responses since the new droplets joined, or all of the trial if that is unknown.
-fn responses_since_joining(trial: &Trial) -> &[Responses] {
-    let Some(joined_at) = trial.joined_at else { return &trial.since };
-    let first = trial.since.partition_point(|sample| sample.at < joined_at);
-    &trial.since[first..]
+/// Returns the samples since the newest droplets joined, or all of them if that is unknown.
+pub(super) fn since_joining<'a>(samples: &'a [Responses], trial: &Trial) -> &'a [Responses] {
+    let Some(joined_at) = trial.joined_at else { return samples };
+    let first = samples.partition_point(|sample| sample.at < joined_at);
+    &samples[first..]
 }

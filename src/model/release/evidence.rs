@@ -1,0 +1,212 @@
+//! Weighs the responses for and against a version.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::Rollout;
+use super::baseline::Baseline;
+use super::overload::{SortedSamples, TrialLoad};
+use super::quiet::ScatteredErrors;
+use super::suspicion::Suspicion;
+use super::verdict::{CHECKS, JUDGED_STEPS, passed_checks, since_joining};
+use crate::model::cluster::{Caveats, Member, ReleaseFailure, Responses, Trial, elapsed, last};
+
+/// A doubt ends while its first samples are still read.
+const LONGEST_DOUBT_STEPS: u32 = JUDGED_STEPS - 10;
+
+/// What the responses say about a version so far.
+pub(super) enum Evidence {
+    Fine,
+    Doubt(ReleaseFailure),
+    Against(ReleaseFailure),
+}
+
+impl Rollout<'_> {
+    pub(super) fn evidence(&self) -> Evidence {
+        let Some(trial) = self.open_trial() else { return Evidence::Fine };
+        let baseline = Baseline::new(trial, self);
+        self.weigh(&trial.since, self.observation.at, trial, &baseline)
+    }
+
+    /// Returns the trial as long as its responses can reject the version.
+    fn open_trial(&self) -> Option<&Trial> {
+        if !self.is_judged() || self.has_last_batch_passed() {
+            return None;
+        }
+        self.observation.trial.as_ref()
+    }
+
+    /// A broken canary speaks against a version, and so do three bad samples in a row. If they are
+    /// only worse together, it is in doubt, but not for ever.
+    fn weigh(
+        &self,
+        responses: &[Responses],
+        now: Timestamp,
+        trial: &Trial,
+        baseline: &Baseline<'_>,
+    ) -> Evidence {
+        let load = TrialLoad::new(self, baseline);
+        let samples = load.sort(responses);
+        if samples.overloaded.is_empty()
+            && let Some(failure) = self.broken_canary(responses, trial, baseline)
+        {
+            return Evidence::Against(failure);
+        }
+        let scattered = self.scattered_errors(since_joining(&samples.counted, trial), baseline);
+        if let Some(errors) = &scattered
+            && errors.are_conclusive()
+        {
+            return Evidence::Against(errors.failure.clone());
+        }
+
+        let enough = self.policy.release.min_requests.unwrap_or(1.0);
+        if let Some(suspicion) = Suspicion::find(&samples.counted, baseline, enough) {
+            let recent = last(&samples.counted, CHECKS);
+            let is_bad = |sample: &Responses| {
+                let is_of_version = samples.is_share_failing || load.points_to_version(sample);
+                let is_worse = baseline.compare(&[*sample]).is_some();
+                baseline.is_clearly_worse(sample) || (is_worse && is_of_version)
+            };
+            if recent.len() == CHECKS && recent.iter().all(is_bad) {
+                return Evidence::Against(suspicion.failure);
+            }
+            return self.weigh_suspicion(suspicion, &samples, now);
+        }
+
+        // A few errors prove nothing, but more requests may.
+        if let Some(errors) = scattered
+            && errors.are_suspicious()
+            && self.patience().is_some_and(|patience| elapsed(errors.first_at, now) < patience)
+        {
+            return Evidence::Doubt(errors.failure);
+        }
+        Evidence::Fine
+    }
+
+    fn weigh_suspicion(
+        &self,
+        suspicion: Suspicion,
+        samples: &SortedSamples,
+        now: Timestamp,
+    ) -> Evidence {
+        let Suspicion { since, failure, .. } = suspicion;
+        let Some(patience) = self.patience() else { return Evidence::Fine };
+        if samples.is_overload_lasting() {
+            return Evidence::Fine;
+        }
+
+        let age = elapsed(since, now);
+        let time_in_doubt =
+            age.saturating_sub(self.duration_of_steps(samples.overloaded_since(since)));
+        let is_over = time_in_doubt >= patience || age >= self.longest_doubt();
+        if is_over && self.require_metrics().is_ok() {
+            Evidence::Against(failure)
+        } else {
+            Evidence::Doubt(failure)
+        }
+    }
+
+    /// Returns how long a version may be in doubt. `None` if only a clear failure counts.
+    fn patience(&self) -> Option<Duration> {
+        let minutes = self.policy.release.doubt_minutes?;
+        Some(Duration::from_secs_f64(minutes * 60.0).min(self.longest_doubt()))
+    }
+
+    fn longest_doubt(&self) -> Duration {
+        self.spec.timing.metrics_step * LONGEST_DOUBT_STEPS
+    }
+
+    pub(super) fn duration_of_steps(&self, steps: usize) -> Duration {
+        self.spec.timing.metrics_step * u32::try_from(steps).unwrap_or(JUDGED_STEPS)
+    }
+
+    /// Returns the unusual errors of samples that have too few requests for a verdict.
+    fn scattered_errors(
+        &self,
+        samples: &[Responses],
+        baseline: &Baseline<'_>,
+    ) -> Option<ScatteredErrors> {
+        let limits = &self.policy.release;
+        let requests = Responses::sum(last(samples, CHECKS))?.all * baseline.share;
+        if limits.error_rise.is_none() || requests >= limits.min_requests.unwrap_or(1.0) {
+            return None;
+        }
+        ScatteredErrors::find(samples, baseline)
+    }
+
+    /// Returns true once every droplet that has to be replaced has a successor, and those have
+    /// passed. What happens afterwards is for a person to judge.
+    pub(super) fn has_last_batch_passed(&self) -> bool {
+        let observation = self.observation;
+        let is_ready = |clone: &&Member| !clone.is_unfinished() && self.has_target(clone);
+        let successors: Vec<&Member> = observation.replacements().filter(is_ready).collect();
+        let has_successor = |old: &Member| {
+            successors.iter().any(|successor| successor.replaces == Some(old.droplet.id))
+        };
+
+        let is_base_settled =
+            !self.needs_lasting_clone() || observation.base_member().is_some_and(has_successor);
+        if self.is_trial() || !is_base_settled || !self.outdated().into_iter().all(has_successor) {
+            return false;
+        }
+        // The verdict on the canary is stored.
+        if successors.is_empty() || self.is_round_of_canary() {
+            return true;
+        }
+        successors.iter().all(|clone| passed_checks(clone, observation) >= CHECKS)
+            && self.were_responses_fine_once()
+    }
+
+    /// Returns true if the newest droplets have had enough samples without a doubt, at any time.
+    fn were_responses_fine_once(&self) -> bool {
+        let Some(trial) = &self.observation.trial else { return false };
+        let baseline = Baseline::new(trial, self);
+        let before_joining = trial.since.len() - since_joining(&trial.since, trial).len();
+
+        let mut ends = before_joining + self.samples_needed()..=trial.since.len();
+        ends.any(|end| {
+            let so_far = &trial.since[..end];
+            matches!(self.weigh(so_far, so_far[end - 1].at, trial, &baseline), Evidence::Fine)
+        })
+    }
+
+    /// Returns true if only the CPU usage can tell whether some responses speak against the version.
+    pub fn has_worse_responses(&self) -> bool {
+        let Some(trial) = self.open_trial() else { return false };
+        let baseline = Baseline::new(trial, self);
+        let is_worse = |window: &[Responses]| baseline.compare(window).is_some();
+        trial.since.chunks(1).chain(trial.since.windows(CHECKS)).any(is_worse)
+            || self.scattered_errors(since_joining(&trial.since, trial), &baseline).is_some()
+    }
+
+    /// Returns the samples so far, divided by what they say about the version.
+    pub(super) fn sorted_samples(&self) -> SortedSamples {
+        let Some(trial) = self.open_trial() else { return SortedSamples::default() };
+        let baseline = Baseline::new(trial, self);
+        TrialLoad::new(self, &baseline).sort(&trial.since)
+    }
+
+    /// Returns what the result has to say besides the verdict, including what is stored already.
+    pub fn caveats(&self, has_sticky_sessions: bool) -> Caveats {
+        let mut caveats = self.observation.caveats(&self.record);
+        if self.is_trial() {
+            caveats.was_overloaded = self.sorted_samples().is_overload_lasting();
+            caveats.has_sticky_sessions = has_sticky_sessions;
+        }
+        if let Some(sum) = self.responses_with_unusual_errors() {
+            caveats.note_errors(&sum);
+        }
+        caveats
+    }
+
+    /// Returns the sum of all responses since the version serves, if their errors stand out.
+    fn responses_with_unusual_errors(&self) -> Option<Responses> {
+        let trial = self.observation.trial.as_ref()?;
+        let baseline = Baseline::new(trial, self);
+        let mut windows = trial.since.chunks(1).chain(trial.since.windows(CHECKS));
+        let stand_out = windows.any(|window| baseline.has_more_errors(window))
+            || self.scattered_errors(&trial.since, &baseline).is_some();
+        if stand_out { Responses::sum(&trial.since) } else { None }
+    }
+}

@@ -1,0 +1,171 @@
+//! Keeps the load from being blamed on a version. A bad sample only counts if the old droplets had
+//! room at its time, or if it points to the version whatever the load. A good sample always counts.
+
+use jiff::Timestamp;
+
+use super::Rollout;
+use super::baseline::Baseline;
+use super::pace::NOISE_PERCENT;
+use super::verdict::CHECKS;
+use crate::model::cluster::{LoadSample, Member, Metric, Responses, elapsed};
+use crate::model::policy::target::is_saturated;
+
+/// From this mean CPU usage on, the busiest droplet can be full, which makes responses slow.
+const CROWDED_CPU_PERCENT: f64 = 85.0;
+
+/// If new droplets are full while the old ones stay below this, the version needs more CPU.
+const ROOMY_CPU_PERCENT: f64 = 80.0;
+
+/// An older sample of the CPU usage says nothing about the responses.
+const STALE_CPU_STEPS: u32 = 3;
+
+/// An hour of samples. A release does not wait longer for samples that count.
+const LONGEST_OVERLOAD_STEPS: usize = 30;
+
+/// The samples of a trial, divided by what they say about the version.
+#[derive(Debug, Default)]
+pub(super) struct SortedSamples {
+    pub counted: Vec<Responses>,
+    /// The times of the bad samples that the load explains.
+    pub overloaded: Vec<Timestamp>,
+    /// Whether the new droplets' whole share has failed in a sample that counts, and ever since.
+    /// Errors that began before an overload are still those of the version.
+    pub is_share_failing: bool,
+}
+
+impl SortedSamples {
+    pub fn ends_with_overload(&self) -> bool {
+        self.overloaded.last().copied() > self.counted.last().map(|sample| sample.at)
+    }
+
+    /// Returns for how many more samples a release waits for the overload to end.
+    pub fn steps_left_to_wait(&self) -> usize {
+        LONGEST_OVERLOAD_STEPS.saturating_sub(self.overloaded.len())
+    }
+
+    pub fn is_overload_lasting(&self) -> bool {
+        self.ends_with_overload() && self.steps_left_to_wait() == 0
+    }
+
+    pub fn overloaded_since(&self, start: Timestamp) -> usize {
+        self.overloaded.iter().filter(|at| **at >= start).count()
+    }
+}
+
+/// How busy the old droplets were during a trial.
+pub(super) struct TrialLoad<'a> {
+    rollout: &'a Rollout<'a>,
+    baseline: &'a Baseline<'a>,
+    /// The number of new droplets, if those are full while the old ones have room.
+    full_new_droplets: Option<f64>,
+    has_full_old_droplet: bool,
+}
+
+impl<'a> TrialLoad<'a> {
+    pub fn new(rollout: &'a Rollout<'a>, baseline: &'a Baseline<'a>) -> Self {
+        let (new, old): (Vec<&Member>, Vec<&Member>) =
+            rollout.observation.serving().partition(|member| rollout.brings_version(member));
+        let new_usages = cpu_readings(&new);
+        let old_usages = cpu_readings(&old);
+
+        let are_new_full = mean(&new_usages).is_some_and(is_full);
+        let have_old_room = mean(&old_usages).is_some_and(|percent| percent <= ROOMY_CPU_PERCENT);
+        Self {
+            rollout,
+            baseline,
+            full_new_droplets: (are_new_full && have_old_room).then_some(new.len() as f64),
+            has_full_old_droplet: old_usages.into_iter().any(is_full),
+        }
+    }
+
+    pub fn sort(&self, samples: &[Responses]) -> SortedSamples {
+        let mut sorted = SortedSamples::default();
+        for sample in samples {
+            sorted.is_share_failing &= self.baseline.errors_reach_share(sample);
+            // Several samples that are hardly worse can be suspicious together.
+            let is_good = self.baseline.compare(&[*sample; CHECKS]).is_none();
+
+            if is_good || sorted.is_share_failing || !self.explains(sample) {
+                sorted.is_share_failing |= !is_good && self.baseline.errors_match_share(sample);
+                sorted.counted.push(*sample);
+            } else {
+                sorted.overloaded.push(sample.at);
+            }
+        }
+        sorted
+    }
+
+    /// Returns true if the version fills its own droplets or fails its whole share of the requests,
+    /// while the old droplets are known to cope.
+    pub fn points_to_version(&self, sample: &Responses) -> bool {
+        let Some(old_percent) = self.old_usage_around(sample.at) else { return false };
+        if self.full_new_droplets.is_some() && old_percent < CROWDED_CPU_PERCENT {
+            return true;
+        }
+
+        let was_calm = self.rollout.usage_at_start().is_some_and(|it| it < CROWDED_CPU_PERCENT);
+        let have_old_coped =
+            !is_full(old_percent) || (was_calm && self.baseline.is_as_fast(sample));
+        have_old_coped && self.baseline.errors_match_share(sample)
+    }
+
+    fn explains(&self, sample: &Responses) -> bool {
+        if self.points_to_version(sample) {
+            return false;
+        }
+        if self.old_usage_around(sample.at).is_some_and(|percent| self.lacks_room(percent)) {
+            return true;
+        }
+        // A droplet with a job of its own is the first to fail when it gets more requests.
+        if self.has_full_old_droplet && self.baseline.has_load_risen(sample) {
+            return true;
+        }
+        // Many applications are full before their processors are.
+        self.baseline.is_slow_at_untried_load(sample)
+    }
+
+    /// A crowded cluster can still be compared with itself, as long as it gets no busier.
+    fn lacks_room(&self, percent: f64) -> bool {
+        let is_as_before =
+            self.rollout.usage_at_start().is_some_and(|before| percent <= before + NOISE_PERCENT);
+        is_full(percent) || (percent >= CROWDED_CPU_PERCENT && !is_as_before)
+    }
+
+    /// Returns the highest CPU usage of the old droplets in a step and its neighbours. The mean of
+    /// the step in which an overload starts or ends does not show it.
+    fn old_usage_around(&self, at: Timestamp) -> Option<f64> {
+        let step = self.rollout.spec.timing.metrics_step;
+        let history = &self.rollout.observation.history;
+        let is_near = |sample: &&LoadSample| elapsed(sample.at.min(at), sample.at.max(at)) <= step;
+        let near = history.iter().filter(is_near).filter_map(|sample| self.old_usage(sample));
+        if let Some(highest) = near.reduce(f64::max) {
+            return Some(highest);
+        }
+
+        // The CPU usage can arrive later than the responses, and does not go back as far.
+        let is_usable = |sample: &&LoadSample| elapsed(sample.at, at) <= step * STALE_CPU_STEPS;
+        history.iter().filter(is_usable).find_map(|sample| self.old_usage(sample))
+    }
+
+    fn old_usage(&self, sample: &LoadSample) -> Option<f64> {
+        let mean_percent = sample.values.get(&Metric::Cpu)?.value;
+        match self.full_new_droplets {
+            Some(new) if sample.serving >= new + 1.0 => {
+                Some((mean_percent * sample.serving - 100.0 * new) / (sample.serving - new))
+            }
+            _ => Some(mean_percent),
+        }
+    }
+}
+
+fn is_full(percent: f64) -> bool {
+    is_saturated(Metric::Cpu, percent)
+}
+
+fn cpu_readings(members: &[&Member]) -> Vec<f64> {
+    members.iter().filter_map(|member| Some(member.readings.get(&Metric::Cpu)?.value)).collect()
+}
+
+fn mean(values: &[f64]) -> Option<f64> {
+    if values.is_empty() { None } else { Some(values.iter().sum::<f64>() / values.len() as f64) }
+}
