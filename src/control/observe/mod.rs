@@ -72,6 +72,7 @@ pub use samples::Samples;
 use schedule::FetchSchedule;
 pub(crate) use snapshots::{SnapshotUsesError, read_snapshot_uses, read_unneeded_snapshots};
 use trial::CanaryReader;
+pub(crate) use trial::has_sticky_sessions;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, Window};

@@ -10,8 +10,8 @@ use super::{
     remark_on_share,
 };
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord, ReleaseState,
-    Role, Verdict, Version, format_time_left, plural, short_list,
+    Caveats, ClusterSpec, DropletId, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord,
+    ReleaseState, Role, Verdict, Version, format_time_left, plural, short_list,
 };
 use crate::model::policy::{NotReleased, Policy};
 
@@ -123,6 +123,8 @@ pub(crate) struct PastRelease {
     /// What has become of a version that did not fail its trial.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejection: Option<String>,
+    #[serde(skip)]
+    caveats: Caveats,
 }
 
 impl PastRelease {
@@ -158,6 +160,7 @@ impl PastRelease {
             result,
             is_renewal: is_release && version_before == Some(&record.version),
             rejection: rejection.map(|rejection| rejection.to_string()),
+            caveats: observation.caveats(record),
         }
     }
 
@@ -177,7 +180,7 @@ impl PastRelease {
             return rejection.clone();
         }
         match &self.record.verdict {
-            Some(verdict) => verdict.reason(),
+            Some(verdict) => verdict.reason_with(self.caveats) + &self.caveats.remarks(),
             None => "requested by hand".to_owned(),
         }
     }
@@ -290,6 +293,7 @@ fn describe_health_checks(observation: &Observation) -> String {
 /// Announces the verdict of a record, if it has one.
 pub(crate) fn describe_verdict(
     record: &ReleaseRecord,
+    caveats: Caveats,
     observation: &Observation,
 ) -> Option<String> {
     let version = observation.version_name(&record.version);
@@ -306,7 +310,9 @@ pub(crate) fn describe_verdict(
         Verdict::NotChecked(_) => {
             format!("{version} passes the health check, and is in use now{times}")
         }
-        works @ Verdict::Works { .. } => format!("{version} is in use now, and {works}{times}"),
+        works @ Verdict::Works { .. } => {
+            format!("{version} is in use now, and {}{times}", works.describe(caveats))
+        }
     };
     Some(text)
 }
@@ -318,8 +324,15 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Str
     };
 
     let mut text = describe_result(&release.in_use, &record, observation, spec);
-    if let Some(unchecked @ Verdict::NotChecked(_)) = &record.verdict {
-        text = format!("{text}, but is {unchecked}");
+    let caveats = observation.caveats(&record);
+    match &record.verdict {
+        Some(unchecked @ Verdict::NotChecked(_)) => {
+            text = format!("{text}, but is {}", unchecked.describe(caveats));
+        }
+        Some(Verdict::Works { .. } | Verdict::Fails(ReleaseFailure::Strict)) => {
+            text += &caveats.remarks();
+        }
+        Some(Verdict::Fails(_)) | None => {}
     }
     text + &remark_on_base(observation, spec)
 }
@@ -350,8 +363,12 @@ pub(crate) fn describe_rejection(
     }
 
     let name = observation.version_name(version);
-    let doubt = remark_on_share(&record, observation);
-    Some(format!("{name} was rejected{doubt}{}", remark_on_base(observation, spec)))
+    let remarks = if record.verdict == Some(Verdict::Fails(ReleaseFailure::Strict)) {
+        observation.caveats(&record).remarks()
+    } else {
+        remark_on_share(&record, observation)
+    };
+    Some(format!("{name} was rejected{remarks}{}", remark_on_base(observation, spec)))
 }
 
 /// Says in further sentences which other version the base droplet serves. Otherwise it is empty.
@@ -392,8 +409,8 @@ fn describe_result(
         (_, ReleaseKind::Cancel) if is_renewal => {
             format!("the renewal was stopped, and {name} stays in use")
         }
-        (Some(Verdict::Fails(why @ ReleaseFailure::Strict)), _) => {
-            format!("{name} stays in use: {why}")
+        (Some(strict @ Verdict::Fails(ReleaseFailure::Strict)), _) => {
+            format!("{name} stays in use: {}", strict.reason_with(observation.caveats(record)))
         }
         (Some(Verdict::Fails(why)), _) => {
             let failed = observation.version_name(&record.version);

@@ -142,8 +142,9 @@ impl CurrentAlerts {
 
         let number = Some(record.id.into());
         let in_use = observation.image_label(release.in_use.image);
+        let caveats = observation.caveats(&record);
         let why = match &record.verdict {
-            Some(verdict) => format!(" ({})", verdict.reason()),
+            Some(verdict) => format!(" ({}){}", verdict.reason_with(caveats), caveats.remarks()),
             None => String::new(),
         };
 

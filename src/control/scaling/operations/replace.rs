@@ -7,6 +7,7 @@ use futures::future;
 
 use super::down::removal_requests;
 use super::up::{Addition, addition_requests, droplet_from, unused_names};
+use crate::control::observe::has_sticky_sessions;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, outside};
@@ -16,8 +17,8 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, StepResult, batch};
 use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
-    BusyRelease, DropletId, FailureClass, Member, Observation, OperationTag, RETIRED_TAG,
-    ReleaseFailure, ReleaseRecord, Verdict, replaces_tag,
+    BusyRelease, Caveats, CaveatsTag, DropletId, FailureClass, Member, Observation, OperationTag,
+    RETIRED_TAG, ReleaseFailure, ReleaseRecord, Verdict, replaces_tag,
 };
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
@@ -137,6 +138,14 @@ impl Run {
         // These two steps repair and clear the tags, so they also work without a whole release.
         if !matches!(action, StepAction::Restore | StepAction::Finish) {
             require_running()?;
+        }
+
+        // The errors of later batches are no reason to hold a step up, so a failure is ignored.
+        if matches!(action, StepAction::Remove(_) | StepAction::Finish)
+            && let Some(rollout) = &rollout
+            && rollout.is_judged()
+        {
+            let _ = self.store_caveats(rollout).await;
         }
 
         let results = match action {
@@ -340,6 +349,14 @@ impl Run {
     }
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
+        // Any other rejection says all that there is to say.
+        let caveats = match verdict {
+            Verdict::Works { .. }
+            | Verdict::NotChecked(_)
+            | Verdict::Fails(ReleaseFailure::Strict) => self.store_caveats(rollout).await?,
+            Verdict::Fails(_) => Caveats::default(),
+        };
+
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() {
             rollout.release.rejected()
@@ -350,11 +367,22 @@ impl Run {
         self.set_release_result(StepResult::MadeProgress);
         self.has_judged.store(true, Ordering::Relaxed);
 
-        let text = describe_verdict(&record, rollout.observation).unwrap_or_default();
+        let text = describe_verdict(&record, caveats, rollout.observation).unwrap_or_default();
         if record.has_failed() {
             return Err(OperationError::failed(FailureClass::Health, text));
         }
         Ok(Done::sentence(text))
+    }
+
+    /// Writes what the result has to say besides the verdict, unless that has not changed.
+    async fn store_caveats(&self, rollout: &Rollout<'_>) -> Result<Caveats, OperationError> {
+        let observation = rollout.observation;
+        let caveats = rollout.caveats(has_sticky_sessions(&*self.cloud, observation));
+        if caveats != observation.caveats(&rollout.record) {
+            let tag = CaveatsTag { release: rollout.record.id, at: observation.at, caveats };
+            release_tags::write_caveats(&self.start(), tag, observation).await?;
+        }
+        Ok(caveats)
     }
 
     async fn remove_planned(&self, plan: &Plan, observation: &Observation) -> Vec<DropletResult> {

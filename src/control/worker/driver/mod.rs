@@ -235,7 +235,8 @@ impl<'a> Driver<'a> {
     /// Says what another machine has decided about the version.
     fn announce_verdict(&mut self, observation: &Observation) {
         let Some(record) = observation.release_record() else { return };
-        let Some(text) = describe_verdict(&record, observation) else { return };
+        let caveats = observation.caveats(&record);
+        let Some(text) = describe_verdict(&record, caveats, observation) else { return };
 
         let verdict = KnownVerdict { release: record.id, has_failed: record.has_failed() };
         // A late response can still show the acceptance that a rejection has followed.
