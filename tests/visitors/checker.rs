@@ -46,30 +46,29 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn check_result(&self, attempt: &Attempt) -> Option<String> {
         let Attempt { task, from_second, .. } = attempt;
-        let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra);
+        let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra | Task::Update);
         let fault = match attempt.result.as_ref() {
             None => "does not end",
+            Some(Ok(())) if *task == Task::BadRelease && !self.has_named_errors(attempt) => {
+                "accepts a broken version in silence"
+            }
             Some(Ok(())) => return None,
             Some(Err(_)) if !is_good_release => return None,
-            Some(Err(ReleaseError::NotInUse)) if self.has_traffic_hit_canary(attempt) => {
-                return None;
-            }
             Some(Err(ReleaseError::NotInUse)) => "rejects a good version",
             Some(Err(_)) => "fails",
         };
         Some(format!("{task:?} from minute {} {fault}", from_second / 60))
     }
 
-    /// Returns true if the cluster was overloaded before we took any droplet out. Nothing tells
-    /// those errors from a canary's.
-    fn has_traffic_hit_canary(&self, attempt: &Attempt) -> bool {
-        let ticks = self.between(attempt.from_second, attempt.until_second).windows(2);
-        let trial = ticks.take_while(|pair| pair[0].serving.is_subset(&pair[1].serving));
-        trial.map(|pair| &pair[1]).any(Tick::is_busy)
+    fn has_named_errors(&self, attempt: &Attempt) -> bool {
+        self.outcome.said.iter().any(|(second, text)| {
+            (attempt.from_second..=attempt.until_second).contains(second)
+                && text.contains("too busy for a comparison. During the release")
+        })
     }
 
     fn check_departure(&self, before: &Tick, after: &Tick) -> Option<String> {
-        if after.serving.len() >= before.serving.len() {
+        if after.serving.len() >= before.serving.len() || self.is_detach(before, after) {
             return None;
         }
         let remaining = after.serving.len();
@@ -88,9 +87,15 @@ impl Checker<'_> {
         })
     }
 
+    /// A person has decided that, whatever the load.
+    fn is_detach(&self, before: &Tick, after: &Tick) -> bool {
+        let is_update = self.release_at(after.second).is_some_and(|it| it.task == Task::Update);
+        is_update && after.is_base_out && !before.is_base_out
+    }
+
     fn release_at(&self, second: u64) -> Option<&Attempt> {
         self.outcome.attempts.iter().find(|attempt| {
-            !matches!(attempt.task, Task::RebootAll | Task::Replace)
+            !matches!(attempt.task, Task::RebootAll | Task::Replace | Task::ReplaceTwice(_))
                 && (attempt.from_second..=attempt.until_second).contains(&second)
         })
     }

@@ -7,4 +7,6 @@ mod checker;
 mod random;
 mod releases;
 mod run;
+mod series;
 mod shift;
+mod verdicts;

@@ -55,6 +55,15 @@ fn draw(seed: u64) -> Shift {
         let successors = rng.usize(1..=3);
         shift.surge = Some(Surge { successors, cpu_percent, minutes: rng.u32(5..100) });
     }
+
+    // These are drawn last, so that they leave the rest of each seed as it is.
+    let can_detach_base = max < 10;
+    if rng.bool() && shift.tasks[0] == Task::Release && can_detach_base {
+        shift.tasks[0] = Task::Update;
+    }
+    if rng.bool() && shift.tasks[0] == Task::Replace {
+        shift.tasks[0] = Task::ReplaceTwice(rng.u64(0..120));
+    }
     shift
 }
 

@@ -4,10 +4,10 @@ use super::checker::check;
 use super::run::{Outcome, run};
 use super::shift::{Shift, Surge, Task};
 
-const WAITING: &str = "Waiting for less load";
+const WAITING: &str = "Waiting for less load before taking out";
 
 #[track_caller]
-fn passes(shift: &Shift) -> Outcome {
+pub fn passes(shift: &Shift) -> Outcome {
     let outcome = run(shift);
     assert_eq!(check(shift, &outcome), [""; 0], "{outcome}");
     outcome
@@ -19,7 +19,7 @@ fn surging(max: usize, minutes: u32) -> Shift {
     Shift { surge: Some(surge), ..Shift::new(5, 50.0, max, Task::Release) }
 }
 
-fn minutes(outcome: &Outcome) -> u64 {
+pub fn minutes(outcome: &Outcome) -> u64 {
     let attempt = outcome.attempts.last().unwrap();
     (attempt.until_second - attempt.from_second) / 60
 }

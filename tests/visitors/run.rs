@@ -10,7 +10,9 @@ use std::time::Duration;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{Nonce, Release, ReleaseState, Role, parse_replaces};
 use dropscale::control::worker::{RebootSeries, Replacement};
-use dropscale::scaling::{Deployment, Nonces};
+use dropscale::observe::{MetricSelection, Observer};
+use dropscale::release::ReleaseProgress;
+use dropscale::scaling::{Change, Deployment, Nonces, Operation, Scaler};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup, start};
 use jiff::Timestamp;
@@ -40,6 +42,7 @@ pub struct Tick {
     /// The sum since the start.
     pub failed_requests: f64,
     pub is_rolled_back: bool,
+    pub is_base_out: bool,
 }
 
 impl Tick {
@@ -106,6 +109,7 @@ struct Stage {
     cloud: Arc<SimulatedCloud>,
     setup: ClusterSetup,
     nonces: Nonces,
+    is_strict: bool,
     started_at: Instant,
     outcome: Mutex<Outcome>,
 }
@@ -141,6 +145,7 @@ impl Stage {
             world,
             setup: shift.setup(),
             nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
+            is_strict: shift.is_strict,
             started_at: Instant::now(),
             outcome: Mutex::default(),
         }
@@ -201,7 +206,13 @@ impl Stage {
             Task::BadRelease => self.release(Flaw::Errors, false).await,
             Task::Rollback => self.roll_back().await,
             Task::RebootAll => self.reboot_all().await,
-            Task::Replace => self.replace().await,
+            Task::Update => self.update().await,
+            Task::Replace => self.replace(Duration::ZERO).await,
+            Task::ReplaceTwice(seconds) => {
+                let later = Box::pin(self.replace(Duration::from_secs(seconds)));
+                let (first, second) = tokio::join!(Box::pin(self.replace(Duration::ZERO)), later);
+                first.and(second)
+            }
         }
     }
 
@@ -213,7 +224,25 @@ impl Stage {
         let seen = self.controller().read_for_release().await.unwrap();
         let image = seen.snapshots.iter().find(|image| image.id == id).unwrap();
         let deployment = Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
+        let deployment = Deployment { is_strict: self.is_strict, ..deployment };
         self.deploy(deployment.with_options(has_extra, None)).await
+    }
+
+    async fn update(&self) -> Result<(), ReleaseError> {
+        let ClusterSetup { spec, policy, .. } = self.setup.clone();
+        let base = self.controller().read_for_release().await.unwrap().base.unwrap();
+        let observer = Observer::new(self.cloud.clone(), spec.clone(), MetricSelection::default());
+        let scaler = Scaler::new(self.cloud.clone(), spec, policy, self.nonces.clone());
+        scaler.run(observer, Operation::requested(Change::Detach(base)), Arc::new(|_| {})).await;
+
+        let name = format!("v{}", self.second());
+        self.world.with(|world| world.add_snapshot(&name, Flaw::None));
+        sleep(Duration::from_secs(60)).await;
+        let seen = self.controller().read_for_release().await.unwrap();
+        let image = seen.snapshots.iter().find(|image| image.name == name).unwrap();
+        let deployment = Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
+        self.deploy(Deployment { is_fresh: true, ..deployment }.with_options(false, Some(true)))
+            .await
     }
 
     async fn roll_back(&self) -> Result<(), ReleaseError> {
@@ -238,7 +267,11 @@ impl Stage {
     async fn follow(&self, deployment: &Deployment) -> Result<(), ReleaseError> {
         let say = |text: &str| self.say(text);
         let mut controller = self.controller();
-        Box::pin(controller.release(deployment, &say, Arc::new(|_| {}), pending())).await.result
+        let end = Box::pin(controller.release(deployment, &say, Arc::new(|_| {}), pending())).await;
+        if let Some(seen) = &end.observation {
+            self.say(&ReleaseProgress::new(seen, &self.setup.spec, &self.setup.policy).text);
+        }
+        end.result
     }
 
     async fn reboot_all(&self) -> Result<(), ReleaseError> {
@@ -255,12 +288,13 @@ impl Stage {
         }
     }
 
-    async fn replace(&self) -> Result<(), ReleaseError> {
+    async fn replace(&self, time_to_confirm: Duration) -> Result<(), ReleaseError> {
         let mut controller = self.controller();
         let observation = controller.evaluate().await.unwrap().observation;
         let Some(clone) = observation.serving().find(|member| member.role == Role::Clone) else {
             return Ok(());
         };
+        sleep(time_to_confirm).await;
         let may_remove_first = true;
         let mut replacement = Replacement::new(clone.droplet.clone(), may_remove_first);
         controller.replace_clone(&mut replacement, Arc::new(|_| {})).await
@@ -283,6 +317,9 @@ fn truth(world: &World, second: u64) -> Tick {
             .count(),
         demand: serving.iter().map(|droplet| droplet.machine.demand()).sum(),
         failed_requests: world.totals().failed_requests,
+        is_base_out: !world
+            .droplets()
+            .any(|it| it.name == "web-base" && members.contains_key(&it.id)),
         is_rolled_back: release.is_some_and(|release| release.state == ReleaseState::Rejected),
     }
 }

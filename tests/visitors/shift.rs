@@ -13,10 +13,14 @@ pub enum Task {
     ReleaseWithExtra,
     /// A release of a version that fails every request.
     BadRelease,
+    /// `detach`, and at once `deploy --retire-base`.
+    Update,
     Rollback,
     RebootAll,
     /// Replaces the oldest clone.
     Replace,
+    /// The same in two terminals, of which the second confirms this many seconds later.
+    ReplaceTwice(u64),
 }
 
 /// A change of the requests per second. A hundred keep one droplet fully busy.
@@ -49,6 +53,9 @@ pub struct Shift {
     pub lag: Duration,
     pub ramps: Vec<Ramp>,
     pub surge: Option<Surge>,
+    /// The fields of each of the scenario's `troubles`.
+    pub troubles: Vec<String>,
+    pub is_strict: bool,
     pub tasks: Vec<Task>,
 }
 
@@ -65,6 +72,8 @@ impl Shift {
             lag: Duration::ZERO,
             ramps: Vec::new(),
             surge: None,
+            troubles: Vec::new(),
+            is_strict: false,
             tasks: vec![task],
         }
     }
@@ -94,6 +103,9 @@ impl Shift {
             let ramp = format!("at = '{at_minute}m'\nover = '{minutes}m'\nadd = {add:?}");
             writeln!(text, "[[workload.ramps]]\n{ramp}").unwrap();
         }
+        for trouble in &self.troubles {
+            writeln!(text, "[[workload.troubles]]\n{trouble}").unwrap();
+        }
         Scenario::parse(&text, "shift").unwrap()
     }
 
@@ -101,7 +113,7 @@ impl Shift {
         let text = format!(
             "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\n\
              clone_prefix = 'web'\nload_balancer = 'web-lb'\nmax = {}\n\
-             timing = {{ poll = '30s', step_poll = '10s' }}\n{}",
+             timing.poll = '30s'\ntiming.step_poll = '10s'\n{}",
             self.max, self.rule
         );
         let config = dropscale::config::parse_str(&text, "shift").unwrap();

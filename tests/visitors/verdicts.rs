@@ -1,0 +1,96 @@
+//! A release judges the version, and not the load.
+
+use dropscale::worker::ReleaseError;
+
+use super::releases::{minutes, passes};
+use super::run::{Outcome, run};
+use super::shift::{Ramp, Shift, Surge, Task};
+
+const TOO_BUSY: &str = "too busy for a comparison";
+
+/// Two droplets at 45%, whose traffic takes all three to this CPU usage once the canary serves.
+fn surging(task: Task, cpu_percent: f64, minutes: u32) -> Shift {
+    let surge = Surge { successors: 1, cpu_percent, minutes };
+    Shift { surge: Some(surge), ..Shift::new(2, 45.0, 4, task) }
+}
+
+fn is_rejected(outcome: &Outcome) -> bool {
+    outcome.attempts[0].result == Some(Err(ReleaseError::NotInUse))
+}
+
+#[test]
+fn a_detached_base_droplet_makes_no_version_slow() {
+    for (droplets, cpu_percent) in [(2, 41.0), (3, 55.0), (5, 66.0)] {
+        let rule = "target.cpu = 60\ntiming.drain = '5m'";
+        let outcome = passes(&Shift { rule, ..Shift::new(droplets, cpu_percent, 8, Task::Update) });
+        assert!(outcome.says("works: about") && !outcome.says("longer"), "{outcome}");
+    }
+}
+
+#[test]
+fn a_release_does_not_wait_for_room_beside_its_idle_base_droplet() {
+    let mut shift = Shift::new(2, 42.0, 4, Task::Update);
+    shift.ramps.push(Ramp { at_minute: 7, minutes: 0, add: shift.rate() * 0.15 });
+    let outcome = passes(&shift);
+    assert!(minutes(&outcome) < 15 && outcome.counts() == [2, 1, 2, 3, 2], "{outcome}");
+}
+
+#[test]
+fn a_trial_waits_for_the_end_of_an_overload() {
+    // With 150%, as many requests fail as the canary gets.
+    for cpu_percent in [92.0, 120.0, 150.0] {
+        let outcome = passes(&surging(Task::Release, cpu_percent, 30));
+        assert!(outcome.says("before judging the version"), "{outcome}");
+        assert!(outcome.says("works: about"), "{outcome}");
+        assert_eq!(outcome.says("were server errors"), cpu_percent > 100.0, "{outcome}");
+    }
+}
+
+#[test]
+fn after_an_hour_of_overload_a_version_is_not_checked_and_its_canary_stays() {
+    let outcome = passes(&surging(Task::Release, 120.0, 600));
+    let result = format!("not checked: only the health check, because the cluster was {TOO_BUSY}");
+    assert!(outcome.says(&format!("{result}. During the release, ")), "{outcome}");
+    assert!(outcome.counts()[1..].iter().all(|count| *count >= 3), "{outcome}");
+    assert!((60..90).contains(&minutes(&outcome)), "{outcome}");
+}
+
+#[test]
+fn an_hour_of_overload_fails_a_strict_release() {
+    let outcome = run(&Shift { is_strict: true, ..surging(Task::Release, 120.0, 600) });
+    let result = format!("--strict requires. The cluster was {TOO_BUSY}. During the release, ");
+    assert!(is_rejected(&outcome) && outcome.says(&result), "{outcome}");
+}
+
+#[test]
+fn a_broken_version_is_rejected_while_the_traffic_rises() {
+    for cpu_percent in [60.0, 80.0, 90.0] {
+        let outcome = passes(&surging(Task::BadRelease, cpu_percent, 600));
+        assert!(is_rejected(&outcome) && minutes(&outcome) < 14, "{outcome}");
+    }
+}
+
+#[test]
+fn a_broken_version_is_rejected_once_the_overload_has_ended() {
+    let outcome = passes(&surging(Task::BadRelease, 130.0, 30));
+    assert!(is_rejected(&outcome), "{outcome}");
+}
+
+#[test]
+fn errors_that_began_before_an_overload_still_count() {
+    let mut shift = Shift::new(2, 45.0, 4, Task::BadRelease);
+    shift.ramps.push(Ramp { at_minute: 9, minutes: 0, add: shift.rate() * 4.0 });
+    let outcome = passes(&shift);
+    assert!(is_rejected(&outcome) && minutes(&outcome) < 14, "{outcome}");
+}
+
+#[test]
+fn a_version_that_fills_its_own_droplet_is_rejected_while_the_traffic_rises() {
+    for add in [0.0, 0.5, 1.4] {
+        let mut shift = Shift::new(2, 45.0, 4, Task::Release);
+        shift.troubles.push("kind = 'slow'\nfactor = 4.0\ndroplet = 'web002'".to_owned());
+        shift.ramps.push(Ramp { at_minute: 5, minutes: 0, add: shift.rate() * add });
+        let outcome = run(&shift);
+        assert!(is_rejected(&outcome) && minutes(&outcome) < 16, "{outcome}");
+    }
+}
