@@ -12,6 +12,7 @@ mod cases;
 use std::thread;
 
 const DROPLETS: [u32; 5] = [2, 3, 4, 10, 20];
+const QUIET: &str = "Rejected, of QuietAndBroken";
 const STAY: &str = "Seconds that a broken canary stays";
 
 fn main() {
@@ -39,6 +40,9 @@ fn main() {
             sum(runs, |seed| cases::is_right(case, droplets, seed).into())
         });
     }
+    print_row(QUIET, &|droplets| {
+        sum(runs, |seed| cases::is_rejected(cases::Case::QuietAndBroken, droplets, seed).into())
+    });
     print_row(STAY, &|droplets| {
         sum(runs, |seed| cases::broken_canary_stays_s(droplets, seed)) / runs.max(1)
     });

@@ -6,8 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dropscale::cluster::{Nonce, Verdict};
+use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::Policy;
-use dropscale::scaling::Deployment;
+use dropscale::release::ReleaseProgress;
+use dropscale::scaling::{Change, Deployment, Nonces, Operation, Scaler};
 use dropscale::simulator::{
     Flaw, Scenario, SharedWorld, SimulatedCloud, TokioClock, Traffic, World,
 };
@@ -16,6 +18,7 @@ use fastrand::Rng;
 use jiff::Timestamp;
 
 const EPOCH: i64 = 1_780_000_000;
+const SERVING_TAG: &str = "dropscale-serving:web";
 const STEP_S: f64 = 120.0;
 const BEFORE_S: u32 = 6 * 3600;
 
@@ -37,9 +40,17 @@ pub enum Case {
     Incident(f64),
     Scanner,
     Doubling,
+    /// `detach` has just left the other droplets at 82% CPU, and connections drain for five minutes.
+    Detached,
+    /// The droplets are at 30 to 60% CPU, and the traffic quadruples for up to an hour and a half.
+    Quadrupling,
+    /// The site has one request a minute, and the version fails them all.
+    QuietAndBroken,
+    /// The same site, a good version, and one server error during its trial.
+    QuietWithStrayError,
 }
 
-pub const CASES: [Case; 13] = [
+pub const CASES: [Case; 17] = [
     Case::Errors(1.0),
     Case::Errors(0.05),
     Case::Incident(0.15),
@@ -53,7 +64,43 @@ pub const CASES: [Case; 13] = [
     Case::Incident(0.0),
     Case::Scanner,
     Case::Doubling,
+    Case::Detached,
+    Case::Quadrupling,
+    Case::QuietAndBroken,
+    Case::QuietWithStrayError,
 ];
+
+impl Case {
+    /// Returns true if the simulated processors decide how the droplets respond.
+    fn is_about_load(self) -> bool {
+        matches!(self, Self::Detached | Self::Quadrupling)
+    }
+
+    fn requests_per_second(self, droplets: u32) -> f64 {
+        let is_quiet = matches!(self, Self::QuietAndBroken | Self::QuietWithStrayError);
+        if is_quiet { 1.0 / 60.0 } else { f64::from(droplets * 5) }
+    }
+
+    /// Returns the scenario's workload. A hundred requests a second keep one droplet fully busy.
+    fn workload(self, droplets: u32, event_s: f64, rng: &mut Rng) -> String {
+        match self {
+            Self::Detached => format!("base = {:?}", f64::from((droplets - 1) * 80)),
+            Self::Quadrupling => {
+                let base = f64::from(droplets * rng.u32(28..58));
+                let end_s = event_s + f64::from(rng.u32(600..5400));
+                let ramp = |at_s: f64, add: f64| {
+                    format!("{{ at = '{at_s}s', over = '0s', add = {add:?} }}")
+                };
+                format!(
+                    "base = {base:?}, ramps = [{}, {}]",
+                    ramp(event_s, base * 3.0),
+                    ramp(end_s, base * -3.0)
+                )
+            }
+            _ => "base = 10.0".to_owned(),
+        }
+    }
+}
 
 struct Model {
     case: Case,
@@ -105,6 +152,8 @@ impl Model {
         let started = (after_s / STEP_S).clamp(0.0, 1.0);
         let (mut load, mut refused, mut scanned, mut slow) = (1.0, 0.01, 0.0, 0.0);
         let mut failing = self.background;
+        let mut stray_errors = 0.0;
+        let of_processors = world.balancers().last().unwrap().traffic;
         match self.case {
             Case::Errors(errors) => failing += share * (errors - failing),
             Case::TenTimesSlower => slow = share,
@@ -119,6 +168,16 @@ impl Model {
             Case::Incident(errors) => failing += started * 0.02 + share * errors,
             Case::Scanner => scanned = started * self.scanner,
             Case::Doubling => load += started,
+            Case::Detached | Case::Quadrupling => {
+                self.requests_per_second = of_processors.requests_per_second;
+                let served = of_processors.responses_per_second / self.requests_per_second;
+                failing += (1.0 - served).max(0.0) * (1.0 - failing - refused);
+            }
+            Case::QuietAndBroken => failing += share * (1.0 - failing - refused),
+            Case::QuietWithStrayError => {
+                failing = 0.0;
+                stray_errors = f64::from((0.0..STEP_S).contains(&after_s)) / STEP_S;
+            }
         }
         let requests = self.requests_per_second * STEP_S * load;
         let [good, client, server] = [1.0 - failing - refused, refused + scanned, failing]
@@ -127,12 +186,16 @@ impl Model {
         // load.
         let is_above =
             |means: &f64| (1.0 - slow) * (-means).exp() + slow * (-means / 10.0).exp() <= 0.05;
-        let p95_s = (12..200).map(|quarters| f64::from(quarters) / 4.0).find(is_above).unwrap()
-            * 0.03
-            * load
-            * (1.0 + 0.1 * self.normal());
+        let usual_p95_s = if self.case.is_about_load() {
+            of_processors.p95_s
+        } else {
+            (12..200).map(|quarters| f64::from(quarters) / 4.0).find(is_above).unwrap()
+                * 0.03
+                * load
+        };
+        let p95_s = usual_p95_s * (1.0 + 0.1 * self.normal());
         Traffic {
-            requests_per_second: good + client + server,
+            requests_per_second: good + client + server + stray_errors,
             responses_per_second: good,
             client_errors_per_second: client,
             p95_s,
@@ -141,14 +204,19 @@ impl Model {
 }
 
 /// Returns true if the release ends as it should: a good version is accepted, one with errors is
-/// rejected before an old droplet has left, and other bad ones before half of them have.
+/// rejected before an old droplet has left, and other bad ones before half of them have. On a quiet
+/// site, it is enough if the result names the errors.
 pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
-    let Ending { verdict, replaced, .. } = run(case, droplets, seed);
+    let Ending { verdict, replaced, result, .. } = run(case, droplets, seed);
+    let is_rejected = matches!(verdict, Verdict::Fails(_));
+    let names_errors = result.contains("During the release");
     match case {
-        Case::Errors(_) => matches!(verdict, Verdict::Fails(_)) && replaced == 0,
+        Case::Quadrupling | Case::QuietWithStrayError => !is_rejected,
+        Case::QuietAndBroken => is_rejected || names_errors,
+        Case::Errors(_) => is_rejected && replaced == 0,
         Case::Incident(0.0) => matches!(verdict, Verdict::Works { before: Some(0.01..), .. }),
         Case::TenTimesSlower | Case::NotFound | Case::Incident(_) => {
-            matches!(verdict, Verdict::Fails(_)) && replaced * 2 < droplets as usize
+            is_rejected && replaced * 2 < droplets as usize
         }
         _ => matches!(verdict, Verdict::Works { .. }),
     }
@@ -159,8 +227,14 @@ pub fn broken_canary_stays_s(droplets: u32, seed: u64) -> u64 {
     run(Case::Errors(1.0), droplets, seed).served_s
 }
 
+pub fn is_rejected(case: Case, droplets: u32, seed: u64) -> bool {
+    matches!(run(case, droplets, seed).verdict, Verdict::Fails(_))
+}
+
 struct Ending {
     verdict: Verdict,
+    /// What `deploy` says in the end.
+    result: String,
     /// How many old droplets were removed.
     replaced: usize,
     /// For how long the new version got requests. Only counted if it fails all of them.
@@ -191,27 +265,43 @@ async fn count_service(world: SharedWorld, image: u64, served_s: Arc<AtomicU64>)
     }
 }
 
+fn give_serving_tag(world: &mut World) {
+    world.create_tag(SERVING_TAG).unwrap();
+    let ids: Vec<u64> = world.droplets().map(|droplet| droplet.id).collect();
+    for id in ids {
+        world.tag_droplet(SERVING_TAG, id).unwrap();
+    }
+}
+
 async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
-    let text = format!(
-        "description = 'verdict'\nlimits = {{ hour = 0, minute = 0 }}\ncluster.clones = \
-         {}\nload_balancer.tag = 'web'\naccount.droplet_limit = 50\nboot.time = \
-         '75s'\nworkload.base = 10.0",
-        droplets - 1
-    );
-    let (scenario, mut rng) = (Scenario::parse(&text, "verdict").unwrap(), Rng::with_seed(seed));
-    let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap()));
-    let world = SharedWorld::new(&scenario, seed, clock.clone()).unwrap();
-    let image = world.with(|world| world.add_built_image("new", Flaw::None));
+    let mut rng = Rng::with_seed(seed);
     let background = if matches!(case, Case::Wandering(_)) { rng.f64() * 0.08 } else { 0.001 };
     let (event_s, scanner) = (f64::from(BEFORE_S + rng.u32(60..600)), rng.f64());
     let (forked, start_s) = (rng.fork(), BEFORE_S + rng.u32(0..120));
     let event_s =
         if let Case::Incident(_) = case { f64::from(start_s - rng.u32(180..600)) } else { event_s };
+
+    let text = format!(
+        "description = 'verdict'\nlimits = {{ hour = 0, minute = 0 }}\ncluster.clones = {}\n\
+         load_balancer.tag = '{}'\naccount.droplet_limit = 50\nboot.time = '75s'\n\
+         workload = {{ {} }}",
+        droplets - 1,
+        // A base droplet cannot leave a load balancer that selects the cluster's tag.
+        if case == Case::Detached { SERVING_TAG } else { "web" },
+        case.workload(droplets, event_s, &mut rng),
+    );
+    let scenario = Scenario::parse(&text, "verdict").unwrap();
+    let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap()));
+    let world = SharedWorld::new(&scenario, seed, clock.clone()).unwrap();
+    if case == Case::Detached {
+        world.with(give_serving_tag);
+    }
+    let image = world.with(|world| world.add_built_image("new", Flaw::None));
     let mut model = Model {
         case,
         rng: forked,
         image,
-        requests_per_second: f64::from(droplets * 5),
+        requests_per_second: case.requests_per_second(droplets),
         background,
         event_s,
         scanner,
@@ -222,21 +312,35 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
     if case == Case::Errors(1.0) {
         tokio::spawn(count_service(world.clone(), image, Arc::clone(&served_s)));
     }
-    let (spec, policy, count) = (
-        Arc::new(scenario.cluster_spec()),
-        Policy { max: 50, ..Policy::default() },
-        AtomicU64::new(1),
-    );
-    let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
+
+    let mut spec = scenario.cluster_spec();
+    if case == Case::Detached {
+        spec.timing.drain = Duration::from_secs(300);
+    }
+    let spec = Arc::new(spec);
+    let policy = Arc::new(Policy { max: 50, ..Policy::default() });
+    let count = AtomicU64::new(1);
+    let nonces: Nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));
+    let cloud = Arc::new(SimulatedCloud::new(world, clock));
     let mut controller = Controller::new(
-        Arc::new(SimulatedCloud::new(world, clock)),
-        Arc::clone(&spec),
-        Arc::new(policy),
+        cloud.clone(),
+        spec.clone(),
+        policy.clone(),
         &[],
         Duration::ZERO,
-        nonces,
+        nonces.clone(),
     );
-    let before = controller.read_for_release().await.unwrap();
+
+    let mut before = controller.read_for_release().await.unwrap();
+    if case == Case::Detached {
+        let observer = Observer::new(cloud.clone(), spec.clone(), MetricSelection::default());
+        let detach = Operation::requested(Change::Detach(before.base.unwrap()));
+        let scaler = Scaler::new(cloud, spec.clone(), policy.clone(), nonces);
+        let outcome = scaler.run(observer, detach, Arc::new(|_| {})).await.outcome.unwrap();
+        assert!(outcome.is_done(), "{outcome:?}");
+        before = controller.read_for_release().await.unwrap();
+    }
+
     let deployment =
         Deployment::of(before.snapshots.last().unwrap(), None, &before, &spec).unwrap();
     let after = controller
@@ -246,6 +350,10 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
         .unwrap();
     let replaced =
         before.members.iter().filter(|old| after.member(old.droplet.id).is_none()).count();
-    let verdict = after.release_records[0].verdict.clone().unwrap();
-    Ending { verdict, replaced, served_s: served_s.load(Ordering::Relaxed) }
+    Ending {
+        verdict: after.release_records[0].verdict.clone().unwrap(),
+        result: ReleaseProgress::new(&after, &spec, &policy).text,
+        replaced,
+        served_s: served_s.load(Ordering::Relaxed),
+    }
 }

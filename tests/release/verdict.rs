@@ -1,14 +1,16 @@
 //! What a release says about a version, and errors outside of releases.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use dropscale::cluster::Metric;
+use dropscale::release::ReleaseProgress;
 use dropscale::scaling::Deployment;
 use dropscale::simulator::{Flaw, Traffic, World};
 use tokio::time::sleep;
 
-use super::cases::{CASES, broken_canary_stays_s, is_right};
+use super::cases::{CASES, Case, broken_canary_stays_s, is_rejected, is_right};
 use super::driver::{MINUTE, OLD, cluster};
 use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;
@@ -38,6 +40,49 @@ fn bad_versions_are_rejected_and_good_ones_accepted() {
         sample(5, pairs(CASES, [(2, 1), (2, 2), (4, 3), (4, 4), (20, 5)]))
     {
         assert!(is_right(case, droplets, seed), "{case:?}, {droplets} droplets, seed {seed}");
+    }
+}
+
+#[test]
+fn the_errors_of_a_quiet_site_add_up() {
+    let rejected = (0..10).filter(|seed| is_rejected(Case::QuietAndBroken, 2, *seed)).count();
+    assert!(rejected >= 8, "{rejected}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn errors_that_have_passed_are_named_until_the_next_release() {
+    let bench = cluster(1, "");
+    let failing_samples = AtomicU32::new(0);
+    answer(&bench, 200.0, move |image, _| {
+        f64::from(image == "a" && failing_samples.fetch_add(1, Ordering::Relaxed) == 0)
+    });
+    sleep(MINUTE * 2).await;
+    let result =
+        async || ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
+
+    bench.deploy("a").await.succeeds().says("During the release, 667 of ");
+    assert!(result().await.contains("a runs on all clones. During the release, 667 of "));
+    bench.deploy("b").await.succeeds();
+    assert_eq!(result().await, "b runs on all clones");
+    bench.settle().await;
+    assert!(bench.world.with(|world| world.tags().iter().all(|(tag, _)| !tag.contains("caveats"))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_rejects_a_version_after_its_last_batch_has_passed() {
+    for clones in [1, 3] {
+        let mut bench = cluster(clones, "");
+        bench.configure().max = 8;
+        // Every request fails from the moment at which no old clone gets any.
+        answer(&bench, 200.0, |_, world| {
+            let members = &world.balancers()[0].members;
+            let is_old = |id: &u64| world.droplet_image(world.droplet(*id).unwrap()).name == OLD;
+            f64::from(!members.keys().any(is_old))
+        });
+        sleep(MINUTE * 2).await;
+        bench.deploy("a").await.succeeds();
+        let result = ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
+        assert!(result.starts_with("a runs on all clones. During the release, "), "{result}");
     }
 }
 
@@ -247,12 +292,7 @@ async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
         sleep(MINUTE).await;
         bench.refuses("a --strict", "could not be checked").await;
         bench.deploy("a").await.succeeds().says("a passes the health check, and is in use now");
-        let end = dropscale::release::ReleaseProgress::new(
-            &bench.look().await,
-            &bench.spec,
-            &bench.policy,
-        )
-        .text;
+        let end = ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
         assert!(
             end.contains("not checked: only the health check") && end.contains("`clone.check`"),
             "{end}"
