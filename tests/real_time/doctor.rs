@@ -151,7 +151,7 @@ fn each_broken_setting_of_the_account_is_named_with_its_solution() {
             "cluster = { old_clones = 1 }",
             1,
             "web001 was not created from",
-            "`dropscale down web001",
+            "`dropscale down CLONE_ID",
         ),
         (
             "load_balancer = { health_port = 8080 }",
@@ -179,7 +179,12 @@ fn each_broken_setting_of_the_account_is_named_with_its_solution() {
         ),
         ("limits = { hour = 100 }", 1, "100 API requests per hour are too few", "target.requests"),
     ] {
-        assert_only(&Api::of(&scenario(settings)), SOUND, code, problem, solution);
+        let api = Api::of(&scenario(settings));
+        let mut solution = solution.to_owned();
+        if solution.contains("CLONE_ID") {
+            solution = solution.replace("CLONE_ID", &api.id("web001").to_string());
+        }
+        assert_only(&api, SOUND, code, problem, &solution);
     }
 }
 
@@ -283,17 +288,17 @@ fn leftovers_are_named_with_their_cost_and_solution() {
         (
             |world, id| assert!(world.power_off(id)),
             "web001 is off and still billed",
-            "`dropscale power-on web001 --config",
+            "`dropscale power-on CLONE_ID --config",
         ),
         (
             |world, id| world.untag_droplet("web", id).unwrap(),
             "web001 lacks the cluster's tag \"web\"",
-            "`dropscale attach web001",
+            "`dropscale attach CLONE_ID",
         ),
         (
             World::detach_by_hand,
             "web001 is not behind the load balancer",
-            "`dropscale attach web001",
+            "`dropscale attach CLONE_ID",
         ),
         (
             |world, id| {
@@ -322,7 +327,7 @@ fn leftovers_are_named_with_their_cost_and_solution() {
         api.world.with(|world| break_it(world, id));
         // The load balancer reports health with the next sample.
         clock.advance(Duration::from_secs(16));
-        assert_only(&api, SOUND, 1, problem, solution);
+        assert_only(&api, SOUND, 1, problem, &solution.replace("CLONE_ID", &id.to_string()));
     }
 }
 

@@ -28,8 +28,11 @@ async fn what_would_block_a_release_is_refused_with_the_way_out() {
     let full = cluster(2, "account.droplet_limit = 5\nothers.droplets = 2");
     full.refuses(
         "a",
-        "limit of 5 droplets is reached: ask DigitalOcean to raise it. Or make room with \
-         `dropscale down web001`",
+        &format!(
+            "limit of 5 droplets is reached: ask DigitalOcean to raise it. Or make room with \
+         `dropscale down {}`",
+            full.by_hand("web001", |_, id| id)
+        ),
     )
     .await;
 }

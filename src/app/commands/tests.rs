@@ -351,8 +351,9 @@ fn a_removable_droplet_is_reported_with_the_command_that_removes_it() {
     };
     scene.flags = ClusterFlags::new(&global, &scene.config);
     let status = scene.text(Style::default());
+    let id = scene.observation.members[1].droplet.id;
     assert!(
-        status.contains("or remove it with `dropscale down web001 --context staging`\n"),
+        status.contains(&format!("or remove it with `dropscale down {id} --context staging`\n")),
         "{status}"
     );
 }

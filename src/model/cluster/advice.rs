@@ -1,11 +1,16 @@
 //! Names the droplets of a cluster in the commands that messages suggest.
 
-use super::{Droplet, Observation};
+use super::{Droplet, Observation, Role};
 use crate::util::advice;
 
 impl Observation {
-    /// Returns the argument that selects this droplet and no other.
+    /// Returns the argument that selects this droplet and no other, also an hour later. A clone
+    /// needs its ID, because the next clone gets the name of one that was removed.
     pub(crate) fn argument_for(&self, droplet: &Droplet) -> String {
+        let is_clone = self.member(droplet.id).is_none_or(|member| member.role == Role::Clone);
+        if is_clone {
+            return droplet.id.to_string();
+        }
         droplet.argument_among(self.members.iter().map(|member| &member.droplet))
     }
 
@@ -23,7 +28,7 @@ impl Observation {
         Some(self.load_balancer.as_ref()?.health_check_command_among(droplet, droplets))
     }
 
-    /// Returns a command for one droplet, such as `dropscale attach web001`.
+    /// Returns a command for one droplet, such as `dropscale attach 3164003`.
     pub(crate) fn command_for(&self, command: &str, droplet: &Droplet) -> String {
         advice::command([command, &self.argument_for(droplet)])
     }

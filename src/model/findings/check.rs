@@ -360,10 +360,10 @@ mod tests {
         let mut observation = Observation::empty(at(0));
         observation.members = vec![Member::new(off, Role::Clone, true)];
         let what = "web007 is off and still billed ($12/mo)";
-        let power_on = format!("{what}: power it on with `dropscale power-on web007`");
+        let power_on = format!("{what}: power it on with `dropscale power-on 7`");
         assert_eq!(
             texts(&observation),
-            [format!("{power_on}, or remove it with `dropscale down web007`")]
+            [format!("{power_on}, or remove it with `dropscale down 7`")]
         );
         observation.members[0].droplet.tags.push(PROTECT_TAG.to_owned());
         assert_eq!(texts(&observation), [power_on], "it is protected");
@@ -386,7 +386,7 @@ mod tests {
                 &Membership::ById,
                 Level::Warning,
                 detached,
-                "dropscale attach web007",
+                "dropscale attach 7",
             ),
             (
                 Role::Clone,
@@ -394,9 +394,9 @@ mod tests {
                 &Membership::ById,
                 Level::Info,
                 taken_out,
-                "dropscale attach web007",
+                "dropscale attach 7",
             ),
-            (Role::Clone, &tags[..], &by_tag, Level::Info, taken_out, "dropscale attach web007"),
+            (Role::Clone, &tags[..], &by_tag, Level::Info, taken_out, "dropscale attach 7"),
             (
                 Role::Guest,
                 &tags[..0],

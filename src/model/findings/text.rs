@@ -468,9 +468,9 @@ impl FindingGroup<'_> {
         }
         let [only] = self.findings() else { return format!("{solution}, or {verb} them") };
 
-        // A shared name comes with the ID in brackets, so it is never taken as the argument.
+        // The next clone gets the name of one that was removed.
         let clone = match only.droplet {
-            Some(id) => advice::name_or_id(&only.name, id),
+            Some(id) => id.to_string(),
             None => only.name.clone(),
         };
         format!("{solution}, or {verb} it with `{}`", advice::command([command, &clone]))

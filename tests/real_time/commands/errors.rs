@@ -207,7 +207,7 @@ fn a_suggested_command_selects_the_same_cluster() {
         dropscale.args(["--output", "text"]);
         let output = dropscale.output().unwrap();
         let out = String::from_utf8(output.stdout).unwrap();
-        let printed = format!("`dropscale down web001 --config '{file}' --cluster staging`");
+        let printed = format!("`dropscale down {clone} --config '{file}' --cluster staging`");
         assert!(out.contains(&printed), "{out}{}", String::from_utf8(output.stderr).unwrap());
     }
 }

@@ -185,7 +185,10 @@ fn several_reboots_stop_at_the_first_that_fails() {
         quick(&api, &["reboot", "web003", "web003", "web001", "base", "--yes"]);
     assert_eq!((code, &document["rebooted"]), (1, &json!(["web003"])), "{document} {err}");
     assert!(
-        document["msg"].as_str().unwrap().contains("run `dropscale reboot web001 base"),
+        document["msg"]
+            .as_str()
+            .unwrap()
+            .contains(&format!("run `dropscale reboot {} base", api.id("web001"))),
         "{document}"
     );
     assert_eq!((rebooted(&api), api.members().len()), (vec!["web003".to_owned()], 4));

@@ -231,9 +231,12 @@ async fn the_power_is_only_cut_on_request() {
         let bench = cluster(1, &format!("boot.{boot}"));
         let (before, operation) = (bench.droplets(), bench.reboot("web001", Graceful).await);
         assert_failed(&operation, why);
+        let id = bench.by_hand("web001", |_, id| id);
         assert_failed(
             &operation,
-            "web001 was put back. To cut its power, run `dropscale reboot web001 --power-cycle`",
+            &format!(
+                "web001 was put back. To cut its power, run `dropscale reboot {id} --power-cycle`"
+            ),
         );
         assert_eq!((bench.reboots(), bench.droplets()), (vec!["reboot"], before));
     }

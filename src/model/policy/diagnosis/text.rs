@@ -401,8 +401,8 @@ fn advise_other_machine(busiest: &Busiest) -> String {
     if busiest.role != Role::Clone {
         return "replace the droplet".to_owned();
     }
-    let clone = advice::name_or_id(&busiest.name, busiest.id);
-    format!("run `{}`", advice::command(["replace", &clone]))
+    // The next clone gets the name of one that was removed.
+    format!("run `{}`", advice::command(["replace", &busiest.id.to_string()]))
 }
 
 fn compare(busiest: &Busiest) -> String {
