@@ -171,6 +171,11 @@ impl Bench {
         self.world.with(|world| world.images().iter().find(|image| image.name == name).unwrap().id)
     }
 
+    /// The command that advice names to roll a snapshot back.
+    pub fn rollback_command(&self, name: &str) -> String {
+        format!("dropscale rollback --from {}", self.image(name))
+    }
+
     pub fn delete_snapshot(&self, name: &str) {
         let id = self.image(name);
         self.world.with(|world| world.delete_snapshot(id));

@@ -30,13 +30,14 @@ async fn a_base_droplet_with_a_rolled_back_version_is_a_problem_until_it_is_reti
     bench.deploy("a --fresh").await.succeeds();
     bench.deploy("--undo").await.succeeds();
     let problem = "Error: web-base still serves a, which was rolled back: let a clone take its \
-                   place with `dropscale deploy";
-    bench.reports(&format!("{problem} web-snapshot --retire-base`")).await;
+                   place with";
+    let lasting = format!("{problem} `{} --retire-base`", bench.rollback_command("a"));
+    bench.reports(&lasting).await;
     // Other releases do not hide it.
     bench.start("built").await;
-    bench.reports(&format!("{problem} built --retire-base`")).await;
+    bench.reports(&format!("{problem} `dropscale deploy built --retire-base`")).await;
     bench.deploy("built").await.succeeds();
-    bench.reports(problem).await;
+    bench.reports(&lasting).await;
     bench.deploy("built --retire-base").await.succeeds();
     let findings = bench.findings().await;
     assert!(

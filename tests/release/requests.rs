@@ -91,8 +91,9 @@ async fn a_blocked_release_is_shown_and_given_up_and_scaling_goes_on() {
     assert!(matches!(story.result, Err(ReleaseError::Blocked(_))), "{story:?}");
     assert_eq!(started.elapsed().as_secs() / 60, 10);
     bench.world.with(World::clear_injection);
+    let rollback = bench.rollback_command("a");
     bench.delete_snapshot("a");
-    bench.reports("no longer exists): to roll back, run `dropscale deploy --undo`").await;
+    bench.reports(&format!("no longer exists): to roll back, run `{rollback}`")).await;
     bench.configure().min = 3;
     bench.serve_for(MINUTE / 2).await;
     assert_eq!(bench.versions(), [OLD; 2]);
@@ -118,7 +119,7 @@ async fn going_back_stops_creating_droplets_that_keep_failing() {
     };
     tokio::select! { () = sicken => {}, () = bench.serve_for(MINUTE * 90) => {} }
     assert_eq!(bench.creates() - before, 3);
-    bench.reports("try again with `dropscale deploy web-snapshot`").await;
+    bench.reports(&format!("try again with `{}`", bench.rollback_command("a"))).await;
     bench.deploy(OLD).await.succeeds();
     assert_eq!(bench.versions(), [OLD]);
 }

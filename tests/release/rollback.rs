@@ -160,7 +160,7 @@ async fn an_accepted_version_whose_clones_fail_names_the_way_out() {
         .serve_until(|seen| seen.backoffs.last().is_some_and(|backoff| backoff.failures == 3))
         .await;
     bench.reports("Error: new clones of dead keep failing the health check").await;
-    bench.reports("replace it with `dropscale deploy --undo`").await;
+    bench.reports(&format!("replace it with `{}`", bench.rollback_command("dead"))).await;
     bench.deploy("--undo").await.succeeds();
     bench.serve_until(|seen| seen.serving().count() == 3).await;
     assert_eq!(bench.versions(), [OLD; 2]);

@@ -148,7 +148,10 @@ async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_i
                 .reports("Error: the release is blocked (cannot read metrics of the load balancer")
                 .await;
             bench
-                .reports("are billed meanwhile. To roll back, run `dropscale deploy --undo`")
+                .reports(&format!(
+                    "are billed meanwhile. To roll back, run `{}`",
+                    bench.rollback_command("a")
+                ))
                 .await;
         }
         assert_eq!(bench.versions(), [OLD, OLD, "a"]);

@@ -322,9 +322,12 @@ async fn lasting_errors_and_full_disks_are_problems_until_they_end() {
     sleep(MINUTE * 5).await;
     assert_eq!(
         problems(),
-        "50.0% of all responses are server errors after the release of a: to roll back, run \
-         `dropscale deploy --undo`\nthe disk of web-base is 95% full: free some space with \
-         `dropscale ssh web-base`\n"
+        format!(
+            "50.0% of all responses are server errors after the release of a: to roll back, run \
+         `{}`\nthe disk of web-base is 95% full: free some space with \
+         `dropscale ssh web-base`\n",
+            bench.rollback_command("a")
+        )
     );
     sleep(MINUTE * 60).await;
     assert!(problems().contains("server errors: find the cause"), "{}", problems());

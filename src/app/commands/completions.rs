@@ -70,6 +70,7 @@ fn command_with_candidates() -> clap::Command {
         .mut_subcommand("attach", |attach| offer(attach, "name", managed))
         .mut_subcommand("power-on", |power_on| offer(power_on, "name", managed))
         .mut_subcommand("deploy", |deploy| offer(deploy, "snapshot", snapshots))
+        .mut_subcommand("rollback", |rollback| offer(rollback, "from", snapshots))
         .mut_subcommand("demo", |demo| offer(demo, "scenario", scenarios))
         .mut_subcommand("simulate", |simulate| offer(simulate, "scenario", scenarios))
         .mut_subcommand("run", |run| offer(run, "on", droplets_or_unhealthy))

@@ -5,8 +5,8 @@ use clap::{CommandFactory, Parser, Subcommand};
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, CostArgs, DemoArgs, DeployArgs, DoctorArgs,
     DownArgs, DropletArgs, Global, HistoryArgs, InfoArgs, InitArgs, LimitsArgs, LogsArgs,
-    PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs, TopArgs, UnlockArgs, UpArgs,
-    help, hosts, reboot,
+    PauseArgs, RollbackArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs, TopArgs,
+    UnlockArgs, UpArgs, help, hosts, reboot,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
@@ -106,8 +106,8 @@ pub enum CliCommand {
     /// List the droplets for a deploy tool, such as Ansible
     Hosts(hosts::HostsArgs),
     /// Roll back to the previous version, like `deploy --undo`
-    #[command(mut_args = DeployArgs::hide_for_rollback)]
-    Rollback(DeployArgs),
+    #[command(mut_args = RollbackArgs::hide_unused)]
+    Rollback(RollbackArgs),
     /// Add a new clone, and then remove the named one
     Replace(DropletArgs),
 }

@@ -52,7 +52,7 @@ use clap::Parser;
 pub use completions::complete;
 pub use cost::CostArgs;
 pub use demo::DemoArgs;
-pub use deploy::DeployArgs;
+pub use deploy::{DeployArgs, RollbackArgs};
 pub use doctor::DoctorArgs;
 pub use help::{EXAMPLES, EXIT_CODES};
 pub use history::HistoryArgs;
@@ -216,7 +216,7 @@ impl Invocation<'_> {
             C::Deploy(args) => {
                 self.change_slowly(async |session| deploy::run(args, session, console).await)
             }
-            C::Rollback(args) => self.dispatch(&C::Deploy(args.of_rollback()?)),
+            C::Rollback(args) => self.dispatch(&C::Deploy(args.to_deploy()?)),
             C::Hosts(args) => {
                 self.watch(args.target(), async |subject| hosts::run(args, subject, console).await)
             }

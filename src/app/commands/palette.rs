@@ -11,13 +11,14 @@ use crate::config::When;
 use crate::config::keymap::{KeyAction, KeyOperation};
 use crate::control::scaling::{Change, Selection};
 use crate::model::cluster::{DropletId, Image, Observation, Pause, TemporaryLimits, elapsed};
+use crate::model::release::{Deployment, NoRollback};
 use crate::tui::{CommandError, Context, Request, Tab, limits_until};
 use crate::util::suggest::did_you_mean;
 use crate::util::text::capitalize;
 
 /// The commands that work in the interface, with their arguments that do. A new flag is refused
 /// until it is listed, and never ignored.
-const USABLE: [(&str, &[&str]); 18] = [
+const USABLE: [(&str, &[&str]); 19] = [
     ("status", &["watch"]),
     ("top", &["watch"]),
     ("logs", &["name", "on", "grep", "follow"]),
@@ -34,6 +35,7 @@ const USABLE: [(&str, &[&str]); 18] = [
     ("replace", &["name"]),
     // Not `size`: the interface has only read the sizes that are in use.
     ("deploy", &["snapshot", "extra", "retire_base", "strict", "undo", "renew"]),
+    ("rollback", &["from", "extra", "retire_base"]),
     ("limits", &["min", "max", "until", "end"]),
     ("pause", &["time"]),
     ("resume", &[]),
@@ -71,7 +73,11 @@ pub fn parse(line: &str, context: &Context) -> Parsed<Request> {
     let words = shell_words::split(line).map_err(|_| CommandError::Unknown)?;
     let words =
         expand_shortcuts(words.into_iter().skip_while(|word| word == "dropscale").collect());
-    let command = PARSER.with_borrow_mut(|parser| parse_words(&words, parser))?;
+    let mut command = PARSER.with_borrow_mut(|parser| parse_words(&words, parser))?;
+    if let CliCommand::Rollback(args) = &command {
+        let deploy = args.to_deploy().map_err(|_| only_in_shell("That rollback"))?;
+        command = CliCommand::Deploy(deploy);
+    }
     match page_action(&command) {
         Some(action) => Ok(Request::Press(action)),
         None => resolve(&command, context),
@@ -82,11 +88,6 @@ pub fn parse(line: &str, context: &Context) -> Parsed<Request> {
 fn expand_shortcuts(words: Vec<String>) -> Vec<String> {
     let Some((command, arguments)) = words.split_first() else { return words };
     match command.as_str() {
-        "rollback" => {
-            let mut expanded = vec!["deploy".to_owned(), "--undo".to_owned()];
-            expanded.extend_from_slice(arguments);
-            expanded
-        }
         "pause" if arguments.is_empty() => vec!["pause".to_owned(), "1h".to_owned()],
         _ => habits::join_times(words),
     }
@@ -213,7 +214,7 @@ fn resolve(command: &CliCommand, context: &Context) -> Parsed<Request> {
             [name] => Change::Reboot(find_droplet(name, observation)?, args.method()),
             _ => return Err(only_in_shell("Rebooting several droplets")),
         },
-        C::Deploy(args) => deploy(args, context, observation)?,
+        C::Deploy(args) => return deploy(args, context, observation),
         C::Limits(args) => Change::Limit(limits(args, context, observation)?),
         C::Pause(args) => pause(&args.time, context)?,
         C::Resume => Change::Pause(None),
@@ -261,7 +262,14 @@ fn scale(count: DropletCount, context: &Context, observation: &Observation) -> P
     })
 }
 
-fn deploy(args: &DeployArgs, context: &Context, observation: &Observation) -> Parsed<Change> {
+fn deploy(args: &DeployArgs, context: &Context, observation: &Observation) -> Parsed<Request> {
+    let explain = |why: NoRollback| context.sentence(&why.to_string());
+    if let Some(rollback) = args.named_rollback(observation).map_err(explain)? {
+        let cluster = context.cluster;
+        let deployment = args.deployment_for(rollback, observation, &cluster.spec, &cluster.policy);
+        return Ok(request_rollback(deployment.map_err(explain)?, context, observation));
+    }
+
     let image = match &args.snapshot {
         Some(name) => Some(find_snapshot(name, &observation.snapshots)?),
         None => None,
@@ -272,7 +280,19 @@ fn deploy(args: &DeployArgs, context: &Context, observation: &Observation) -> Pa
 
     let deployment = args.deployment(image, observation, &context.cluster.spec);
     let deployment = deployment.map_err(|refusal| context.sentence(&refusal.to_string()))?;
-    Ok(Change::Deploy(deployment.ok_or("There is no release to roll back")?))
+    Ok(Request::Operate(Change::Deploy(deployment.ok_or("There is no release to roll back")?)))
+}
+
+/// Returns the key for a rollback while that does the same. Advice on the screen is parsed for each
+/// frame, so it stops naming the key as soon as that would roll back another version.
+fn request_rollback(rollback: Deployment, context: &Context, observation: &Observation) -> Request {
+    let is_same_as_key = context.cluster.release_after_snapshot().is_none()
+        && Deployment::undo(observation).as_ref() == Some(&rollback);
+    if is_same_as_key {
+        Request::Press(KeyAction::RollBack)
+    } else {
+        Request::Operate(Change::Deploy(rollback))
+    }
 }
 
 /// Returns the newest snapshot with this name or ID.

@@ -17,7 +17,7 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{CertificateProblem, ProblemList};
 use crate::model::policy::{Explanation, Policy, ScalingAction, Thresholds};
-use crate::model::release::ReleaseProgress;
+use crate::model::release::{ReleaseProgress, Rollout};
 
 /// The metrics of `scale.go`, with its names.
 pub const SCALE_GO_METRICS: [(Metric, &str); 3] = [
@@ -116,6 +116,11 @@ pub fn status(values: StatusValues<'_>) -> Value {
         action => format!("{action}: {sentence}"),
     };
 
+    let mut release = json!(ReleaseProgress::new(observation, spec, &evaluation.policy));
+    if let Some(running) = Rollout::running(observation, spec, &evaluation.policy) {
+        release["advice"] = command_flags.complete(&running.current_advice()).into();
+    }
+
     json!({
         "dropletMetrics": observation.members.iter().map(droplet_metrics).collect::<Vec<_>>(),
         "clusterMetrics": cluster_metrics(observation, policy),
@@ -130,7 +135,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
         "diagnosis": evaluation.diagnosis.cause(decision),
         "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
         "findings": values.problems().to_json(|text| command_flags.complete(text)),
-        "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
+        "release": release,
         "usage": usage,
         "at": observation.at,
     })

@@ -25,7 +25,7 @@ pub enum UndoError {
     #[error("an operation is unfinished. Finish it first with `dropscale doctor --fix`")]
     Unfinished,
     #[error(
-        "a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`"
+        "a release is running. Wait for its end, or see `dropscale status` for how to roll it back"
     )]
     Releasing,
     #[error(

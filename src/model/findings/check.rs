@@ -10,7 +10,7 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, FEW_ERRORS, Member, Observation, ReleaseKind, Responses, elapsed,
 };
 use crate::model::policy::{Limits, Policy};
-use crate::model::release::Deployment;
+use crate::model::release::{Deployment, lasting_rollback_command};
 use crate::util::sort::Sort;
 
 /// Server errors are reported when this many samples in a row have too many.
@@ -25,12 +25,12 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
         observation.problems.iter().cloned().map(FindingKind::Problem).collect();
     kinds.extend(check_cluster(observation, policy));
     kinds.extend(check_base_tags(observation, spec, policy));
-    kinds.extend(release::check(observation, spec, policy));
-    kinds.extend(check_errors(observation, spec, policy));
-    kinds.extend(check_presences(observation));
-    kinds.extend(check_live(observation));
 
     let mut findings: Vec<Finding> = kinds.into_iter().map(Finding::for_cluster).collect();
+    findings.extend(release::check(observation, spec, policy));
+    findings.extend(check_errors(observation, spec, policy));
+    findings.extend(check_presences(observation).into_iter().map(Finding::for_cluster));
+    findings.extend(check_live(observation).map(Finding::for_cluster));
     findings.extend(check_load_balancer(observation, spec));
     findings.extend(check_health(observation));
     findings.extend(firewall_gaps(observation, spec));
@@ -68,7 +68,7 @@ pub(crate) fn watched_findings(
     policy: &Policy,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    findings.extend(check_errors(observation, spec, policy).map(Finding::for_cluster));
+    findings.extend(check_errors(observation, spec, policy));
 
     for member in &observation.members {
         let mut kinds = Vec::new();
@@ -147,11 +147,7 @@ pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Fi
 }
 
 /// Finds server errors that have lasted for three samples.
-fn check_errors(
-    observation: &Observation,
-    spec: &ClusterSpec,
-    policy: &Policy,
-) -> Option<FindingKind> {
+fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Option<Finding> {
     let recent = observation.recent_responses(&spec.timing)?;
     let limit = policy.warn_errors? / 100.0;
     let sum = Responses::sum(recent)?;
@@ -161,10 +157,10 @@ fn check_errors(
         return None;
     }
 
-    Some(FindingKind::ServerErrors {
-        percent: sum.error_share() * 100.0,
-        released: suspect_version(observation),
-    })
+    let released = suspect_version(observation);
+    let command = if released.is_some() { lasting_rollback_command(observation) } else { None };
+    let kind = FindingKind::ServerErrors { percent: sum.error_share() * 100.0, released };
+    Some(Finding { command, ..Finding::for_cluster(kind) })
 }
 
 /// Returns the version of a running or recent release, if it can be rolled back.

@@ -3,7 +3,7 @@
 //! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
 //! `release` has all three for releases, and `end` knows when a problem is over. These types are
 //! released and cannot grow, so newer findings are in `notice` and `certificate`. `list`
-//! merges all three for every output.
+//! merges all three for every output. `lasting` has the words for messages that are read later.
 
 mod certificate;
 mod check;
@@ -11,6 +11,7 @@ mod droplet;
 mod end;
 mod finding;
 mod kind;
+mod lasting;
 mod list;
 mod notice;
 mod release;

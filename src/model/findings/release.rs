@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use super::{FindingKind, Level};
+use super::{Finding, FindingKind, Level};
 use crate::model::cluster::{
     Backoff, ClusterSpec, FailureClass, Observation, Role, elapsed, format_time_left,
 };
 use crate::model::policy::{Limits, Policy};
 use crate::model::release::{
-    Blockage, Deployment, NextStep, Rollout, command_to_retire_base, deploy_command, next_step,
+    Blockage, Deployment, NextStep, Rollout, command_to_retire_base, deploy_command,
+    lasting_command_to_retire_base, lasting_rollback_command, next_step,
 };
 
 /// After this many unhealthy clones in a row, their version is the suspect.
@@ -33,7 +34,7 @@ pub(super) fn check(
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
-) -> Vec<FindingKind> {
+) -> Vec<Finding> {
     let rollout = Rollout::running(observation, spec, policy);
     // A release that retires the base droplet is about to solve its problem.
     let retires_base = rollout.as_ref().is_some_and(Rollout::must_retire_base);
@@ -53,11 +54,28 @@ pub(super) fn check(
     problems.extend(check_new_clones(observation, spec));
     problems.extend(check_lost(observation));
 
-    let mut found: Vec<FindingKind> = problems.into_iter().map(FindingKind::Release).collect();
+    let mut found = Vec::new();
+    for problem in problems {
+        let command = lasting_command(&problem, observation);
+        found.push(Finding { command, ..Finding::for_cluster(FindingKind::Release(problem)) });
+    }
     if let Some(rollout) = &rollout {
-        found.push(progress(rollout, observation));
+        found.push(Finding::for_cluster(progress(rollout, observation)));
     }
     found
+}
+
+/// Returns a command that solves the problem, and is harmless at any later time.
+fn lasting_command(problem: &ReleaseFinding, observation: &Observation) -> Option<String> {
+    match problem {
+        ReleaseFinding::ClonesFail { .. } if can_roll_back(observation) => {
+            lasting_rollback_command(observation)
+        }
+        ReleaseFinding::BaseServesRejected { command: Some(_), .. } => {
+            Some(lasting_command_to_retire_base(observation)? + " --retire-base")
+        }
+        _ => None,
+    }
 }
 
 fn progress(rollout: &Rollout<'_>, observation: &Observation) -> FindingKind {
@@ -103,12 +121,18 @@ fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<Rel
         return None;
     }
 
+    let command =
+        if can_roll_back(observation) { "dropscale deploy --undo" } else { "dropscale deploy" };
+    Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
+}
+
+/// Returns true if a rollback would lead to another snapshot, which exists and was not rejected.
+fn can_roll_back(observation: &Observation) -> bool {
+    let Some(release) = &observation.release else { return false };
     let has_previous_image = observation.previous_version().is_some_and(|previous| {
         previous.image != release.in_use.image && observation.image(previous.image).is_some()
     });
-    let can_roll_back = has_previous_image && Deployment::is_rollback_advisable(observation);
-    let command = if can_roll_back { "dropscale deploy --undo" } else { "dropscale deploy" };
-    Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
+    has_previous_image && Deployment::is_rollback_advisable(observation)
 }
 
 fn do_clones_keep_failing(observation: &Observation, spec: &ClusterSpec) -> bool {
@@ -217,7 +241,8 @@ impl ReleaseFinding {
         }
     }
 
-    pub(super) fn solution(&self) -> String {
+    /// Says what to do. `lasting` is the command of its [`Finding`].
+    pub(super) fn solution(&self, lasting: Option<&str>) -> String {
         match self {
             Self::Blocked(blockage) => blockage.way_out(),
             Self::BaseServesRejected { command: None, .. } => {
@@ -228,6 +253,7 @@ impl ReleaseFinding {
             }
             Self::NotServed { command, .. } => format!("add a clone with `{command}`"),
             Self::ClonesFail { command, .. } => {
+                let command = lasting.unwrap_or(command);
                 format!("if the snapshot is the cause, replace it with `{command}`")
             }
             Self::TagsLost => {

@@ -333,7 +333,7 @@ impl FindingGroup<'_> {
         let has_command = self.first().command.is_some();
         match &self.first().kind {
             FindingKind::Problem(problem) => problem.solution(),
-            FindingKind::Release(found) => found.solution(),
+            FindingKind::Release(found) => found.solution(self.first().command.as_deref()),
             FindingKind::TooManyDroplets { count, .. } => {
                 format!("to keep them, set `max = {count}` in the configuration")
             }
@@ -364,7 +364,8 @@ impl FindingGroup<'_> {
                 format!("check `dropscale auto --watch` on {host}")
             }
             FindingKind::ServerErrors { released: Some(_), .. } => {
-                "to roll back, run `dropscale deploy --undo`".to_owned()
+                let command = self.first().command.as_deref().unwrap_or("dropscale rollback");
+                format!("to roll back, run `{command}`")
             }
             FindingKind::ServerErrors { .. } => "find the cause with `dropscale logs`".to_owned(),
             FindingKind::OtherLimits { .. } => {

@@ -226,7 +226,7 @@ pub enum NotChanged {
 #[expect(missing_docs, reason = "each text says what the variant means")]
 pub enum NotReleased {
     #[error(
-        "a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`"
+        "a release is running. Wait for its end, or see `dropscale status` for how to roll it back"
     )]
     Running,
     #[error("no release is running")]

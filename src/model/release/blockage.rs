@@ -3,9 +3,9 @@
 use std::fmt;
 
 use super::Rollout;
-use crate::model::cluster::{ClusterSpec, Member, Observation, Problem};
+use super::advice::AdvisedCommand;
+use crate::model::cluster::{Member, Problem};
 use crate::model::policy::{NotReleased, Refusal};
-use crate::util::advice;
 
 /// Why a release cannot go on.
 #[derive(Debug, Clone, PartialEq)]
@@ -15,25 +15,32 @@ pub struct Blockage {
     advice: &'static str,
     /// The command that lets it go on or end, if dropscale has one.
     pub command: Option<String>,
+    /// Whether that command is still harmless after other releases and rollbacks.
+    is_lasting: bool,
 }
 
 impl Blockage {
-    /// Says what to do. Empty if the reason says it.
+    /// Says what to do at this moment. Empty if the reason says it.
     pub(crate) fn way_out(&self) -> String {
         match &self.command {
             Some(command) => format!("{} `{command}`", self.advice),
             None => self.advice.to_owned(),
         }
     }
-}
 
-const ROLLBACK_COMMAND: &str = "dropscale deploy --undo";
+    /// Like [`Self::way_out`], for a message that may be read later.
+    pub(crate) fn lasting_way_out(&self) -> String {
+        let Some(line) = self.command.clone() else { return self.advice.to_owned() };
+        let command = AdvisedCommand { line, is_lasting: self.is_lasting };
+        format!("{} {}", self.advice, command.for_later())
+    }
+}
 
 /// The advice and the command of a [`Blockage`].
 #[derive(Default)]
 struct WayOut {
     advice: &'static str,
-    command: Option<String>,
+    command: Option<AdvisedCommand>,
 }
 
 impl WayOut {
@@ -41,28 +48,26 @@ impl WayOut {
         Self { advice, command: None }
     }
 
-    fn run(advice: &'static str, command: impl Into<String>) -> Self {
-        Self { advice, command: Some(command.into()) }
-    }
-
-    fn roll_back() -> Self {
-        Self::run("to roll back, run", ROLLBACK_COMMAND)
+    fn run(advice: &'static str, command: AdvisedCommand) -> Self {
+        Self { advice, command: Some(command) }
     }
 
     fn into_blockage(self, refusal: Refusal) -> Blockage {
-        Blockage { refusal, advice: self.advice, command: self.command }
+        let is_lasting = self.command.as_ref().is_none_or(|command| command.is_lasting);
+        let command = self.command.map(|command| command.line);
+        Blockage { refusal, advice: self.advice, command, is_lasting }
     }
 }
 
 impl From<Refusal> for Blockage {
     fn from(refusal: Refusal) -> Self {
-        Self { refusal, advice: "", command: None }
+        WayOut::default().into_blockage(refusal)
     }
 }
 
 impl From<Blockage> for Refusal {
     fn from(blockage: Blockage) -> Self {
-        match crate::util::text::capitalize(&blockage.way_out()) {
+        match crate::util::text::capitalize(&blockage.lasting_way_out()) {
             way_out if way_out.is_empty() => blockage.refusal,
             way_out => NotReleased::Blocked { why: Box::new(blockage.refusal), way_out }.into(),
         }
@@ -75,60 +80,15 @@ impl fmt::Display for Blockage {
     }
 }
 
-/// Returns the command that releases this snapshot, or continues its release. Unlike `--undo`, it
-/// can be run at any later time.
-pub(crate) fn deploy_command(image: u64, observation: &Observation) -> String {
-    let name = observation.image_name(image);
-    let is_name_unique = observation
-        .snapshots
-        .iter()
-        .filter(|other| other.name == name)
-        .map(|other| other.id)
-        .eq([image]);
-    let snapshot =
-        if is_name_unique { advice::name_or_id(&name, image) } else { image.to_string() };
-    advice::command(["deploy", &snapshot])
-}
-
-/// Returns the command to which `--retire-base` has to be added, unless the base droplet cannot
-/// leave.
-pub(crate) fn command_to_retire_base(
-    observation: &Observation,
-    spec: &ClusterSpec,
-) -> Option<String> {
-    if !spec.has_load_balancer() || observation.leaves_by_tag(spec) {
-        return None;
-    }
-    let release = observation.release.as_ref()?;
-    Some(deploy_command(release.target().image, observation))
-}
-
 impl Rollout<'_> {
-    /// Says who continues the release if this program stops.
-    pub fn continuation(&self) -> String {
-        self.continuation_by(&deploy_command(self.target().image, self.observation))
-    }
-
-    /// Like [`Self::continuation`], with this command for a person.
-    pub fn continuation_by(&self, command: &str) -> String {
-        match self.observation.scaled_by() {
-            Some(scaler) => {
-                format!("autoscaling on {} continues it, and so does `{command}`", scaler.host)
-            }
-            None => format!(
-                "`{command}` has to continue it, because nothing scales this cluster automatically"
-            ),
-        }
-    }
-
     /// Finds the way out for a running release.
     pub(super) fn blockage(&self, refusal: Refusal) -> Blockage {
-        let again = deploy_command(self.target().image, self.observation);
+        let again = self.command_to_continue();
         let is_lasting = self.outdated().is_empty() && self.needs_lasting_clone();
 
         let way_out = match &refusal {
             Refusal::AtMaximum { .. } if self.is_extra_enough(is_lasting) => {
-                WayOut::run("to allow one more meanwhile, run", format!("{again} --extra"))
+                WayOut::run("to allow one more meanwhile, run", again.with_option("--extra"))
             }
             Refusal::AtMaximum { .. } | Refusal::AtMinimum { .. } => {
                 WayOut::run("to make room, run", self.limits_command())
@@ -136,19 +96,22 @@ impl Rollout<'_> {
             Refusal::NotReleased(NotReleased::Detached { name }) => self.advise_on_detached(name),
             Refusal::NotReleased(NotReleased::Untagged { id, .. }) => WayOut::run(
                 "to add it, run",
-                format!("doctl compute droplet tag {id} --tag-name {}", self.spec.tag),
+                AdvisedCommand::lasting(format!(
+                    "doctl compute droplet tag {id} --tag-name {}",
+                    self.spec.tag
+                )),
             ),
             Refusal::NotReleased(NotReleased::GaveUp { .. }) => {
                 WayOut::run("release another version, or try again with", again)
             }
             Refusal::NotChanged { .. } => {
-                WayOut::run("to let it serve, run", format!("{again} --retire-base=false"))
+                WayOut::run("to let it serve, run", again.with_option("--retire-base=false"))
             }
             Refusal::Incomplete {
                 problem: Problem::MetricsUnread { .. } | Problem::CheckCannotRun { .. },
             } => self.advise_on_unread_health(),
             // During the canary, a rollback is the way out of all the rest.
-            _ if self.is_trial() => WayOut::roll_back(),
+            _ if self.is_trial() => self.advise_rollback(),
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
                 self.advise_on_deleted_snapshot()
             }
@@ -156,6 +119,10 @@ impl Rollout<'_> {
             _ => self.make_room(&refusal),
         };
         way_out.into_blockage(refusal)
+    }
+
+    fn advise_rollback(&self) -> WayOut {
+        WayOut::run("to roll back, run", self.command_to_roll_back())
     }
 
     fn advise_on_detached(&self, name: &str) -> WayOut {
@@ -172,7 +139,7 @@ impl Rollout<'_> {
         if self.is_judged() {
             WayOut::run(
                 "its new droplets stay and are billed meanwhile. To roll back, run",
-                ROLLBACK_COMMAND,
+                self.command_to_roll_back(),
             )
         } else {
             WayOut::advise(
@@ -193,9 +160,12 @@ impl Rollout<'_> {
             && let Some(previous) = self.observation.previous_version()
             && self.observation.image(previous.image).is_some()
         {
-            return WayOut::roll_back();
+            return self.advise_rollback();
         }
-        WayOut::run("name another snapshot, or take a new one with", "dropscale deploy")
+        WayOut::run(
+            "name another snapshot, or take a new one with",
+            AdvisedCommand::for_now("dropscale deploy"),
+        )
     }
 
     /// Finds the way out for a release that cannot start.
@@ -245,15 +215,13 @@ impl Rollout<'_> {
     }
 
     /// The command that allows one more droplet than there is, and those that the minimum lacks.
-    fn limits_command(&self) -> String {
+    fn limits_command(&self) -> AdvisedCommand {
         let missing = self.policy.min.saturating_sub(self.observation.serving().count());
-        format!(
-            "dropscale limits --max {} --until 6h",
-            self.policy.max.max(self.observation.count() + missing + 1)
-        )
+        let max = self.policy.max.max(self.observation.count() + missing + 1);
+        AdvisedCommand::lasting(format!("dropscale limits --max {max} --until 6h"))
     }
 
-    fn droplet_command(&self, command: &str, member: &Member) -> String {
-        self.observation.command_for(command, &member.droplet)
+    fn droplet_command(&self, command: &str, member: &Member) -> AdvisedCommand {
+        AdvisedCommand::lasting(self.observation.command_for(command, &member.droplet))
     }
 }

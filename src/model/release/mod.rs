@@ -8,7 +8,9 @@
 //! `quiet` site. `pace` holds steps back that the load does not allow, `base_return` puts the base
 //! droplet back, `rollback` hurries after a failure, and `effort` estimates the time. `blockage`
 //! finds the way out where it cannot go on, and `progress` has the words.
+//! `named_rollback` decides what `rollback --from` does, and `advice` which commands to suggest.
 
+mod advice;
 mod base_return;
 mod baseline;
 pub(crate) mod batches;
@@ -17,6 +19,7 @@ mod blockage;
 mod broken;
 mod effort;
 mod evidence;
+mod named_rollback;
 mod overload;
 mod pace;
 mod progress;
@@ -32,10 +35,15 @@ mod unreleased;
 pub(crate) mod verdict;
 mod waiting_base;
 
+pub(crate) use advice::{
+    command_to_retire_base, deploy_command, lasting_command_to_retire_base,
+    lasting_rollback_command, rollback_command,
+};
 pub(crate) use blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
 pub use blockage::Blockage;
-pub(crate) use blockage::{command_to_retire_base, deploy_command};
 pub(crate) use effort::Effort;
+#[doc(hidden)]
+pub use named_rollback::{NamedRollback, NoRollback};
 pub(crate) use pace::{LoadHold, PacedStep, next_paced_step};
 pub use progress::ReleaseProgress;
 pub(crate) use progress::{

@@ -171,7 +171,12 @@ impl Deployment {
         if matches!(kind, ReleaseKind::Cancel | ReleaseKind::Undo) {
             return None;
         }
+        Self::return_to_previous(observation)
+    }
 
+    /// Leaves the version in use for the one before it, whatever has been rolled back already.
+    pub(super) fn return_to_previous(observation: &Observation) -> Option<Self> {
+        let current = observation.release.as_ref()?;
         let previous = observation.previous_version()?;
         let release =
             Release { in_use: previous, other: current.in_use.clone(), ..current.rejected() };
@@ -199,7 +204,7 @@ impl Deployment {
         Some(Self { is_resumed: true, ..Self::new(release, observation) })
     }
 
-    fn new(release: Release, observation: &Observation) -> Self {
+    pub(super) fn new(release: Release, observation: &Observation) -> Self {
         let snapshot = observation.image_name(release.target().image);
         Self {
             release,
@@ -519,6 +524,10 @@ impl Deployment {
     ) -> Result<(ReleaseKind, Release), Refusal> {
         let is_renewing = observation.releasing.is_some() && observation.renewal().is_some();
         if is_renewing && self.is_rollback() {
+            // A rollback of another version was confirmed before this renewal began.
+            if self.release.other != current.other {
+                return Err(NotReleased::Changed.into());
+            }
             return Ok((ReleaseKind::Cancel, current.rejected()));
         }
         if current.state != ReleaseState::Trial {
@@ -532,7 +541,9 @@ impl Deployment {
 
     /// Fails if a rollback would now concern other versions than those that the person confirmed.
     fn require_same_rollback(&self, observation: &Observation) -> Result<(), NotReleased> {
-        if let Some(rollback) = Self::undo(observation)
+        // `undo` refuses a second rollback, which `rollback --from` can ask for.
+        let current = Self::undo(observation).or_else(|| Self::return_to_previous(observation));
+        if let Some(rollback) = current
             && rollback.version() == self.version()
             && rollback.release.other == self.release.other
         {

@@ -22,16 +22,31 @@ fn follow(api: &Api, text: &str, command: &str) -> Value {
 
 #[test]
 fn advice_selects_its_snapshot() {
-    let api = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "2s");
     for name in NAMES {
-        let id = api.world.with(|world| world.add_snapshot(name, Flaw::None));
-        let (_, planned, _) =
-            run(&api.url, &["--config", &path, "deploy", &id.to_string(), "--dry-run"]);
-        let followed = follow(&api, &planned.to_string(), "deploy");
-        assert_eq!(followed["plan"]["version"]["snapshot"], name);
+        let api = Api::new(1, 0.25);
+        start_trial(&api, name);
+        let (_, status, _) = run(&api.url, &["--config", &path, "status"]);
+        let advice = status["release"]["advice"].as_str().unwrap();
+        assert_eq!(follow(&api, advice, "deploy")["plan"]["version"]["snapshot"], name);
+        assert_eq!(follow(&api, advice, "rollback")["plan"]["version"]["snapshot"], "snap");
     }
+}
+
+/// Writes the tags of a release of a new snapshot with this name.
+fn start_trial(api: &Api, name: &str) {
+    let base = api.id("base");
+    api.world.with(|world| {
+        let old = world.images()[0].id;
+        let new = world.add_snapshot(name, Flaw::None);
+        let release = format!("dropscale-release:web:1:trial:{old}:s-1vcpu-2gb:{new}:s-1vcpu-2gb");
+        let running = format!("dropscale:deploying:web:1:{}", jiff::Timestamp::now().as_second());
+        for tag in [release, running] {
+            world.create_tag(&tag).unwrap();
+            world.tag_droplet(&tag, base).unwrap();
+        }
+    });
 }
 
 #[test]
@@ -90,7 +105,14 @@ fn every_suggested_command_has_the_configuration_once_and_is_understood() {
     let api = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "2s");
-    for line in ["deploy snap --dry-run", "rollback", "scale 99", "down 2", "pause 2h"] {
+    for line in [
+        "deploy snap --dry-run",
+        "rollback",
+        "rollback --from snap",
+        "scale 99",
+        "down 2",
+        "pause 2h",
+    ] {
         let mut command = program(home.path(), &api.url, &["--config", &path, "-o", "text"]);
         let output = command.args(line.split(' ')).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

@@ -71,7 +71,9 @@ fn a_signal_ends_the_command_and_says_how_to_go_on() {
         kill_process(Pid::from_child(&deploy.child), signal).unwrap();
         let ended = deploy.end();
         assert_eq!(ended.code, Some(1), "{}", ended.text);
-        ended.says("`dropscale deploy --undo`").says("`dropscale deploy a` has to continue");
+        ended.says("To roll back, run `dropscale rollback --from ");
+        ended.says("you have to continue it").says("`dropscale status` shows how");
+        assert!(!ended.text.contains("`dropscale deploy"), "{}", ended.text);
         assert_eq!(ended.text.contains("--keep-logs"), !flag.is_empty(), "{}", ended.text);
         assert!(site.versions().contains(&"snap".to_owned()));
     }

@@ -4,6 +4,7 @@ mod busy;
 mod command;
 mod haproxy;
 mod late;
+mod named_rollback;
 mod real_requests;
 pub mod site;
 mod snapshots;

@@ -7,6 +7,7 @@ use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::Duration;
 
 use dropscale::simulator::{Flaw, Scenario};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -126,6 +127,12 @@ impl Running {
                 self.read
             );
         }
+    }
+
+    /// Stops the command as Ctrl-C does.
+    pub fn interrupt(self) -> Ended {
+        kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
+        self.end()
     }
 
     pub fn end(mut self) -> Ended {

@@ -30,7 +30,7 @@ fn the_commands_say_why_a_release_is_blocked() {
     site.run("status --output text", 0)
         .says("release is blocked")
         .says("(HTTP 400)")
-        .says("dropscale deploy --undo");
+        .says("dropscale rollback --from ");
     site.run("deploy --undo --yes", 0);
     assert_eq!(site.versions(), ["snap"]);
 }

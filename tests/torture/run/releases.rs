@@ -11,7 +11,7 @@ use dropscale::commands::{Cli, CliCommand};
 use dropscale::findings::{FindingKind, ReleaseFinding, findings};
 use dropscale::observe::find_image;
 use dropscale::policy::{NotReleased, Refusal};
-use dropscale::release::{Blockage, NextStep, ReleaseProgress};
+use dropscale::release::{Blockage, NamedRollback, NextStep, ReleaseProgress};
 use dropscale::scaling::{Change, Deployment, Operation, Selection};
 use dropscale::simulator::{Flaw, SimulatedCloud, World};
 use dropscale::worker::{Controller, ReleaseError};
@@ -97,6 +97,7 @@ impl RandomRun {
                 if let FindingKind::Release(ReleaseFinding::ClonesFail { command, .. }) =
                     finding.kind
                 {
+                    let command = finding.command.as_deref().unwrap_or(command);
                     Box::pin(helper.command(command, &seen, &mut machine)).await;
                 }
             }
@@ -259,6 +260,9 @@ impl Living {
                 drop(world.tag_droplet(tag, id.parse().unwrap()));
             });
         }
+        if let Some(arguments) = line.strip_prefix("dropscale rollback --from ") {
+            return self.roll_back_from(arguments, seen, machine).await.unwrap_or_default();
+        }
         let find = |name: Option<String>| {
             let is_named = |droplet: &&dropscale::cluster::Droplet| {
                 [&droplet.name, &droplet.id.to_string()].contains(&name.as_ref().unwrap())
@@ -291,13 +295,30 @@ impl Living {
         run(machine, change).await;
     }
 
+    /// The library's command line lacks `rollback`, so the options are read as those of `deploy`.
+    async fn roll_back_from(
+        &mut self,
+        arguments: &str,
+        seen: &Observation,
+        machine: &mut Machine,
+    ) -> Option<()> {
+        let words = ["dropscale", "deploy"].into_iter().chain(arguments.split(' '));
+        let Some(CliCommand::Deploy(args)) = Cli::parse_from(words).command else { unreachable!() };
+        let image = NamedRollback::find_image(args.snapshot.as_ref()?, seen).unwrap();
+        let rollback = NamedRollback { image, retires_base: args.retire_base == Some(true) };
+        let plan = &self.run.plan;
+        let deployment = rollback.deployment(seen, &plan.spec, &plan.policy).ok()?;
+        self.release(deployment, &args, seen, machine).await;
+        Some(())
+    }
+
     async fn deploy(
         &mut self,
         args: &dropscale::commands::DeployArgs,
         seen: &Observation,
         machine: &mut Machine,
     ) -> Option<()> {
-        let RandomRun { plan, clock, world, checker, .. } = self.run.clone();
+        let RandomRun { plan, .. } = self.run.clone();
         let mut planned_on = seen.clone();
         let deployment = match (&args.snapshot, Deployment::resume(seen)) {
             _ if args.undo => Deployment::undo(seen)?,
@@ -322,8 +343,20 @@ impl Living {
                 Deployment { is_fresh: args.snapshot.is_none(), ..deployment }
             }
         };
+        self.release(deployment, args, &planned_on, machine).await;
+        Some(())
+    }
+
+    async fn release(
+        &mut self,
+        deployment: Deployment,
+        args: &dropscale::commands::DeployArgs,
+        planned_on: &Observation,
+        machine: &mut Machine,
+    ) {
+        let RandomRun { clock, world, checker, .. } = self.run.clone();
         if args.retire_base == Some(true) {
-            lock(&checker).requested.extend(seen.base.map(|base| base.0));
+            lock(&checker).requested.extend(planned_on.base.map(|base| base.0));
         }
         let longest = if self.rng.bool() { 300 } else { 3000 };
         let (patience, caller) = (Duration::from_secs(self.rng.u64(0..longest)), self.caller);
@@ -340,7 +373,7 @@ impl Living {
             |named| lock(&checker).snapshots.confirm_plan(deployment.version().image, named);
         let end = Box::pin(machine.release_and_delete_snapshots(
             &deployment,
-            &planned_on,
+            planned_on,
             confirm,
             &say,
             signal,
@@ -355,7 +388,6 @@ impl Living {
             world.with(|world| world.set_droplet_limit(100));
         }
         lock(&checker).tally.released += u64::from(end.result.is_ok());
-        Some(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The commands of the shell in the palette, and in advice.
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{Membership, Pause, TemporaryLimits};
+use dropscale::cluster::{Membership, Pause, Release, ReleaseState, TemporaryLimits, Version};
 use dropscale::control::scaling::Change;
 use dropscale::findings::{Finding, FindingKind};
 use jiff::SignedDuration;
@@ -78,6 +78,8 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
         ("deploy --renw", "a similar argument exists: '--renew'"),
         ("deploy --help", "--retire-base"),
         ("rollback --extra", "There is no release to roll back"),
+        ("rollback --from nothing", "There is no snapshot"),
+        ("rollback web-v2", "only works in a shell"),
         ("up --yes", "The interface always asks first. Leave out --yes"),
         ("pause 2h -y", "The interface always asks first"),
         ("reboot web001 --interrupt-jobs", "always asks first. Leave out"),
@@ -178,8 +180,36 @@ fn advice_names_what_works_here() {
     };
     let screen = advice(Fixture::new(3));
     screen.expect("to roll back, press `t`");
-    screen.expect("remove it with `:down web001`");
-    advice(Fixture::new(3).read_only()).expect("to roll back, run `dropscale deploy --undo`");
+    screen.expect(&format!("remove it with `:down {}`", clone(1)));
+    advice(Fixture::new(3).read_only()).expect("to roll back, run `dropscale rollback`");
+}
+
+#[test]
+fn advice_names_the_key_for_a_rollback_only_while_that_concerns_the_same_version() {
+    let mut screen = Screen::new(Fixture::new(3));
+    let version = |image| Version { image, size: "s-1vcpu-2gb".to_owned() };
+    let release = Release {
+        number: 2,
+        state: ReleaseState::Accepted,
+        in_use: version(902),
+        other: version(901),
+        has_extra: false,
+    };
+    screen.update_observation(|observation| observation.release = Some(release.clone()));
+    screen.update(|state| {
+        let errors = FindingKind::ServerErrors { percent: 9.0, released: Some("v2".to_owned()) };
+        let command = Some("dropscale rollback --from 902".to_owned());
+        state.clusters[0].findings =
+            vec![Finding { command, ..Finding::for_cluster(errors) }].into();
+    });
+    screen.expect("to roll back, press `t`");
+
+    let next = Release { number: 4, in_use: version(903), other: version(902), ..release };
+    screen.update_observation(|observation| observation.release = Some(next.clone()));
+    screen.expect("to roll back, type `:rollback --from 902`");
+    screen.keys(":rollback --from 902");
+    screen.expect("was already superseded");
+    assert_eq!(screen.press(KeyCode::Enter), []);
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod base;
 mod final_logs;
 mod old_snapshots;
 mod result;
+mod rollback;
 mod snapshot;
 mod steps;
 
@@ -12,6 +13,7 @@ use clap::Args;
 use serde_json::json;
 
 use self::final_logs::SuspectLogs;
+pub use self::rollback::RollbackArgs;
 use self::steps::ReleaseSteps;
 use super::scale::{CONFIRMED, Preview, add_command_flags};
 use super::steps::{repeat_remarks, reporter};
@@ -64,26 +66,12 @@ pub struct DeployArgs {
     /// secrets
     #[arg(long)]
     pub(super) keep_logs: bool,
+    /// The snapshot that `rollback --from` names.
+    #[arg(skip)]
+    pub(super) rolled_back: Option<String>,
 }
 
 impl DeployArgs {
-    /// Hides what `rollback` has no use for.
-    pub(super) fn hide_for_rollback(arg: clap::Arg) -> clap::Arg {
-        let is_hidden =
-            ["snapshot", "size", "undo", "renew", "strict"].contains(&arg.get_id().as_str());
-        arg.hide(is_hidden)
-    }
-
-    /// Returns the arguments of `deploy --undo` for those of `rollback`.
-    pub(super) fn of_rollback(&self) -> Result<Self, Failure> {
-        if self.snapshot.is_some() || self.size.is_some() || self.renew {
-            let text = "rollback only returns to the previous version. For any other, run \
-                        `dropscale deploy NAME`";
-            return Err(Failure::new(Exit::Usage, text));
-        }
-        Ok(Self { undo: true, ..self.clone() })
-    }
-
     /// Returns what the arguments ask for, or `None` if there is nothing to roll back. `image` is
     /// the snapshot that they name.
     pub(super) fn deployment(
@@ -142,9 +130,13 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
     let result = command.release_all(&mut controller).await;
 
     if args.keep_logs {
+        let has_started = command.signals.is_some();
         // Bad clones are removed by a rollback that succeeds, and by a release that fails.
-        let has_removed_bad_clones =
-            if args.undo { result == Ok(Exit::Done) } else { result == Ok(Exit::Failed) };
+        let has_removed_bad_clones = if args.undo {
+            has_started && result == Ok(Exit::Done)
+        } else {
+            result == Ok(Exit::Failed)
+        };
         final_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
     }
     result
@@ -182,7 +174,18 @@ impl DeployCommand<'_> {
     ) -> Result<AfterRelease, Failure> {
         let Self { session, console, .. } = *self;
         let observation = controller.read_for_release().await?;
-        let requested = self.read_request(&observation).await?;
+        let named = self.find_named_rollback(&observation)?;
+        let requested = match named {
+            Some(rollback) => match self.request_rollback(rollback, &observation) {
+                Ok(deployment) => deployment,
+                Err(why) => {
+                    return self
+                        .report_no_rollback(why, rollback, &observation)
+                        .map(AfterRelease::Exit);
+                }
+            },
+            None => self.read_request(&observation).await?,
+        };
         let mut deployment = self.offer_retirement(requested, &observation);
         observation.require_base(session.spec()).map_err(Refusal::from)?;
 
@@ -229,6 +232,12 @@ impl DeployCommand<'_> {
             aftermath = follow_up => aftermath,
             () = signals.receive() => Aftermath::Unknown,
         };
+        if let Some(rollback) = named
+            && let Some(why) = self.find_overtaken(rollback, &end)
+            && let Some(after) = &end.observation
+        {
+            return self.report_no_rollback(why, rollback, after).map(AfterRelease::Exit);
+        }
         self.signals = Some(signals);
 
         if renews_later {

@@ -14,6 +14,7 @@ use crate::model::cluster::{Observation, RETIRED_TAG, ReleaseKind, start_sentenc
 use crate::model::policy::NotReleased;
 use crate::model::release::{
     Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
+    lasting_rollback_command,
 };
 
 impl DeployCommand<'_> {
@@ -72,9 +73,14 @@ impl DeployCommand<'_> {
         let record = observation.release_record()?;
         if exit == Exit::Done {
             let can_go_back = record.kind == ReleaseKind::Release
+                && !record.has_failed()
                 && observation.renewal().is_none()
                 && Deployment::is_rollback_advisable(observation);
-            return can_go_back.then(|| format!("To go back, run `{}`", flags.command("rollback")));
+            if !can_go_back {
+                return None;
+            }
+            let command = lasting_rollback_command(observation)?;
+            return Some(flags.complete(&format!("To go back, run `{command}`")));
         }
 
         if !record.has_failed() {
@@ -100,18 +106,18 @@ impl DeployCommand<'_> {
             && let Some(running) = Rollout::running(observation, session.spec(), session.policy())
             && deployment.is_part_of(&running)
         {
-            // An interrupted start may not have stored the options.
-            let continuation = if deployment.is_fresh {
-                running.continuation_by(&deployment.command())
-            } else {
-                running.continuation()
-            };
-            let mut text = format!("The release has not ended: {continuation}");
+            let mut text = format!("The release has not ended: {}", running.continuation());
+            // Only a start that was written has a host. This one may have stopped before that.
+            if deployment.is_fresh && running.record.host.is_empty() {
+                let command = deployment.command();
+                text = format!("{text}. If `dropscale history` shows no start, run `{command}`");
+            }
             if self.args.keep_logs {
                 text += ". To keep logs, pass --keep-logs again";
             }
             if running.is_judged() {
-                text += ". To roll back, run `dropscale deploy --undo`";
+                let command = running.command_to_roll_back().for_later();
+                text = format!("{text}. To roll back, run {command}");
             }
             return text;
         }
@@ -121,7 +127,7 @@ impl DeployCommand<'_> {
         "The release has not started".to_owned()
     }
 
-    /// Says that there is nothing to do. A dry run has a plan all the same.
+    /// Says that the version is in use already.
     pub(super) fn report_nothing(
         &self,
         why: &NotReleased,
@@ -133,13 +139,23 @@ impl DeployCommand<'_> {
         } else {
             why.to_string()
         };
+        self.report_unchanged(&text, deployment, observation)
+    }
+
+    /// Says that there is nothing to do. A dry run has a plan all the same.
+    pub(super) fn report_unchanged(
+        &self,
+        text: &str,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> Result<Exit, Failure> {
         if !self.session.dry_run {
-            return self.report(Exit::Done, &text, observation);
+            return self.report(Exit::Done, text, observation);
         }
 
         let empty_plan = Plan {
             change: Change::Deploy(deployment.clone()),
-            text: text.clone(),
+            text: text.to_owned(),
             droplets: PlannedDroplets::Existing { clones: Vec::new() },
             count_after: observation.count(),
             warnings: Vec::new(),
@@ -147,7 +163,7 @@ impl DeployCommand<'_> {
             limit: None,
         };
         let preview = self.preview(empty_plan, deployment);
-        self.report_with(preview.document, Exit::Done, &text, observation)
+        self.report_with(preview.document, Exit::Done, text, observation)
     }
 
     fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {

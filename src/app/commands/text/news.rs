@@ -8,7 +8,7 @@ use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
 use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind};
 use crate::model::policy::{Decision, Refusal, ScalingAction};
-use crate::model::release::{NextStep, ReleaseProgress};
+use crate::model::release::{NextStep, ReleaseProgress, Rollout};
 use crate::util::sort::Sort;
 
 /// The order of the lines.
@@ -118,6 +118,9 @@ impl News<'_> {
             self.add(rank, &format!("Release: {}", release.text));
         }
         self.add(rank, &release.serving());
+        if let Some(running) = Rollout::running(observation, spec, policy) {
+            self.add(rank, &running.current_advice());
+        }
     }
 
     fn add_notes(&mut self) {

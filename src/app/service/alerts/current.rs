@@ -75,7 +75,7 @@ impl CurrentAlerts {
         }
         for finding in problems.findings() {
             if is_mistake(finding) {
-                self.append(AlertEvent::CannotScale, &finding.text());
+                self.append(AlertEvent::CannotScale, &finding.lasting_text());
             } else {
                 self.add_finding(finding);
             }
@@ -101,7 +101,11 @@ impl CurrentAlerts {
             if diagnosis.is_stall() {
                 self.add(AlertEvent::ServerErrors, None, text.clone());
             } else if diagnosis.has_overloaded_droplet() {
-                self.add(AlertEvent::ServerErrors, None, format!("{}. {text}", errors.text()));
+                self.add(
+                    AlertEvent::ServerErrors,
+                    None,
+                    format!("{}. {text}", errors.lasting_text()),
+                );
             }
         }
         if decision.is_addition_in_vain() || diagnosis.has_failed_trial() {
@@ -124,7 +128,7 @@ impl CurrentAlerts {
             | FindingKind::Unhealthy => (AlertEvent::DropletFailing, droplet),
             _ => return,
         };
-        self.add(event, subject, finding.text());
+        self.add(event, subject, finding.lasting_text());
     }
 
     /// Adds the verdict about a release that is in progress, or that another machine has judged and

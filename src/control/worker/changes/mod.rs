@@ -245,7 +245,7 @@ impl Changes {
             .map(|group| EventKind::Finding {
                 level: group.level(),
                 droplet: only_droplet(group),
-                text: group.text(),
+                text: group.lasting_text(),
             })
             .collect()
     }

@@ -39,7 +39,7 @@ impl ReportedNotices {
             let subject = (notice.kind, notice.droplet);
             let level_before = self.by_subject.get(&subject).map(|reported| reported.level);
             if level_before < Some(notice.level) {
-                let text = notice.text();
+                let text = notice.lasting_text();
                 events.push(EventKind::Finding {
                     level: notice.level,
                     droplet: notice.droplet,

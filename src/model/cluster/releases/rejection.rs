@@ -104,6 +104,44 @@ impl Observation {
         self.image_of(member).and_then(|image| self.rejection(image)).is_some()
     }
 
+    /// Returns the rejected snapshot with which the base droplet still gets requests.
+    pub(crate) fn rejected_image_of_base(&self) -> Option<u64> {
+        let base = self.outdated_base()?;
+        if self.runs_rejected(base) { self.base_image() } else { None }
+    }
+
+    /// Returns true if the newest release of a snapshot only renewed or resized its clones, and has
+    /// failed or was rolled back. That rejects no snapshot.
+    pub(crate) fn is_change_withdrawn(&self, image: u64) -> bool {
+        // Earlier records may be missing.
+        if let Some(release) = &self.release
+            && let Some(record) = self.release_record()
+            && release.state == ReleaseState::Rejected
+            && record.kind != ReleaseKind::Repair
+            && release.in_use.image == image
+            && release.other.image == image
+        {
+            return true;
+        }
+
+        let mut is_withdrawn = false;
+        let mut follows_change = false;
+        for (record, before) in self.records_with_version_before() {
+            let is_requested = record.version.image == image;
+            let keeps_snapshot = is_requested && before.is_some_and(|it| it.image == image);
+            match record.kind {
+                ReleaseKind::Release if is_requested => {
+                    is_withdrawn = keeps_snapshot && record.has_failed();
+                }
+                ReleaseKind::Cancel if follows_change => is_withdrawn = true,
+                ReleaseKind::Undo if keeps_snapshot => is_withdrawn = true,
+                _ => {}
+            }
+            follows_change = keeps_snapshot && record.kind == ReleaseKind::Release;
+        }
+        is_withdrawn
+    }
+
     /// Like [`Self::runs_rejected`], but also true if only the records of earlier releases could
     /// tell, and those were not read.
     pub(crate) fn may_run_rejected(&self, member: &Member) -> bool {

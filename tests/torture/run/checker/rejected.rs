@@ -86,7 +86,9 @@ impl Checker {
         let is_bad = |command: &&str| {
             let image = match command.split(' ').collect::<Vec<_>>()[..] {
                 ["dropscale", "attach" | "power-on", name] => runs(name),
-                ["dropscale", "deploy", "--undo"] => undone,
+                ["dropscale", "deploy", "--undo"]
+                | ["dropscale", "rollback"]
+                | ["dropscale", "rollback", "--from", _] => undone,
                 ["dropscale", "deploy", name, ..] => {
                     name.parse().ok().or_else(|| images.get(name).copied())
                 }

@@ -1,0 +1,193 @@
+//! The commands that messages about releases suggest.
+//!
+//! An alert, a log or the output of a command may be read an hour later, so its commands must be
+//! harmless whatever has happened since. `rollback --from` is. `deploy NAME` and a plain `rollback`
+//! are not, so only views of the present name them, and everything else points to `status`.
+
+use jiff::civil::DateTime;
+
+use super::{Deployment, Rollout};
+use crate::model::cluster::{ClusterSpec, Observation, ReleaseState};
+use crate::util::advice;
+
+/// A suggested command, and for how long it is harmless.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AdvisedCommand {
+    pub line: String,
+    /// Whether it is still harmless after other releases and rollbacks.
+    pub is_lasting: bool,
+}
+
+impl AdvisedCommand {
+    pub fn lasting(line: impl Into<String>) -> Self {
+        Self { line: line.into(), is_lasting: true }
+    }
+
+    pub fn for_now(line: impl Into<String>) -> Self {
+        Self { line: line.into(), is_lasting: false }
+    }
+
+    pub fn with_option(self, option: &str) -> Self {
+        Self { line: format!("{} {option}", self.line), ..self }
+    }
+
+    /// Returns the words that follow "run" in a message that may be read later.
+    pub fn for_later(&self) -> String {
+        if self.is_lasting {
+            format!("`{}`", self.line)
+        } else {
+            "the command that `dropscale status` shows".to_owned()
+        }
+    }
+}
+
+/// Returns the command that releases this snapshot, or continues its release. Later, it could
+/// release a version that was rejected or superseded meanwhile.
+pub(crate) fn deploy_command(image: u64, observation: &Observation) -> String {
+    advice::command(["deploy", &snapshot_argument(image, observation)])
+}
+
+/// Returns the command that rolls this snapshot back, and does nothing once that has happened.
+pub(crate) fn rollback_command(image: u64, observation: &Observation) -> String {
+    // People give the correction of a broken snapshot the same name, but `deploy` never does.
+    let snapshot = if ends_with_time(&observation.image_name(image)) {
+        snapshot_argument(image, observation)
+    } else {
+        image.to_string()
+    };
+    advice::command(["rollback", "--from", &snapshot])
+}
+
+/// Returns true for a name like `web-20261228-2359`.
+fn ends_with_time(name: &str) -> bool {
+    let Some((rest, time)) = name.rsplit_once('-') else { return false };
+    let Some((_, date)) = rest.rsplit_once('-') else { return false };
+    DateTime::strptime("%Y%m%d-%H%M", format!("{date}-{time}")).is_ok()
+}
+
+/// Returns the name of a snapshot if that selects it now, and otherwise its ID.
+fn snapshot_argument(image: u64, observation: &Observation) -> String {
+    let name = observation.image_name(image);
+    let is_name_unique = observation
+        .snapshots
+        .iter()
+        .filter(|other| other.name == name)
+        .map(|other| other.id)
+        .eq([image]);
+    if is_name_unique { advice::name_or_id(&name, image) } else { image.to_string() }
+}
+
+/// Returns the command that does what a plain `rollback` would do now, if there is one that stays
+/// harmless.
+pub(crate) fn lasting_rollback_command(observation: &Observation) -> Option<String> {
+    let release = Deployment::undo(observation)?.release;
+    // Once a renewal has ended, `--from` would roll back its snapshot instead.
+    let stops_renewal = release.in_use == release.other;
+    if stops_renewal {
+        return None;
+    }
+    let image = release.other.image;
+    let is_running = observation.releasing.is_some();
+    if !is_running && observation.is_change_withdrawn(image) {
+        return None;
+    }
+    Some(rollback_command(image, observation))
+}
+
+/// Returns the command to which `--retire-base` has to be added, unless the base droplet cannot
+/// leave.
+pub(crate) fn command_to_retire_base(
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> Option<String> {
+    if !spec.has_load_balancer() || observation.leaves_by_tag(spec) {
+        return None;
+    }
+    let release = observation.release.as_ref()?;
+    let lasting = lasting_command_to_retire_base(observation);
+    Some(lasting.unwrap_or_else(|| deploy_command(release.target().image, observation)))
+}
+
+/// Like [`command_to_retire_base`], if there is such a command that stays harmless.
+pub(crate) fn lasting_command_to_retire_base(observation: &Observation) -> Option<String> {
+    let image = observation.rejected_image_of_base()?;
+    let is_rejected = observation.release.as_ref()?.state == ReleaseState::Rejected;
+    let is_other_release_running = observation.releasing.is_some() && !is_rejected;
+    if is_other_release_running {
+        return None;
+    }
+    Some(rollback_command(image, observation))
+}
+
+impl Rollout<'_> {
+    /// Returns the command that continues the release.
+    pub(super) fn command_to_continue(&self) -> AdvisedCommand {
+        if self.is_rolling_back() && !self.is_renewal() {
+            return self.command_to_roll_back();
+        }
+        AdvisedCommand::for_now(deploy_command(self.target().image, self.observation))
+    }
+
+    /// Returns the command that rolls the release back, or continues its rollback.
+    pub(crate) fn command_to_roll_back(&self) -> AdvisedCommand {
+        match lasting_rollback_command(self.observation) {
+            Some(command) => AdvisedCommand::lasting(command),
+            None => AdvisedCommand::for_now("dropscale rollback"),
+        }
+    }
+
+    /// Says who continues the release if this program stops.
+    pub fn continuation(&self) -> String {
+        let command = self.command_to_continue();
+        match self.observation.scaled_by() {
+            Some(scaler) if command.is_lasting => format!(
+                "autoscaling on {} continues it, and so does `{}`",
+                scaler.host, command.line
+            ),
+            Some(scaler) => format!(
+                "autoscaling on {} continues it, and `dropscale status` shows its progress",
+                scaler.host
+            ),
+            None if command.is_lasting => format!(
+                "`{}` has to continue it, because nothing scales this cluster automatically",
+                command.line
+            ),
+            None => "you have to continue it, because nothing scales this cluster automatically. \
+                     `dropscale status` shows how"
+                .to_owned(),
+        }
+    }
+
+    /// Names the commands that fit the release at this moment, for `status`.
+    pub(crate) fn current_advice(&self) -> String {
+        let continuation = self.command_to_continue().line;
+        let advice = format!("If the release was interrupted, continue it with `{continuation}`");
+        if !self.is_judged() {
+            return advice;
+        }
+        format!("{advice}. To roll back, run `{}`", self.command_to_roll_back().line)
+    }
+}
+
+impl Deployment {
+    /// Warns if a rollback goes past a release that was rolled back already. Whoever asks for it
+    /// may not know that yet.
+    pub(crate) fn warn_of_earlier_rollback(&self, observation: &Observation) -> Option<String> {
+        let last = observation.release.as_ref()?;
+        let leaves_version_in_use = self.is_rollback() && *self.version() != last.in_use;
+        if last.state != ReleaseState::Rejected || !leaves_version_in_use {
+            return None;
+        }
+
+        let in_use = observation.image_label(last.in_use.image);
+        let newest = if last.other.image == last.in_use.image {
+            "a renewal or resize".to_owned()
+        } else {
+            observation.image_label(last.other.image)
+        };
+        Some(format!(
+            "the newest release, {newest}, has already been rolled back. This also rolls back \
+             {in_use}, which was in use before it"
+        ))
+    }
+}
