@@ -53,6 +53,7 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
 
     let text = describe(&rollout, base);
     let mut plan = context.plan_one(change, base, text, requests);
+    plan.warnings.extend(deployment.warn_of_earlier_rollback(observation));
     plan.warnings.extend(warn_of_rejection(deployment, observation));
     plan.warnings.extend(warnings(deployment, &rollout));
 
