@@ -5,6 +5,7 @@ mod cases;
 pub mod driver;
 pub mod faults;
 pub mod large;
+mod late_advice;
 mod named_rollback;
 mod rejection;
 mod renewal;
