@@ -1,6 +1,6 @@
-//! Reads now and then what no decision needs, but people should know: certificates, and the
-//! snapshots that a release would delete. [`AppState`] is released, so the results have a channel
-//! of their own.
+//! Reads now and then what no decision needs, but people should know: certificates, sticky sessions,
+//! and the snapshots that a release would delete. [`AppState`] is released, so the results have a
+//! channel of their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,9 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 
 use super::{AppState, ClusterState};
-use crate::control::observe::{CertificateWatch, SnapshotUsesError, read_snapshot_uses};
+use crate::control::observe::{
+    CertificateWatch, SnapshotUsesError, has_sticky_sessions, read_snapshot_uses,
+};
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Observation, elapsed};
@@ -24,6 +26,7 @@ pub(crate) type Reviews = Arc<BTreeMap<String, Review>>;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Review {
     pub certificates: Vec<CertificateProblem>,
+    pub has_sticky_sessions: bool,
     /// Only with `release.keep_snapshots`.
     pub snapshots: Option<(SnapshotRetention, Result<SnapshotUses, SnapshotUsesError>)>,
 }
@@ -100,6 +103,7 @@ impl Reviewer {
         }
         self.refreshed_at = Some(observation.at);
 
+        self.review.has_sticky_sessions = has_sticky_sessions(client, observation);
         self.review.certificates = self.certificates.check(client, observation).await;
         let retention = settings.map(|settings| settings.of(&cluster.spec.name).snapshots);
         match retention {

@@ -460,6 +460,9 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
         }
     };
 
+    if context.review().is_some_and(|review| review.has_sticky_sessions) {
+        plan.warn_of_sticky_sessions();
+    }
     let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
     let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
 

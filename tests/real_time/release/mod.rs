@@ -8,6 +8,7 @@ mod named_rollback;
 mod real_requests;
 pub mod site;
 mod snapshots;
+mod sticky;
 mod unread;
 mod update;
 mod upgrade;

@@ -23,7 +23,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
-use crate::control::observe::find_image;
+use crate::control::observe::{find_image, has_sticky_sessions};
 use crate::control::scaling::{Change, ConfirmedRelease, Plan};
 use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
 use crate::model::cluster::{ClusterSpec, Image, Observation};
@@ -368,12 +368,12 @@ impl DeployCommand<'_> {
 
     fn plan(&self, deployment: &Deployment, observation: &Observation) -> Result<Plan, Refusal> {
         let policy = self.session.policy().in_force(observation);
-        Change::Deploy(deployment.clone()).plan(
-            observation,
-            self.session.spec(),
-            &policy,
-            CONFIRMED,
-        )
+        let change = Change::Deploy(deployment.clone());
+        let mut plan = change.plan(observation, self.session.spec(), &policy, CONFIRMED)?;
+        if has_sticky_sessions(&*self.session.client, observation) {
+            plan.warn_of_sticky_sessions();
+        }
+        Ok(plan)
     }
 
     /// Asks in a terminal whether a clone should take the place of a base droplet with another

@@ -30,6 +30,19 @@ impl Deployment {
     }
 }
 
+impl Plan {
+    /// Says what sticky sessions mean for a release whose responses are going to be judged.
+    pub(crate) fn warn_of_sticky_sessions(&mut self) {
+        if let Change::Deploy(deployment) = &self.change
+            && !deployment.is_rollback()
+        {
+            let warning = "the load balancer has sticky sessions, so only new visitors reach the \
+                           canary, and a broken version can pass. `clone.check` can check more";
+            self.warnings.push(warning.to_owned());
+        }
+    }
+}
+
 /// Plans to write this release. A lock does not prevent that: the start waits for it.
 pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;

@@ -20,11 +20,6 @@ pub(crate) struct Caveats {
 }
 
 impl Caveats {
-    /// The warning for the plan of a release.
-    pub const STICKY_WARNING: &str = "the load balancer has sticky sessions, so only new visitors \
-                                      reach the canary, and a broken version can pass. \
-                                      `clone.check` can check more";
-
     /// Only the last two hours are read, so a long release keeps its highest count.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts")]
     pub fn note_errors(&mut self, sum: &Responses) {
