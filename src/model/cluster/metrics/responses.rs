@@ -6,7 +6,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::model::cluster::LabelledSeries;
-use crate::util::sort::Sort;
 
 /// Fewer server errors are no problem, whatever their share.
 pub(crate) const FEW_ERRORS: f64 = 10.0;
@@ -98,8 +97,17 @@ fn status_class(series: &LabelledSeries) -> Option<&String> {
 /// Returns the value that this percentage of the others does not exceed.
 pub(crate) fn quantile(values: impl IntoIterator<Item = f64>, percent: usize) -> Option<f64> {
     let mut values: Vec<f64> = values.into_iter().collect();
-    values.stable_sort_by(f64::total_cmp);
-    values.get(values.len().checked_sub(1)? * percent / 100).copied()
+    let index = values.len().checked_sub(1)? * percent / 100;
+    select(&mut values, index)
+}
+
+/// Returns the value that a sort would put at this index. It is not generic, so it is compiled once.
+fn select(values: &mut [f64], index: usize) -> Option<f64> {
+    if index >= values.len() {
+        return None;
+    }
+    let (_, value, _) = values.select_nth_unstable_by(index, f64::total_cmp);
+    Some(*value)
 }
 
 /// Returns the last items, at most this many.

@@ -89,7 +89,13 @@ impl<'a> Tag<'a> {
         if !Self::looks_like_ours(text) {
             return None;
         }
-        TagKind::all().find_map(|kind| Self::parse_as(kind, text))
+        // A tag is large, and each droplet's stage needs this, so no adapter passes it on.
+        for kind in TagKind::all().filter(|kind| text.starts_with(kind.start)) {
+            if let Some(tag) = Self::parse_as(kind, text) {
+                return Some(tag);
+            }
+        }
+        None
     }
 
     fn parse_as(kind: &'static TagKind, text: &'a str) -> Option<Self> {
