@@ -2,7 +2,7 @@
 //! timing.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dropscale::cluster::{Nonce, Verdict};
@@ -20,6 +20,8 @@ use jiff::Timestamp;
 const EPOCH: i64 = 1_780_000_000;
 const SERVING_TAG: &str = "dropscale-serving:web";
 const STEP_S: f64 = 120.0;
+/// A sample has been read this long after its end, at the latest.
+const SAMPLE_DELAY_MS: i64 = 180_000;
 const BEFORE_S: u32 = 6 * 3600;
 
 /// A version and its surroundings.
@@ -112,6 +114,8 @@ struct Model {
     event_s: f64,
     /// The requests of the scanner, relative to the others.
     scanner: f64,
+    /// When the first sample with an error of the new version ended, in milliseconds since 1970.
+    first_error_ms: Arc<AtomicI64>,
 }
 
 impl Model {
@@ -182,6 +186,9 @@ impl Model {
         let requests = self.requests_per_second * STEP_S * load;
         let [good, client, server] = [1.0 - failing - refused, refused + scanned, failing]
             .map(|part| self.poisson(requests * part) / STEP_S);
+        if share > 0.0 && server > 0.0 {
+            self.first_error_ms.fetch_min(world.now_ms(), Ordering::Relaxed);
+        }
         // Response times are exponentially distributed, with a mean of 30 ms that grows with the
         // load.
         let is_above =
@@ -205,14 +212,14 @@ impl Model {
 
 /// Returns true if the release ends as it should: a good version is accepted, one with errors is
 /// rejected before an old droplet has left, and other bad ones before half of them have. On a quiet
-/// site, it is enough if the result names the errors.
+/// site, it is enough if the result names the errors that there were.
 pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
-    let Ending { verdict, replaced, result, .. } = run(case, droplets, seed);
+    let Ending { verdict, replaced, result, has_shown_error, .. } = run(case, droplets, seed);
     let is_rejected = matches!(verdict, Verdict::Fails(_));
     let names_errors = result.contains("During the release");
     match case {
         Case::Quadrupling | Case::QuietWithStrayError => !is_rejected,
-        Case::QuietAndBroken => is_rejected || names_errors,
+        Case::QuietAndBroken => is_rejected || names_errors || !has_shown_error,
         Case::Errors(_) => is_rejected && replaced == 0,
         Case::Incident(0.0) => matches!(verdict, Verdict::Works { before: Some(0.01..), .. }),
         Case::TenTimesSlower | Case::NotFound | Case::Incident(_) => {
@@ -235,6 +242,8 @@ struct Ending {
     verdict: Verdict,
     /// What `deploy` says in the end.
     result: String,
+    /// Whether an error of the new version could be read before the release ended.
+    has_shown_error: bool,
     /// How many old droplets were removed.
     replaced: usize,
     /// For how long the new version got requests. Only counted if it fails all of them.
@@ -297,6 +306,7 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
         world.with(give_serving_tag);
     }
     let image = world.with(|world| world.add_built_image("new", Flaw::None));
+    let first_error_ms = Arc::new(AtomicI64::new(i64::MAX));
     let mut model = Model {
         case,
         rng: forked,
@@ -305,6 +315,7 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
         background,
         event_s,
         scanner,
+        first_error_ms: first_error_ms.clone(),
     };
     world.with(|world| world.measure_traffic(move |world| model.sample(world)));
     tokio::time::sleep(Duration::from_secs(start_s.into())).await;
@@ -353,6 +364,8 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
     Ending {
         verdict: after.release_records[0].verdict.clone().unwrap(),
         result: ReleaseProgress::new(&after, &spec, &policy).text,
+        has_shown_error: first_error_ms.load(Ordering::Relaxed)
+            < after.at.as_millisecond() - SAMPLE_DELAY_MS,
         replaced,
         served_s: served_s.load(Ordering::Relaxed),
     }
