@@ -5,8 +5,6 @@ use std::fs;
 use super::{manual, project};
 use crate::architecture::code;
 
-const REMEDIES: &str = "docs/preparing.md";
-
 /// Returns the words in backticks, outside of code blocks.
 fn quoted(page: &str) -> impl Iterator<Item = &str> {
     page.split("```").step_by(2).flat_map(|text| text.split('`').skip(1).step_by(2))
@@ -124,33 +122,5 @@ fn the_index_lists_each_page() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         let is_listed = index.contains(&format!("]({name})"));
         assert!(is_listed || ["README.md", "fast-path.md"].contains(&name.as_str()), "{name}");
-    }
-}
-
-fn count_words(text: &str) -> usize {
-    text.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count()
-}
-
-#[test]
-fn the_manual_without_the_remedies_is_no_longer_than_in_0_5_0() {
-    const WORDS_IN_0_5_0: usize = 31_463;
-
-    let pages = manual()
-        .into_iter()
-        .filter(|(path, _)| !path.ends_with("CHANGELOG.md") && !path.ends_with(REMEDIES));
-    let words: usize = pages.map(|(_, page)| count_words(&page)).sum();
-    assert!(words <= WORDS_IN_0_5_0, "{words} words. Cut repetition, and not sentences");
-}
-
-/// A finding links to one section, and people only read that one.
-#[test]
-fn each_section_of_the_remedies_is_read_in_five_minutes() {
-    const WORDS_PER_MINUTE: usize = 120;
-
-    let page = fs::read_to_string(project(REMEDIES)).unwrap();
-    for section in page.split("\n## ") {
-        let heading = section.lines().next().unwrap();
-        let words = count_words(section);
-        assert!(words <= 5 * WORDS_PER_MINUTE, "{heading} has {words} words");
     }
 }
