@@ -4,22 +4,33 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::common::files_in;
+
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            found.extend(sources(&path));
-        } else if path.extension().is_some_and(|e| e == "rs") {
-            let text = fs::read_to_string(&path).unwrap();
-            found.push((path, text));
-        }
+    for path in files_in(folder, "rs") {
+        let text = fs::read_to_string(&path).unwrap();
+        found.push((path, text));
     }
     found
+}
+
+#[test]
+fn files_of_finder_and_editors_are_not_taken_for_sources() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    fs::write(path("main.rs"), "fn main() {}").unwrap();
+    for name in [".DS_Store", "._main.rs", ".main.rs.swp", "main.rs~", "#main.rs#", "4913"] {
+        fs::write(path(name), b"\xff\0").unwrap();
+    }
+    // The lock file of Emacs is a link to nowhere.
+    std::os::unix::fs::symlink("ann@laptop.1", path(".#main.rs")).unwrap();
+
+    assert_eq!(sources(folder.path()), [(path("main.rs"), "fn main() {}".to_owned())]);
 }
 
 /// The modules in the order of the page, such as `model::cluster` or `tui`. Each only imports

@@ -1,6 +1,30 @@
 //! What both test binaries use.
 
+use std::fs;
+use std::path::{Path, PathBuf};
+
 use dropscale::simulator::Scenario;
+
+/// Returns the files with this extension in a folder and its subfolders, sorted. That leaves out
+/// what Finder and editors put beside them, such as `.DS_Store`, `.#main.rs` or `setup.md~`.
+pub fn files_in(folder: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let entry = entry.unwrap();
+        if entry.file_name().to_string_lossy().starts_with('.') {
+            continue;
+        }
+
+        let path = entry.path();
+        if path.is_dir() {
+            files.extend(files_in(&path, extension));
+        } else if path.extension().is_some_and(|found| found == extension) {
+            files.push(path);
+        }
+    }
+    files.sort();
+    files
+}
 
 /// The configuration of the cluster in [`scenario`].
 pub const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \

@@ -11,6 +11,8 @@ use dropscale::config::{Config, Environment, Flags, Origin, Setting, load, parse
 use dropscale::policy::{ForecastMode, Limits, ScalingMode};
 use dropscale::simulator::Scenario;
 
+use crate::common::files_in;
+
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/config/files").join(name)
 }
@@ -51,8 +53,7 @@ fn load_variables<'a>(more: &[(&'a str, &'a str)]) -> Result<Config, String> {
 #[test]
 fn every_mistake_is_reported_with_its_line_and_nothing_else_is() {
     let mut files = 0;
-    for entry in fs::read_dir(folder("invalid")).unwrap() {
-        let path = entry.unwrap().path();
+    for path in files_in(&folder("invalid"), "toml") {
         let text = fs::read_to_string(&path).unwrap();
         let Err(errors) = load(&flags(&path), &Environment::new(&empty_home(), [])) else {
             panic!("{} is accepted", path.display())

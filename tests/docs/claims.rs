@@ -4,6 +4,7 @@ use std::fs;
 
 use super::{manual, project};
 use crate::architecture::code;
+use crate::common::files_in;
 
 /// Returns the words in backticks, outside of code blocks.
 fn quoted(page: &str) -> impl Iterator<Item = &str> {
@@ -118,9 +119,9 @@ fn each_page_that_the_code_or_a_released_version_names_exists() {
 #[test]
 fn the_index_lists_each_page() {
     let index = fs::read_to_string(project("docs/README.md")).unwrap();
-    for entry in fs::read_dir(project("docs")).unwrap() {
-        let name = entry.unwrap().file_name().into_string().unwrap();
+    for path in files_in(&project("docs"), "md") {
+        let name = path.file_name().unwrap().to_str().unwrap();
         let is_listed = index.contains(&format!("]({name})"));
-        assert!(is_listed || ["README.md", "fast-path.md"].contains(&name.as_str()), "{name}");
+        assert!(is_listed || ["README.md", "fast-path.md"].contains(&name), "{name}");
     }
 }

@@ -18,13 +18,15 @@ use dropscale::glossary;
 use dropscale::policy::{ForecastMode, Policy, Thresholds};
 use dropscale::tui::Keymap;
 
+use crate::common::files_in;
+
 fn project(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
 /// Returns the path and the text of each page.
 pub fn manual() -> Vec<(PathBuf, String)> {
-    let docs = fs::read_dir(project("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let docs = files_in(&project("docs"), "md").into_iter();
     let paths = docs.chain(["README.md", "CHANGELOG.md"].map(project));
     paths.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::common::files_in;
 use crate::launcher;
 use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::Api;
@@ -263,10 +264,10 @@ fn only_its_own_team_gets_the_log_lines_that_1e8ab29_has_kept() {
         // The names of the files have a hash of the API's address.
         let mut hasher = fnv::FnvHasher::default();
         hasher.write(format!("{api} web").as_bytes());
-        for file in fs::read_dir(released.join("recording/v1")).unwrap().map(Result::unwrap) {
-            let name = file.file_name().into_string().unwrap();
+        for file in files_in(&released.join("recording/v1"), "jsonl") {
+            let name = file.file_name().unwrap().to_str().unwrap();
             let name = name.replace("e8ae1c289de888c1", &format!("{:016x}", hasher.finish()));
-            fs::copy(file.path(), recording.join(name)).unwrap();
+            fs::copy(&file, recording.join(name)).unwrap();
         }
         let (code, out, err) = desk.run(api, &["history", "--details"]);
         assert_eq!((code, err.as_str()), (0, ""));

@@ -5,13 +5,14 @@ mod transcript;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use dropscale::simulator::{Flaw, Scenario};
 use toml::{Table, Value};
 
 use self::transcript::{Exchange, blocks, exchanges};
 use crate::commands::answer_in_columns;
+use crate::common::files_in;
 use crate::release::site::Site;
 use crate::{launcher, poll};
 
@@ -200,9 +201,9 @@ fn scaling_queue_workers() {
 
 #[test]
 fn each_command_in_a_shell_block_of_the_manual_is_understood() {
-    let pages = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap();
+    let pages = files_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"), "md");
     let mut commands = 0;
-    for page in pages.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap()) {
+    for page in pages.iter().map(|path| fs::read_to_string(path).unwrap()) {
         let lines = blocks(&page)
             .filter(|(language, _)| *language == "sh")
             .flat_map(|(_, block)| block.lines());
