@@ -235,7 +235,8 @@ fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
 }
 
 #[test]
-#[ignore = "slow, and needs redis-server and prometheus: .ci/run runs it"]
+#[cfg_attr(not(has_queue), ignore = "needs redis-server and prometheus")]
+#[cfg_attr(has_queue, ignore = "slow: .ci/run runs it")]
 fn every_job_of_a_burst_finishes_once_although_dropscale_is_killed_and_prometheus_stops() {
     let mut site = Site::new();
     let jobs: Vec<String> = (0..JOBS).map(|job| job.to_string()).collect();

@@ -26,7 +26,8 @@ fn assert_none_failed(proxy: Proxy) {
 }
 
 #[test]
-#[ignore = "slow, and needs Linux and haproxy: .ci/run runs it"]
+#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
+#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
 fn a_release_loses_no_request_when_the_traffic_fills_its_new_droplets() {
     let (site, proxy) = start(5, 0.5);
     let set_load = |factor| site.api.world.with(|world| world.set_load_factor(factor));

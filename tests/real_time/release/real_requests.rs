@@ -38,7 +38,8 @@ fn run(fleet: &Fleet, arguments: &[&str], expected: i32, text: &str) {
 }
 
 #[test]
-#[ignore = "slow, and needs Linux, sshd and haproxy: .ci/run runs it"]
+#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+#[cfg_attr(all(has_sshd, has_haproxy), ignore = "slow: .ci/run runs it")]
 fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
     let (fleet, proxy) = start(2);
     run(
@@ -130,7 +131,8 @@ fn update_the_base_droplet(clones: u32, has_service: bool) {
 }
 
 #[test]
-#[ignore = "slow, and needs Linux, sshd and haproxy: .ci/run runs it"]
+#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+#[cfg_attr(all(has_sshd, has_haproxy), ignore = "slow: .ci/run runs it")]
 fn an_update_of_the_base_droplet_only_reaches_users_through_the_canary() {
     for (clones, has_service) in [(0, false), (0, true), (3, false), (3, true)] {
         update_the_base_droplet(clones, has_service);
