@@ -2,16 +2,20 @@
 
 use std::time::{Duration, Instant};
 
+/// How long a test waits for a condition. It only ends a test that has failed, so it is far longer
+/// than anything takes on a busy machine.
+pub const PATIENCE: Duration = Duration::from_secs(300);
+
 /// Lets a loop wait before it checks its condition again. A loop that spins would take the
 /// processor from what it waits for.
 pub fn pause() {
     std::thread::sleep(Duration::from_millis(5));
 }
 
-/// Waits until a condition holds, and fails after a minute.
+/// Waits until a condition holds, and fails after [`PATIENCE`].
 #[track_caller]
 pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     while !condition() {
         assert!(Instant::now() < deadline, "no {what}");
         pause();

@@ -118,7 +118,7 @@ fn an_alert_names_the_program() {
     fleet.api.world.with(|world| world.set_unhealthy(id, true));
     let (sender, alert) = mpsc::channel();
     thread::spawn(move || sender.send(fs::read_to_string(alerts).unwrap()));
-    let alert = alert.recv_timeout(Duration::from_secs(60)).unwrap();
+    let alert = alert.recv_timeout(poll::PATIENCE).unwrap();
     assert!(
         alert.contains("web002 fails") && alert.contains("Anomalies: web002: convert 95% CPU"),
         "{alert}"

@@ -7,6 +7,7 @@ use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
 use super::{in_terminal, program, quick, quick_config, run};
+use crate::poll;
 use crate::simulated_api::Api;
 
 const HOLD: &str = "dropscale-series:";
@@ -122,7 +123,7 @@ fn a_kill_between_the_steps_of_replace_leaves_both_clones_serving() {
     let mut command =
         program(home.path(), &api.url, &["--config", &path, "replace", "web001", "-y"]);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    unlocked.recv_timeout(std::time::Duration::from_secs(60)).unwrap();
+    unlocked.recv_timeout(poll::PATIENCE).unwrap();
     child.kill().unwrap();
     child.wait().unwrap();
     api.world.with(|world| world.inject(|_| ApiFault::None));

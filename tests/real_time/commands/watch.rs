@@ -1,14 +1,15 @@
 //! `auto --watch` until it is stopped, and signals during operations.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
 use dropscale::simulator::{ApiError, ApiFault};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::{never_boots, program, quick_config, run, terminate, watch};
+use crate::cloud::server::{Reply, Server};
 use crate::poll;
 use crate::simulated_api::Api;
 
@@ -158,18 +159,17 @@ fn watching_retries_after_any_error_and_reports_it_once() {
 
 #[test]
 fn a_signal_stops_watching_at_once_while_the_api_does_not_answer() {
-    let server = Api::new(1, 0.25);
-    server.world.with(|world| world.inject(|_| ApiFault::Hangs));
+    let server = Server::start(|_, _| Reply::Hang);
     let home = tempfile::tempdir().unwrap();
-    let mut child = program(home.path(), &server.url, &["auto", "--watch"]).spawn().unwrap();
-    while server.requests().is_empty() {
-        poll::pause();
-    }
-    let signalled_at = Instant::now();
+    let mut child = program(home.path(), &server.address, &["auto", "--watch"]).spawn().unwrap();
+    poll::until("request", || !server.lines().is_empty());
     terminate(&child);
-    let (code, time) = (child.wait().unwrap().code(), signalled_at.elapsed());
-    // A request without a response times out after 20 seconds.
-    assert!(code == Some(0) && time < Duration::from_secs(8), "{code:?} after {time:?}");
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+
+    // If it had waited for a request to time out, it would have repeated that request.
+    let requests = server.lines();
+    let different: BTreeSet<&String> = requests.iter().collect();
+    assert_eq!(different.len(), requests.len(), "{requests:#?}");
 }
 
 #[test]

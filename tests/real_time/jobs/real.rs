@@ -14,10 +14,10 @@ use tempfile::TempDir;
 
 use super::commands::{QUICK, program};
 use super::configuration;
+use crate::poll;
 use crate::simulated_api::Api;
 
 const JOBS: usize = 16;
-const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Takes one job after another. A job ends when the test opens its gate.
 const WORKER: &str = r#"
@@ -126,10 +126,7 @@ impl Site {
             prometheus_port,
             home,
         };
-        let deadline = Instant::now() + TIMEOUT;
-        while site.redis("ping") != "PONG" {
-            assert!(Instant::now() < deadline, "Redis did not start");
-        }
+        poll::until("answer from Redis", || site.redis("ping") == "PONG");
         site
     }
 
@@ -175,7 +172,7 @@ impl Site {
     }
 
     fn wait_for(&mut self, what: &str, condition: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + poll::PATIENCE;
         while !condition(self) {
             assert!(
                 Instant::now() < deadline,

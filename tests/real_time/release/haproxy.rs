@@ -91,8 +91,8 @@ impl Proxy {
             (0..SERVERS).map(|position| shared.serve(position)).collect();
         let mut config = format!(
             "global\nmaxconn 100\nstats socket {}/admin level admin\nlisten web\nmode http\nbind \
-             fd@0\nbalance roundrobin\nretries 0\ntimeout connect 10s\ntimeout client \
-             10s\ntimeout server 10s\n",
+             fd@0\nbalance roundrobin\nretries 0\ntimeout connect 5m\ntimeout client \
+             5m\ntimeout server 5m\n",
             folder.display()
         );
         for (position, address) in servers.iter().enumerate() {

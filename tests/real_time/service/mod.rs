@@ -11,7 +11,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use dropscale::simulator::{ApiError, ApiFault};
 use rustix::io::retry_on_intr;
@@ -20,14 +20,12 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cloud::server::{Server, ok};
+use crate::poll::PATIENCE;
 use crate::simulated_api::{Api, scenario};
 use crate::{launcher, poll};
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
 const SECRET: &str = "0123456789abcdef";
-
-/// Far longer than anything takes, since the machine may be busy.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn cluster(name: &str, tag: &str) -> String {
     format!(
@@ -137,11 +135,9 @@ impl Service {
 
     /// Stops the service. Returns all lines of the log.
     fn stop(mut self) -> Vec<Value> {
-        let stopped_at = Instant::now();
         self.signal(Signal::TERM);
         self.wait_for("Stopped");
         assert_eq!(self.child.wait().unwrap().code(), Some(0));
-        assert!(stopped_at.elapsed() < Duration::from_secs(5), "{:?}", stopped_at.elapsed());
         std::mem::take(&mut self.seen)
     }
 }

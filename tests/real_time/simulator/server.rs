@@ -8,6 +8,7 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::poll;
 use crate::simulated_api::{Api, ManualClock};
 
 /// The start of each simulation: Thu, 28 May 2026 20:26:40 GMT.
@@ -85,8 +86,7 @@ impl Server {
         );
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut bytes = Vec::new();
-        let read =
-            tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut bytes)).await;
+        let read = tokio::time::timeout(poll::PATIENCE, stream.read_to_end(&mut bytes)).await;
         if read.expect("an response in time").is_err() || bytes.is_empty() {
             return None;
         }

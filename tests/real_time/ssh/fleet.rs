@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use std::{fs, thread};
 
 use rustix::fs::{Mode, OFlags};
@@ -313,7 +313,7 @@ impl Running {
     /// Waits until it has printed a text.
     #[track_caller]
     pub fn expect(&mut self, text: &str) {
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + poll::PATIENCE;
         let mut is_found = self.seen.iter().any(|line| line.contains(text));
         while !is_found {
             let line = deadline

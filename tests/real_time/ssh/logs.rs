@@ -136,7 +136,7 @@ fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
         "logs",
         "-f",
         "--command",
-        "echo started; exec >~/pipe; sleep 20; echo survived",
+        "echo started; exec >~/pipe; sleep 120; echo survived",
     ]);
     logs.expect("started");
     let pipe = File::open(fleet.path("base/pipe")).unwrap();

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{Home, PLAIN, account, on_terminal};
 use crate::cloud::server::Asked;
+use crate::poll;
 use crate::rewritten_api::{forward, items, rewritten};
 use crate::simulated_api::{Api, SkippingClock};
 
@@ -88,7 +89,7 @@ fn kill_after_order(api: &Api, home: &Home, requests: u64) -> String {
 
     let mut child =
         home.command(api, &SHOP).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    let path = executed.recv_timeout(Duration::from_secs(120));
+    let path = executed.recv_timeout(poll::PATIENCE);
     child.kill().unwrap();
     child.wait().unwrap();
     api.world.with(World::clear_injection);

@@ -14,9 +14,7 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use vt100::MouseProtocolMode;
 
-/// How long a test waits for a condition. It normally takes milliseconds, but the night of the demo
-/// takes long on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(120);
+use crate::poll::PATIENCE;
 
 /// The sequences around each frame.
 pub const BEGIN: &str = "\x1b[?2026h";
@@ -170,7 +168,7 @@ impl Pty {
 
     /// Waits for a condition.
     pub fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&mut Self) -> bool) {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + PATIENCE;
         while !condition(self) {
             assert!(
                 Instant::now() < deadline,
