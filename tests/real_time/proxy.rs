@@ -1,17 +1,12 @@
 //! Failed connections name the proxy, and never its password.
 
 use std::fs;
-use std::net::TcpListener;
 
-use crate::cloud::server::Server;
+use crate::cloud::server::{Server, closed_port};
 use crate::commands::program;
 use crate::simulated_api::Api;
 
 const API: &str = "https://api.invalid";
-
-fn closed_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
 
 /// Returns the error of a command that cannot reach the API.
 fn error(api: &str, variables: &[(&str, &str)]) -> String {

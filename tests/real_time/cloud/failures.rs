@@ -9,7 +9,7 @@ use dropscale::cluster::DropletId;
 use serde_json::json;
 
 use super::calls::{call, droplet, new_droplet};
-use super::server::{Asked, Reply, Server, TOKEN, ok, options, with_headers};
+use super::server::{Asked, Reply, Server, TOKEN, closed_port, ok, options, with_headers};
 
 #[tokio::test]
 async fn a_create_request_without_a_response_is_not_repeated() {
@@ -123,8 +123,8 @@ async fn a_hanging_server_causes_a_timeout() {
 
 #[tokio::test]
 async fn a_refused_connection_is_reported() {
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let client = Client::new(options(&format!("http://{port}"))).unwrap();
+    let port = closed_port();
+    let client = Client::new(options(&format!("http://127.0.0.1:{port}"))).unwrap();
     let error = client.account().await.unwrap_err();
     assert_eq!((error.kind.clone(), error.status), (CloudErrorKind::Unreachable, None));
     assert!(error.message.contains("refused"), "{error}");

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use dropscale::cloud::digitalocean::{ApiUrl, Client, ClientOptions, RetryPolicy};
@@ -80,6 +80,18 @@ impl Server {
     pub fn client(&self) -> Client {
         Client::new(self.options()).unwrap()
     }
+}
+
+/// Returns a local port that refuses connections. It is the client's end of an open connection, so
+/// that the server of another test cannot get it.
+pub fn closed_port() -> u16 {
+    static CONNECTION: LazyLock<(TcpListener, TcpStream)> = LazyLock::new(|| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        (listener, client)
+    });
+    let (_, client) = &*CONNECTION;
+    client.local_addr().unwrap().port()
 }
 
 pub const TOKEN: &str = "dop_v1_5ecre75ecre75ecre7";

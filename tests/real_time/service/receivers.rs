@@ -1,11 +1,10 @@
 //! What receivers of notifications get, tried with `doctor --notify`.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-use crate::cloud::server::{Server, with_headers};
+use crate::cloud::server::{Server, closed_port, with_headers};
 use crate::commands::program;
 use crate::poll;
 use crate::simulated_api::Api;
@@ -39,7 +38,7 @@ fn a_command_can_print_in_the_background_after_dropscale_has_exited() {
 fn requests_name_the_program_and_errors_their_cause() {
     let home = tempfile::tempdir().unwrap();
     let busy = Server::start(|_, _| with_headers(429, "retry-after: 90\r\n", b""));
-    let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed = format!("127.0.0.1:{}", closed_port());
     let proxy = Server::always(407, "");
     let receivers = format!(
         "{{ slack = '{}/hook-secret' }}, {{ webhook = 'https://{closed}/hook-secret' }}, {{ webhook = 'https://alerts.invalid/hook-secret' }}",
