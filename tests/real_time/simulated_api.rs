@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 pub use crate::common::{changes, scenario};
-use crate::request_log;
+use crate::{poll, request_log};
 
 /// A clock that only moves when a test advances it.
 #[derive(Debug)]
@@ -60,6 +60,10 @@ impl Clock for SkippingClock {
     }
 }
 
+/// The time of a boot or a snapshot that only ends when the test skips it. It is shorter than
+/// `metrics_silent`, which counts from the start of a creation.
+pub const SKIPPED_TIME: Duration = Duration::from_secs(300);
+
 /// A simulated account and its API, which runs until this is dropped.
 pub struct Api {
     pub url: String,
@@ -76,6 +80,20 @@ impl Api {
     /// Serves the account of a scenario.
     pub fn of(scenario: &Scenario) -> Self {
         Self::serve(SharedWorld::new(scenario, 1, Arc::new(SystemClock)).unwrap())
+    }
+
+    /// Serves an account whose clock is late, until the test skips [`SKIPPED_TIME`].
+    pub fn with_late_clock(scenario: &Scenario) -> (Self, Arc<SkippingClock>) {
+        let clock = SkippingClock::late_by(SKIPPED_TIME);
+        (Self::serve(SharedWorld::new(scenario, 1, clock.clone()).unwrap()), clock)
+    }
+
+    /// Like [`Self::new`], but the creation of a droplet takes [`SKIPPED_TIME`].
+    pub fn with_slow_creation(clones: u32, load: f64) -> (Self, Arc<SkippingClock>) {
+        let mut scenario = scenario(clones, load);
+        scenario.boot.time = SKIPPED_TIME;
+        scenario.boot.jitter = 0.0;
+        Self::with_late_clock(&scenario)
     }
 
     /// Serves an account and records all requests.
@@ -139,6 +157,13 @@ impl Api {
         self.world.with(|world| {
             world.log().iter().map(|call| format!("{} {}", call.method, call.path)).collect()
         })
+    }
+
+    /// Waits until the program has released its lock, and only waits for the creation of a clone.
+    pub fn wait_for_handover(&self, clone: &str) {
+        poll::until("new clone", || self.droplets().iter().any(|name| name == clone));
+        poll::until("handover", || !self.tags(clone, "dropscale:adding:").is_empty());
+        poll::until("end of the lock", || self.tags("base", "dropscale:claim:").is_empty());
     }
 
     /// Returns true if no request tried to change anything.

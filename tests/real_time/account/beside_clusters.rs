@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::simulator::{Scenario, SharedWorld};
+use jiff::Timestamp;
 use serde_json::json;
 
 use crate::release::site::{NAMES, Site};
 use crate::rewritten_api::{items, rewritten};
-use crate::simulated_api::{Api, ManualClock, SkippingClock, scenario};
+use crate::simulated_api::{Api, ManualClock, scenario};
 
 const SHOP: &str = "[clusters.shop]\ntag = 'shop'\nbase_droplet = '3164001'\nsnapshot = \
                     'shop-snapshot'\nclone_prefix = 'shop'\nload_balancer = 'shop-lb'\n";
@@ -84,7 +85,7 @@ fn an_earlier_month_comes_from_its_invoice() {
 
 #[test]
 fn looking_again_and_again_leaves_requests_for_a_login() {
-    let clock = SkippingClock::late_by(Duration::from_secs(70));
+    let clock = ManualClock::starting_at(Timestamp::now().as_second());
     let site = account(clock.clone());
     let has_metrics = || {
         let ended = site.run("status", 0);
@@ -97,7 +98,7 @@ fn looking_again_and_again_leaves_requests_for_a_login() {
         !site.run("ssh db --dry-run", 0).text.contains("Waiting")
             && site.api.requests().len() < 200
     );
-    clock.skip(Duration::from_secs(70));
+    clock.advance(Duration::from_secs(70));
     assert!(has_metrics() && site.home.path().read_dir().unwrap().next().is_none());
 }
 

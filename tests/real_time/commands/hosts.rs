@@ -2,16 +2,14 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use std::time::Duration;
 
 use dropscale::cluster::{Lock, Nonce};
-use dropscale::simulator::SharedWorld;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::program;
 use crate::launcher;
-use crate::simulated_api::{Api, SkippingClock, scenario};
+use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
 use crate::ssh::fleet::Running;
 
 fn hosts(api: &Api, arguments: &[&str]) -> (i32, String, String) {
@@ -107,13 +105,8 @@ fn it_waits_for_a_clone_that_is_being_added() {
 #[test]
 fn it_waits_through_a_slow_creation_as_long_as_something_continues() {
     for is_continued in [true, false] {
-        let (mut slow, clock, home) = (
-            scenario(0, 0.1),
-            SkippingClock::late_by(Duration::ZERO),
-            tempfile::tempdir().unwrap(),
-        );
-        (slow.boot.time, slow.boot.jitter) = (Duration::from_secs(20), 0.0);
-        let api = Api::serve(SharedWorld::new(&slow, 1, clock.clone()).unwrap());
+        let (api, clock) = Api::with_slow_creation(0, 0.1);
+        let home = tempfile::tempdir().unwrap();
         let timing = "{ poll = '1s', boot = '1s', lock_settle = '10ms', step_poll = '50ms', \
                       metrics_step = '1s' }";
         std::fs::write(
@@ -131,7 +124,7 @@ fn it_waits_through_a_slow_creation_as_long_as_something_continues() {
         let mut waiting = spawn(&["hosts", "--wait"]);
         waiting.expect("Waiting for DigitalOcean to create web001");
         let _up = is_continued.then_some(up);
-        clock.skip(Duration::from_secs(20));
+        clock.skip(SKIPPED_TIME);
         let code = waiting.child.wait().unwrap().code().unwrap();
         let output = waiting.stop();
         assert_eq!(

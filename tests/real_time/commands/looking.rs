@@ -13,7 +13,7 @@ fn ten_droplets(settings: &str) -> Site {
     let mut account = scenario(9, 0.4);
     account.metrics.step = Duration::from_secs(120);
     account.history = Duration::from_secs(1200);
-    let site = Site::unconfigured(account);
+    let site = Site::at_one_moment(&account);
     site.configure(&format!(
         "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = \
          'web'\nload_balancer = 'lb'\nmax = 20\n{settings}\n"
@@ -30,7 +30,6 @@ fn ten_looks_at_ten_droplets_fit_into_a_minute() {
     for settings in ["", "target.cpu = 60", "target.cpu = 60\nforecast = 'full'"] {
         let site = ten_droplets(settings);
         let requests: Vec<u64> = (0..10).map(|_| sent(&site.run("status", 0).document)).collect();
-        // This also holds if the API gets new samples in between.
         assert!(requests.iter().sum::<u64>() < MINUTE_LIMIT, "{settings}: {requests:?}");
     }
 }
@@ -38,13 +37,8 @@ fn ten_looks_at_ten_droplets_fit_into_a_minute() {
 #[test]
 fn a_cached_status_decides_alike_and_a_change_reads_again() {
     let site = ten_droplets("target.cpu = 60");
-    let mut fresh = site.run("status", 0).document;
-    let mut cached = site.run("status", 0).document;
-    if sent(&cached) > 10 {
-        // The API has new samples, which happens once in two minutes.
-        fresh = cached;
-        cached = site.run("status", 0).document;
-    }
+    let fresh = site.run("status", 0).document;
+    let cached = site.run("status", 0).document;
     assert!(sent(&cached) <= 10, "{cached}");
     assert_eq!(cached["recommendation"], fresh["recommendation"]);
 

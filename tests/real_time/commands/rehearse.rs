@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::commands::report::{seen, with_result};
 use crate::commands::{program, quick_config};
 use crate::poll;
-use crate::simulated_api::{Api, scenario};
+use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
 
 /// A configuration for an account that has a sample each second.
 fn config(home: &Path, boot: &str) -> String {
@@ -77,13 +77,29 @@ fn assert_restored(api: &Api, context: &str) {
     assert_eq!(tags.iter().filter(is_left).collect::<Vec<_>>(), Vec::<&String>::new(), "{context}");
 }
 
+/// Lets this many reads miss a new droplet. The program pauses between them, so that takes time
+/// however late it starts to read.
+fn hide_new_droplet(api: &Api, mut reads: u32) {
+    api.world.with(|world| {
+        let newest = world.droplets().map(|droplet| droplet.id).max();
+        world.inject(move |call| {
+            let id = call.path.strip_prefix("/v2/droplets/").and_then(|id| id.parse().ok());
+            if reads == 0 || id <= newest {
+                return ApiFault::None;
+            }
+            reads -= 1;
+            ApiFault::Error(ApiError::not_found())
+        });
+    });
+}
+
 #[test]
 fn a_clone_is_added_and_removed_and_each_step_is_measured() {
     let mut scenario = scenario(1, 0.25);
     scenario.boot.time = Duration::from_secs(2);
     scenario.boot.shutdown = Duration::from_secs(1);
-    scenario.consistency.droplet_found_after = Duration::from_secs(1);
     let api = Api::of(&scenario);
+    hide_new_droplet(&api, 8);
     let ids = [api.id("base"), api.id("web001")];
     let (code, out, err) = rehearse(&api, "5m", &["--yes"]);
     let (report, steps) = report(&out);
@@ -189,13 +205,16 @@ fn a_clone_that_does_not_boot_is_removed_and_reported_without_its_name() {
 
 #[test]
 fn a_slow_creation_is_waited_for() {
-    let mut scenario = scenario(1, 0.25);
-    scenario.boot.time = Duration::from_secs(4);
-    let api = Api::of(&scenario);
-    let (code, out, err) = rehearse(&api, "1s", &["--yes"]);
+    let (api, clock) = Api::with_slow_creation(1, 0.25);
+    let (code, out, err) = std::thread::scope(|scope| {
+        let rehearsal = scope.spawn(|| rehearse(&api, "1s", &["--yes"]));
+        api.wait_for_handover("web002");
+        clock.skip(SKIPPED_TIME);
+        rehearsal.join().unwrap()
+    });
     let (_, steps) = report(&out);
     assert!(
-        code == 0 && steps.iter().any(|(step, seconds)| step == "restore" && *seconds >= 3.0),
+        code == 0 && steps.iter().any(|(step, seconds)| step == "restore" && *seconds >= 299.0),
         "{out} {err}"
     );
     assert!(err.contains("still being created"), "{err}");
@@ -222,11 +241,9 @@ fn only_the_new_clone_is_removed_even_if_that_fails_at_first() {
 
 #[test]
 fn after_a_signal_it_names_the_command_that_removes_the_clone() {
-    let mut slow: Scenario = scenario(1, 0.25);
-    slow.boot.time = Duration::from_secs(3);
-    let api = Api::of(&slow);
+    let (api, clock) = Api::with_slow_creation(1, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let config = config(home.path(), "1m");
+    let config = config(home.path(), "10m");
     let arguments = ["doctor", "--rehearse", "--yes", "--config", &config];
     let mut command = program(home.path(), &api.url, &arguments);
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -243,6 +260,7 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
         "To remove the clone web002 after that, run `dropscale down {id} --config {config}`"
     );
     assert!(err.contains(&remove), "{err}");
+    clock.skip(SKIPPED_TIME);
     let removal = program(home.path(), &api.url, &["down", &id, "--yes", "--config", &config])
         .output()
         .unwrap();

@@ -3,13 +3,12 @@
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use dropscale::simulator::World;
 use serde_json::{Value, json};
 
 use super::{keys, never_boots, program, quick, quick_config, run, up_with_check};
-use crate::simulated_api::{Api, scenario};
+use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
 
 #[test]
 fn up_adds_a_clone_and_down_removes_it() {
@@ -175,16 +174,13 @@ fn a_clone_that_does_not_boot_is_deleted_with_exit_code_1() {
 
 #[test]
 fn up_waits_for_a_slow_creation_without_the_lock() {
-    let mut scenario = scenario(1, 0.25);
-    scenario.boot.time = Duration::from_secs(6);
-    let cloud = Api::of(&scenario);
+    let (cloud, clock) = Api::with_slow_creation(1, 0.25);
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "1s");
     let mut command = program(home.path(), &cloud.url, &["up", "--yes", "--config", &path]);
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    while cloud.droplets().len() < 3 || cloud.tags("web002", "dropscale:adding:").is_empty() {
-        assert_eq!(child.try_wait().unwrap(), None);
-    }
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    cloud.wait_for_handover("web002");
+    clock.skip(SKIPPED_TIME);
     let output = child.wait_with_output().unwrap();
     let document: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(

@@ -2,20 +2,16 @@
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStderr, Command, Stdio};
-use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::sync::mpsc;
 
 use dropscale::cluster::{Nonce, OperationTag};
-use dropscale::simulator::{ApiError, ApiFault, SharedWorld, World};
+use dropscale::simulator::{ApiError, ApiFault, World};
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{program, quick_config, terminate};
 use crate::jobs;
-use crate::simulated_api::{Api, SkippingClock, scenario};
-
-/// Shorter than `metrics_silent`, which counts from the start of the creation.
-const CREATION_TIME: Duration = Duration::from_secs(300);
+use crate::simulated_api::{Api, SKIPPED_TIME};
 
 /// A running command.
 struct Waiting {
@@ -46,12 +42,6 @@ impl Waiting {
     }
 }
 
-fn slow_account() -> (Api, Arc<SkippingClock>) {
-    let (mut scenario, clock) = (scenario(1, 0.25), SkippingClock::late_by(CREATION_TIME));
-    (scenario.boot.time, scenario.boot.jitter) = (CREATION_TIME, 0.0);
-    (Api::serve(SharedWorld::new(&scenario, 1, clock.clone()).unwrap()), clock)
-}
-
 fn answer_with(api: &Api, status: u16) {
     api.world.with(|world| world.inject(move |_| ApiFault::Error(ApiError::new(status, "no"))));
 }
@@ -70,7 +60,7 @@ fn assert_reports_api_errors(mut waiting: Waiting, api: &Api) {
 
 #[test]
 fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
-    let ((api, clock), home) = (slow_account(), tempfile::tempdir().unwrap());
+    let ((api, clock), home) = (Api::with_slow_creation(1, 0.25), tempfile::tempdir().unwrap());
     let config = quick_config(home.path(), "1s");
     let command = |arguments: &[&str]| {
         program(home.path(), &api.url, &[arguments, &["--config", &config]].concat())
@@ -86,7 +76,7 @@ fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
     let found = String::from_utf8(command(&["doctor"]).output().unwrap().stdout).unwrap();
     assert!(found.contains("web002 is being created"), "{found}");
     let doctor = Waiting::start(command(&["doctor", "--fix", "--yes"]));
-    clock.skip(CREATION_TIME);
+    clock.skip(SKIPPED_TIME);
     let (code, report) = doctor.finish();
     assert_eq!((code, report["operation"]["kind"].as_str()), (0, Some("recover")), "{report}");
     assert_eq!(api.members(), ["base", "web001", "web002"]);
@@ -94,7 +84,7 @@ fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
 
 #[test]
 fn api_errors_are_reported_while_a_clone_is_created() {
-    let ((api, _), home) = (slow_account(), tempfile::tempdir().unwrap());
+    let ((api, _), home) = (Api::with_slow_creation(1, 0.25), tempfile::tempdir().unwrap());
     let config = quick_config(home.path(), "1s");
     let up = Waiting::start(program(home.path(), &api.url, &["up", "--yes", "--config", &config]));
     assert_reports_api_errors(up, &api);
@@ -102,7 +92,7 @@ fn api_errors_are_reported_while_a_clone_is_created() {
 
 #[test]
 fn a_tag_of_a_newer_version_ends_the_wait() {
-    let ((api, _), home) = (slow_account(), tempfile::tempdir().unwrap());
+    let ((api, _), home) = (Api::with_slow_creation(1, 0.25), tempfile::tempdir().unwrap());
     let config = quick_config(home.path(), "1s");
     let up = Waiting::start(program(home.path(), &api.url, &["up", "--yes", "--config", &config]));
     api.tag("base", "dropscale:newer:web");

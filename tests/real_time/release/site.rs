@@ -6,14 +6,15 @@ use std::path::Path;
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::Duration;
 
-use dropscale::simulator::{Flaw, Scenario};
+use dropscale::simulator::{Flaw, Scenario, SharedWorld};
+use jiff::Timestamp;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
 pub use crate::common::NAMES;
 use crate::launcher;
-use crate::simulated_api::{Api, scenario};
+use crate::simulated_api::{Api, ManualClock, scenario};
 
 /// Makes a release of one clone take seconds.
 pub const TIMING: &str = "\n[clusters.web.timing]\npoll = '1s'\nmetrics_step = '1s'\nlock_settle \
@@ -49,17 +50,28 @@ impl Site {
     }
 
     pub fn of(scenario: Scenario, settings: &str) -> Self {
-        let site = Self::unconfigured(scenario);
-        site.configure(&format!("{NAMES}{settings}{TIMING}"));
+        Self::unconfigured(scenario).with_cluster(settings)
+    }
+
+    /// Configures the cluster, and adds the snapshots `a` and `b`.
+    pub fn with_cluster(self, settings: &str) -> Self {
+        self.configure(&format!("{NAMES}{settings}{TIMING}"));
         for name in ["a", "b"] {
-            site.api.world.with(|world| world.add_snapshot(name, Flaw::None));
+            self.api.world.with(|world| world.add_snapshot(name, Flaw::None));
         }
-        site
+        self
     }
 
     pub fn unconfigured(mut scenario: Scenario) -> Self {
         scenario.load_balancer.starts_in = Duration::ZERO;
         Self { api: Api::of(&scenario), home: tempfile::tempdir().unwrap() }
+    }
+
+    /// An account whose clock stands still, so that it gets no new samples.
+    pub fn at_one_moment(scenario: &Scenario) -> Self {
+        let clock = ManualClock::starting_at(Timestamp::now().as_second());
+        let api = Api::serve(SharedWorld::new(scenario, 1, clock).unwrap());
+        Self { api, home: tempfile::tempdir().unwrap() }
     }
 
     /// Appends to the configuration.

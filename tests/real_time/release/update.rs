@@ -1,5 +1,6 @@
 //! What the commands say and do around the snapshot of an updated base droplet.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::simulator::{ApiError, ApiFault, Flaw, Traffic};
@@ -9,7 +10,7 @@ use serde_json::json;
 use super::site::{NAMES, Site, TIMING};
 use crate::poll;
 use crate::rewritten_api::rewritten;
-use crate::simulated_api::scenario;
+use crate::simulated_api::{Api, SKIPPED_TIME, SkippingClock, scenario};
 use crate::tui::terminal::pty::Pty;
 
 impl Site {
@@ -17,6 +18,21 @@ impl Site {
         let mut account = scenario(1, 0.4);
         account.snapshot.time = Duration::from_secs(seconds);
         Self::of(account, "")
+    }
+
+    /// A cluster whose snapshots take [`SKIPPED_TIME`].
+    fn with_slow_snapshot(settings: &str) -> (Self, Arc<SkippingClock>) {
+        let mut account = scenario(1, 0.4);
+        account.snapshot.time = SKIPPED_TIME;
+        let (api, clock) = Api::with_late_clock(&account);
+        let site = Self { api, home: tempfile::tempdir().unwrap() };
+        (site.with_cluster(settings), clock)
+    }
+
+    /// Waits until the program asks whether its snapshot is ready.
+    fn wait_for_snapshot_poll(&self) {
+        let start = format!("GET /v2/droplets/{}/actions/", self.api.id("base"));
+        poll::until("snapshot", || self.api.requests().iter().any(|it| it.starts_with(&start)));
     }
 
     fn tags_starting_with(&self, start: &str) -> Vec<String> {
@@ -66,10 +82,13 @@ fn errors_during_the_snapshot_are_reported_with_the_command_that_ends_them() {
 
 #[test]
 fn the_snapshot_of_a_killed_command_is_ours_if_its_request_was_recorded() {
-    let site = Site::with_snapshot_time(2);
+    let (site, clock) = Site::with_slow_snapshot("");
     let mut deploy = site.start("deploy --yes");
     deploy.wait_for("Taking a snapshot");
+    site.wait_for_snapshot_poll();
     kill_process(Pid::from_child(&deploy.child), Signal::KILL).unwrap();
+    deploy.end();
+    clock.skip(SKIPPED_TIME);
     poll::until("the snapshot", || site.newest_snapshot().1.starts_with("web-20"));
     let (id, name) = site.newest_snapshot();
 
@@ -81,14 +100,12 @@ fn the_snapshot_of_a_killed_command_is_ours_if_its_request_was_recorded() {
 
 #[test]
 fn a_release_that_loses_its_place_during_the_snapshot_continues_with_that_snapshot() {
-    let mut account = scenario(1, 0.4);
-    account.snapshot.time = Duration::from_secs(3);
-    let site = Site::of(account, "max = 3\n");
+    let (site, clock) = Site::with_slow_snapshot("max = 3\n");
     let mut terminal = Pty::run(site.command("deploy --yes").env("LANG", "C.UTF-8"), (250, 40));
     terminal.expect("Taking a snapshot");
-    terminal.signal(Signal::STOP);
+    site.wait_for_snapshot_poll();
     site.run("up --yes", 0);
-    terminal.signal(Signal::CONT);
+    clock.skip(SKIPPED_TIME);
 
     assert_eq!(terminal.wait_for_end(), 3);
     terminal.drain();
