@@ -52,7 +52,7 @@ fn commands_wait_for_the_next_minute_and_say_so() {
     }
 
     let mut site = Site::new(1, "");
-    let _proxy = limit_first_request(&mut site, 3);
+    let _proxy = limit_first_request(&mut site, 10);
     let ended = site.run("up --yes", 0);
     assert_eq!(ended.text.matches("requests are used up").count(), 1, "{}", ended.text);
     assert_eq!(site.api.droplets().len(), 3);

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::calls::{call, droplet, new_droplet};
 use super::server::{Asked, Reply, Server, TOKEN, closed_port, ok, options, with_headers};
+use crate::poll;
 
 #[tokio::test]
 async fn a_create_request_without_a_response_is_not_repeated() {
@@ -110,6 +111,8 @@ async fn a_hanging_server_causes_a_timeout() {
         let client = Client::new(options).unwrap();
         let error = client.account().await.unwrap_err();
         assert_eq!(error.kind, CloudErrorKind::Unreachable, "{error}");
+        // The server may read a request after the client has given up.
+        poll::until("second request", || server.lines().len() >= 2);
         assert_eq!(server.lines().len(), 2);
         let error = client.create_droplet(&new_droplet()).await.unwrap_err();
         assert!(
@@ -117,6 +120,7 @@ async fn a_hanging_server_causes_a_timeout() {
                 && error.to_string().starts_with("Cannot reach DigitalOcean: "),
             "{error}"
         );
+        poll::until("third request", || server.lines().len() >= 3);
         assert_eq!(server.lines().len(), 3);
     }
 }

@@ -1,6 +1,6 @@
 //! Rate limits, the server's clock, and concurrent requests.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dropscale::cloud::{Cloud, CloudErrorKind};
 
@@ -13,6 +13,8 @@ async fn a_long_pause_is_an_error_and_no_requests_are_sent_during_it() {
         with_headers(429, "retry-after: 100\r\n", br#"{"id":"too_many_requests"}"#)
     });
     let client = server.client();
+    let started_at = Instant::now();
+    let at_least_left = || 99_u64.saturating_sub(started_at.elapsed().as_secs());
     let error = client.account().await.unwrap_err();
     assert_eq!(
         error.kind,
@@ -21,14 +23,15 @@ async fn a_long_pause_is_an_error_and_no_requests_are_sent_during_it() {
     let clone = client.clone();
     let error = clone.create_droplet(&new_droplet()).await.unwrap_err();
     assert!(
-        matches!(error.kind, CloudErrorKind::RateLimited { retry_after: Some(wait) } if wait.as_secs() >= 98),
+        matches!(error.kind, CloudErrorKind::RateLimited { retry_after: Some(wait) } if wait.as_secs() >= at_least_left()),
         "{error}"
     );
     assert_eq!(error.status, None);
     assert_eq!(server.lines().len(), 1, "clones share the rate limits");
     let usage = client.usage();
-    let pause = usage.paused_until.unwrap().duration_since(client.clock().now()).as_secs();
-    assert!((98..=100).contains(&pause), "{pause}");
+    let pause =
+        usage.paused_until.unwrap().duration_since(client.clock().now()).unsigned_abs().as_secs();
+    assert!((at_least_left()..=100).contains(&pause), "{pause}");
     assert_eq!(usage.hour_left, 4999, "the minute's limit does not change the hour's");
 }
 

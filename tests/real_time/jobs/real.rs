@@ -10,6 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::Value;
 use tempfile::TempDir;
 
 use super::commands::{QUICK, program};
@@ -220,15 +221,19 @@ fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
     let _prometheus = site.start_prometheus();
     let status = |site: &Site| {
         let output = program(site.home.path(), &site.api, &["status"]).output().unwrap();
-        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()
     };
-    let backlog =
-        |site: &Site| status(site)["clusterMetrics"]["metrics"]["backlog"]["value"].as_f64();
-    site.wait_for("the sum of both exporters", |site| backlog(site) == Some(4.0));
+    let backlog = |status: &Value| status["clusterMetrics"]["metrics"]["backlog"]["value"].as_f64();
+    site.wait_for("the sum of both exporters", |site| backlog(&status(site)) == Some(4.0));
+
     fs::remove_file(link).unwrap();
-    site.wait_for("another value", |site| backlog(site) != Some(4.0));
-    assert_eq!(backlog(&site), None);
-    assert!(status(&site).to_string().contains("the result is empty"));
+    let mut last = Value::Null;
+    poll::until("other value", || {
+        last = status(&site);
+        backlog(&last) != Some(4.0)
+    });
+    assert_eq!(backlog(&last), None);
+    assert!(last.to_string().contains("the result is empty"), "{last}");
 }
 
 #[test]

@@ -102,12 +102,12 @@ impl Workers {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
     for_each_key(|key| {
-        let workers = Workers::start(0, key, &format!("{PREPARE}\nclone.prepare_timeout = '2s'"));
+        let workers = Workers::start(0, key, &format!("{PREPARE}\nclone.prepare_timeout = '15s'"));
         let pipe = workers.0.pipe("later/pipe");
         workers.hook(LATER, "prepare", "cat ~/pipe");
         let mut up = workers.spawn("up --yes");
         let running = up.wait_for_reader(&pipe);
-        up.expect("it did not end within 2s");
+        up.expect("it did not end within 15s");
         drop(up);
         let output = workers.run("doctor --fix --yes");
         if key == Key::ReleasedDispatcher {

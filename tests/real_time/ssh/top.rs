@@ -26,6 +26,11 @@ fn numbers(command: &str) -> Vec<f64> {
         .collect()
 }
 
+fn memory_percent() -> f64 {
+    let memory = numbers("free -k");
+    (1.0 - memory[5] / memory[0]) * 100.0
+}
+
 #[test]
 #[cfg_attr(
     not(all(has_sshd, has_awks)),
@@ -44,10 +49,14 @@ fn every_awk_finds_a_busy_loop_and_agrees_with_free_and_df() {
     let script = "while kill -0 $PPID; do :; done # secret";
     let mut busy =
         Command::new(spinner).args(["-c", script]).stderr(Stdio::null()).spawn().unwrap();
+    let memory_before = memory_percent();
     let (code, out, err) = fleet.run(&["top", "-o", "json"]);
+    let memory_after = memory_percent();
     busy.kill().and_then(|()| busy.wait()).unwrap();
     assert!(code == 0 && !out.contains("secret"), "{out}{err}");
-    let (memory, disk) = (numbers("free -k"), numbers("df -Pk /"));
+    // Other programs change the memory and the disk meanwhile.
+    let memory = memory_before.min(memory_after) - 5.0..memory_before.max(memory_after) + 5.0;
+    let disk = numbers("df -Pk /");
     assert_eq!(droplets(&out).len(), 3);
     for droplet in droplets(&out) {
         let program =
@@ -61,11 +70,8 @@ fn every_awk_finds_a_busy_loop_and_agrees_with_free_and_df() {
             droplet["cpu_percent"].as_f64() >= program["cpu_percent"].as_f64().map(|it| it / 2.0),
             "{droplet:#}"
         );
-        // Other tests change both meanwhile.
-        let is_near =
-            |key: &str, percent: f64| (droplet[key].as_f64().unwrap() - percent).abs() < 5.0;
         assert!(
-            is_near("memory_percent", (1.0 - memory[5] / memory[0]) * 100.0),
+            memory.contains(&droplet["memory_percent"].as_f64().unwrap()),
             "{droplet:#} {memory:?}"
         );
         let root = &droplet["disks"][0];
