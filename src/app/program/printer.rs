@@ -180,9 +180,9 @@ mod tests {
         {
             printer.print(stream, text.to_owned());
         }
-        printer.drain();
+        let before_last = written.iter().take_while(|(_, text)| text != "fine");
         let reports =
-            written.try_iter().filter(|(_, text)| text.starts_with("warning: skipped 1 message:"));
+            before_last.filter(|(_, text)| text.starts_with("warning: skipped 1 message:"));
         assert_eq!(reports.count(), 2);
         assert!(futures::FutureExt::now_or_never(printer.closed.notified()).is_none());
         printer.print(Stream::Out, "closed".to_owned());

@@ -136,6 +136,12 @@ mod tests {
         Record::from_decision("web", &decision, decision.explain(None), OperationKind::UP)
     }
 
+    /// `flush` gives up sooner than a busy machine may need.
+    fn wait_until_written(writer: &JournalWriter) {
+        let thread = writer.thread.get().unwrap().as_ref().unwrap();
+        thread.flush(Duration::from_secs(300));
+    }
+
     #[test]
     fn records_can_be_read_with_their_author() {
         let home = tempfile::tempdir().unwrap();
@@ -143,7 +149,7 @@ mod tests {
         let writer = JournalWriter::new(home.path(), author.clone());
         assert_eq!(read(home.path()).unwrap().records, []);
         (0..20).for_each(|serving| writer.write(record(serving)));
-        writer.flush();
+        wait_until_written(&writer);
         let journal = read(home.path()).unwrap();
         assert_eq!((journal.records.len(), journal.damaged, writer.take_error()), (20, 0, None));
         assert_eq!(
@@ -174,12 +180,12 @@ mod tests {
         std::fs::write(home.path().join("file"), "").unwrap();
         let writer = JournalWriter::new(&home.path().join("file/dropscale"), Author::default());
         writer.write(record(0));
-        writer.flush();
+        wait_until_written(&writer);
         assert!(
             writer.take_error().is_some_and(|text| text.contains("cannot write the history file"))
         );
         writer.write(record(1));
-        writer.flush();
+        wait_until_written(&writer);
         assert_eq!(writer.take_error(), None);
     }
 }

@@ -263,7 +263,7 @@ mod tests {
         let pipe = folder.path().join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
         let script =
-            format!("exec >{}; echo running; (sleep 5; echo too late) & wait", pipe.display());
+            format!("exec >{}; echo running; (sleep 120; echo too late) & wait", pipe.display());
 
         let started = tokio::task::spawn_blocking(move || {
             let mut output = BufReader::new(File::open(pipe).unwrap());

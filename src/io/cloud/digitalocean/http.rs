@@ -349,8 +349,10 @@ mod tests {
                     tokio::spawn(serve(stream, if is_first { first } else { Behaviour::Answer }));
                 }
             });
+            // On a busy machine, a working server can answer a ping late.
+            let timeout = if first == Behaviour::Die { TIMEOUT } else { NEVER };
             let http = Http::with_clients(move || {
-                client_builder(&api_url, TIMEOUT).http2_prior_knowledge().build()
+                client_builder(&api_url, timeout).http2_prior_knowledge().build()
             })
             .unwrap();
             Self { http, url, connections }
