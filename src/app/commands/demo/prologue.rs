@@ -82,17 +82,12 @@ impl Prologue {
         &self,
         scenario: &Scenario,
         seed: u64,
-        mut cluster: ClusterSetup,
+        cluster: ClusterSetup,
         recorder: Arc<Recorder>,
         signals: &mut Signals,
     ) -> Result<SharedWorld, Failure> {
         let end = SystemClock.now();
-        let start = self.start_before(end, scenario);
-        let clock = Arc::new(TokioClock::starting_at(start));
-        let scenario_start = if self.is_in_scenario { start } else { end };
-        let world = SharedWorld::before_start(scenario, seed, clock, scenario_start)?;
-        Arc::make_mut(&mut cluster.policy).replace_unhealthy_after =
-            Some(self.tick * self.replaced_after);
+        let world = self.create_world(scenario, seed, end)?;
 
         tokio::select! {
             () = self.serve(&world, cluster, Arc::clone(&recorder), end) => {}
@@ -107,6 +102,19 @@ impl Prologue {
         Ok(world.with_clock(Arc::new(SystemClock)))
     }
 
+    /// Returns the world at the start of the prologue, in virtual time.
+    fn create_world(
+        &self,
+        scenario: &Scenario,
+        seed: u64,
+        end: Timestamp,
+    ) -> Result<SharedWorld, Failure> {
+        let start = self.start_before(end, scenario);
+        let clock = Arc::new(TokioClock::starting_at(start));
+        let scenario_start = if self.is_in_scenario { start } else { end };
+        Ok(SharedWorld::before_start(scenario, seed, clock, scenario_start)?)
+    }
+
     /// The prologue starts with a metrics sample, so that it takes the same course at any time of
     /// day.
     fn start_before(&self, end: Timestamp, scenario: &Scenario) -> Timestamp {
@@ -119,10 +127,12 @@ impl Prologue {
     async fn serve(
         &self,
         world: &SharedWorld,
-        cluster: ClusterSetup,
+        mut cluster: ClusterSetup,
         recorder: Arc<Recorder>,
         end: Timestamp,
     ) {
+        Arc::make_mut(&mut cluster.policy).replace_unhealthy_after =
+            Some(self.tick * self.replaced_after);
         let hooks = Arc::new(DemoHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
         let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock()));
         let settings = recording_settings(&cluster);
@@ -198,5 +208,78 @@ impl Hooks for DemoHooks {
         let lines = FetchedFinalLogs { log, cloud_init: Vec::new(), problem: None };
         self.recorder.keep_final_logs(&spec.name, &clone, &FinalLogs::new(&clone, lines), None);
         async {}.boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crossterm::event::{Event, KeyCode};
+    use ratatui::Terminal;
+    use ratatui::backend::TestBackend;
+
+    use super::*;
+    use crate::app::commands::demo::{DEFAULT_SCENARIO, FAST_RANGE, cluster};
+    use crate::control::recording::{Playback, RecordedPeriod, find_incidents, read_live};
+    use crate::control::worker::ClusterState;
+    use crate::tui::{App, Options, RecordedPast, fixtures};
+
+    fn read_past(recorder: &Recorder, cluster: &ClusterState, now: Timestamp) -> RecordedPast {
+        let folder = recorder.state_folder();
+        let account = cluster.observation.as_ref().unwrap().account_id.as_deref();
+        let key = recorder.key(&cluster.spec.name, account);
+        let mut recording = RecordedPeriod::default();
+        recording.read(folder, key, [0, i64::MAX]).unwrap();
+
+        let replay = Playback::new(&recording, &cluster.history, "interface");
+        RecordedPast {
+            incidents: Arc::new(find_incidents(&recording, &replay, &cluster.policy, now)),
+            replay: Arc::new(replay),
+            live: Arc::new(read_live(&[folder.to_owned()], key, [0, i64::MAX])),
+            ..RecordedPast::default()
+        }
+    }
+
+    /// Returns the page of events of the default demo, if it opens at this time.
+    async fn draw_events(opens_at: Timestamp) -> String {
+        let scenario = Scenario::named(DEFAULT_SCENARIO).unwrap();
+        let cluster = cluster(&scenario).unwrap();
+        let recording = DemoRecording::new().unwrap();
+        let recorder = recording.recorder("service");
+        let world = SHOP.create_world(&scenario, 1, opens_at).unwrap();
+        SHOP.serve(&world, cluster.clone(), Arc::clone(&recorder), opens_at).await;
+        recorder.flush(MINUTE * 5);
+
+        let clock = Arc::clone(world.clock());
+        let cloud = Arc::new(SimulatedCloud::new(world, Arc::clone(&clock)));
+        let setup = Setup {
+            read_only: true,
+            range: FAST_RANGE,
+            focus: Some(0),
+            ..Setup::new(vec![cluster], random_nonces())
+        };
+        let interface = worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup);
+        sleep(Duration::from_secs(2)).await;
+        let state = Arc::clone(&interface.state.borrow());
+
+        let past = read_past(&recorder, &state.clusters[0], clock.now());
+        let mut app = App::new(state, Options { clock, range: FAST_RANGE, ..fixtures::options() });
+        app.set_past(past);
+        app.handle_event(&Event::Key(KeyCode::Char('e').into()));
+        let Ok(mut terminal) = Terminal::new(TestBackend::new(120, 36));
+        let Ok(_) = terminal.draw(|frame| app.draw(frame));
+        terminal.backend().to_string()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_default_demo_has_an_incident_with_lanes_and_log_lines() {
+        // The demo can open in any second between two samples.
+        for second in 0..3 {
+            let screen = draw_events(fixtures::now() + Duration::from_secs(second)).await;
+            for text in
+                ["convert ran away with the CPU on web001", "CPU of each droplet", "FINAL LOGS"]
+            {
+                assert!(screen.contains(text), "second {second} lacks {text:?}:\n{screen}");
+            }
+        }
     }
 }

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use tempfile::{NamedTempFile, TempPath};
+
 use super::pty::Pty;
 use crate::launcher;
 
@@ -18,6 +20,16 @@ limits = { hour = 0, minute = 0 }
 workload = { base = 20.0 }
 "#;
 
+/// Too much traffic for two droplets, and clones that are still booting when a test ends.
+const OVERLOADED: &str = r#"
+description = "a scale-up that lasts"
+history = "1m"
+boot = { time = "1h" }
+metrics = { step = "1s", lag = "0s" }
+limits = { hour = 0, minute = 0 }
+workload = { base = 160.0 }
+"#;
+
 fn demo(arguments: &[&str]) -> Command {
     // The demo needs no home folder.
     let mut command = launcher::dropscale(Path::new("/nonexistent"));
@@ -29,16 +41,23 @@ fn start_with(arguments: &[&str]) -> Pty {
     Pty::run(&mut demo(arguments), (120, 36))
 }
 
+/// Starts the default demo. Its traffic changes every few seconds, so a test can only expect what
+/// has happened before it opens.
 fn start() -> Pty {
     start_with(&[])
 }
 
+/// Starts the demo with a scenario file, which lasts as long as the returned path.
+fn start_scenario(scenario: &str, arguments: &[&str]) -> (Pty, TempPath) {
+    let file = NamedTempFile::with_suffix(".toml").unwrap().into_temp_path();
+    std::fs::write(&file, scenario).unwrap();
+    let pty = start_with(&[&["--scenario", file.to_str().unwrap()], arguments].concat());
+    (pty, file)
+}
+
 #[test]
 fn a_clone_is_added_and_removed() {
-    let folder = tempfile::tempdir().unwrap();
-    let scenario = folder.path().join("quick.toml");
-    std::fs::write(&scenario, QUICK).unwrap();
-    let mut pty = start_with(&["--scenario", scenario.to_str().unwrap()]);
+    let (mut pty, _scenario) = start_scenario(QUICK, &[]);
     pty.expect_drawn();
     pty.expect("web001");
     // Autoscaling could change the cluster before the confirmation, which then has to be read
@@ -65,12 +84,9 @@ fn a_clone_is_added_and_removed() {
 
 #[test]
 fn one_key_releases_a_working_version_and_another_a_broken_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let scenario = folder.path().join("quick.toml");
     let versions = "versions = [{ name = 'web-v3', flaw = 'dead' }, { name = 'web-v2' }]";
-    std::fs::write(&scenario, format!("{QUICK}{versions}")).unwrap();
     for (key, snapshot) in [("v", "web-v2"), ("V", "web-v3")] {
-        let mut pty = start_with(&["--scenario", scenario.to_str().unwrap()]);
+        let (mut pty, _scenario) = start_scenario(&format!("{QUICK}{versions}"), &[]);
         pty.expect("web001");
         pty.keys(key);
         pty.expect(&format!("Trying {snapshot}"));
@@ -79,7 +95,7 @@ fn one_key_releases_a_working_version_and_another_a_broken_one() {
 
 #[test]
 fn the_demo_scales_by_itself_and_quitting_reports_what_is_unfinished() {
-    let mut pty = start();
+    let (mut pty, _scenario) = start_scenario(OVERLOADED, &[]);
     pty.expect("web-base");
     pty.expect("booting");
     pty.keys("q");
@@ -88,31 +104,27 @@ fn the_demo_scales_by_itself_and_quitting_reports_what_is_unfinished() {
     pty.assert_restored();
 }
 
+/// A test in `prologue.rs` checks the whole page, in virtual time.
 #[test]
-fn the_default_demo_has_an_incident_with_lanes_and_log_lines() {
+fn the_default_demo_opens_with_the_recording_of_its_incident() {
     let mut pty = start();
     pty.expect("web-base");
-    pty.keys("e");
-    for text in ["convert ran away with the CPU on web001", "CPU of each droplet", "FINAL LOGS"] {
-        pty.expect(text);
-    }
+    pty.press("e");
+    // The filter finds the event however many have followed it.
+    pty.keys("/final logs\r");
+    pty.expect("The final logs of web001 were kept");
 }
 
 #[test]
 fn a_runaway_process_is_named_with_its_droplet() {
-    let mut pty = start();
-    pty.expect("web005");
+    // Five droplets at their target, so that autoscaling removes none.
+    let steady = QUICK.replace("base = 20.0", "base = 260.0") + "cluster.clones = 4";
+    let (mut pty, _scenario) = start_scenario(&steady, &[]);
+    pty.expect("web004");
     pty.keys("jjjX");
-    // The order of the rows depends on which clones the demo's past has replaced.
-    let mut name = None;
-    pty.wait_for("the droplet's name", |pty| {
-        let text = pty.text();
-        name =
-            text.split_once("Started a runaway process on ").map(|(_, rest)| rest[..6].to_owned());
-        name.as_ref().is_some_and(|name| name.ends_with(|c: char| c.is_ascii_digit()))
-    });
+    pty.expect("Started a runaway process on web003");
     pty.keys("p");
-    pty.expect(&format!("! {}  convert", name.unwrap()));
+    pty.expect("! web003  convert");
     pty.keys("X");
     pty.wait_for("the end of the process", |pty| !pty.text().contains("convert"));
 }
@@ -134,7 +146,7 @@ fn the_keys_of_a_configuration_are_used_and_shown() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("config.toml");
     std::fs::write(&file, OTHER_KEYS).unwrap();
-    let mut pty = start_with(&["--config", file.to_str().unwrap()]);
+    let (mut pty, _scenario) = start_scenario(QUICK, &["--config", file.to_str().unwrap()]);
     pty.expect_drawn();
     pty.expect("f2 scale up");
     pty.expect("web001");
@@ -167,7 +179,7 @@ fn the_plainest_terminal_gets_ascii_in_bold_and_reverse() {
 
 #[test]
 fn an_outage_is_reported_and_the_last_data_stays() {
-    let mut pty = start();
+    let (mut pty, _scenario) = start_scenario(QUICK, &[]);
     pty.expect_drawn();
     pty.expect("base");
     pty.keys("!r");
@@ -179,7 +191,7 @@ fn an_outage_is_reported_and_the_last_data_stays() {
 
 #[test]
 fn autoscaling_is_paused_from_the_palette_during_an_operation() {
-    let mut pty = start();
+    let (mut pty, _scenario) = start_scenario(OVERLOADED, &[]);
     pty.expect("booting");
     pty.keys(":pause 2h\r");
     pty.expect("Pause (y)");
