@@ -246,17 +246,17 @@ fn a_confirmed_command_runs_although_another_controller_has_finished_the_recover
 
 #[test]
 fn operations_of_the_interface_are_in_the_journal_and_in_the_log() {
-    let cloud = Cloud::new("2m");
+    let cloud = Cloud::new("20m");
     let log_file = cloud.home.path().join("dropscale.log");
     let mut pty = cloud.start_with(&["--log-file", log_file.to_str().unwrap()]);
     pty.expect("web001");
     // Far too much for two droplets.
     cloud.api.world.with(|world| world.scale_load(20.0));
-    for (key, then) in [("a", "web002 is serving"), ("u", "web003 is serving")] {
+    for (key, clone) in [("a", "web002"), ("u", "web003")] {
         pty.keys(key);
         pty.expect("Cancel");
         pty.keys("y");
-        pty.expect(then);
+        pty.expect_new_clone(clone);
     }
     pty.keys("q");
     pty.expect("Autoscaling stops");

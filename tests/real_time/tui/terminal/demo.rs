@@ -67,12 +67,7 @@ fn a_clone_is_added_and_removed() {
     pty.keys("u");
     pty.expect("Add (y)");
     pty.keys("y");
-    pty.expect("web002 is serving");
-    pty.wait_for("the refresh after the operation", |pty| {
-        let text = pty.text();
-        text.lines().any(|line| line.contains("web002") && line.contains("healthy"))
-            && !text.contains("Scaling up")
-    });
+    pty.expect_new_clone("web002");
     pty.keys("d");
     pty.expect("Deletes   web002");
     pty.keys("y");

@@ -161,6 +161,17 @@ impl Pty {
         self.wait_for(text, |pty| pty.text().contains(text));
     }
 
+    /// Waits for the end of a scale-up, and for the refresh after it. That refresh would change an
+    /// open dialog, which then ignores a confirmation for a second.
+    pub fn expect_new_clone(&mut self, name: &str) {
+        self.expect(&format!("{name} is serving"));
+        self.wait_for("the refresh after the operation", |pty| {
+            let text = pty.text();
+            let shows_steps = text.contains("✓ created");
+            !shows_steps && text.lines().any(|line| line.contains(name) && line.contains("healthy"))
+        });
+    }
+
     /// Waits for the first frame.
     pub fn expect_drawn(&mut self) {
         self.wait_for("the first frame", |pty| pty.is_fullscreen() && pty.count(END) > 0);
