@@ -48,7 +48,7 @@ fn everything_for_a_released_version_still_works() {
         let read =
             |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
         let needs_program =
-            ["1e8ab29", "3a12ce0", "ad08f45"].iter().any(|name| folder.ends_with(name));
+            ["1e8ab29", "3a12ce0", "ad08f45", "54dd567"].iter().any(|name| folder.ends_with(name));
         let reader = if needs_program { Reader::Program } else { Reader::Library };
         let mut found = check_settings(&read("config.example.toml"), &read("values.txt"), reader);
         found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
@@ -175,6 +175,11 @@ fn the_journal_of_ad08f45_is_read_whole() {
     assert_read_whole(include_str!("../released/ad08f45/state/journal.jsonl"));
 }
 
+#[test]
+fn the_journal_of_54dd567_is_read_whole() {
+    assert_read_whole(include_str!("../released/54dd567/state/journal.jsonl"));
+}
+
 fn assert_read_whole(journal: &str) {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
@@ -195,17 +200,19 @@ fn assert_read_whole(journal: &str) {
 struct StartedRelease {
     snapshots: Vec<String>,
     base_tags: Vec<String>,
+    #[serde(default)]
     unattached_tags: Vec<String>,
 }
 
-#[test]
-fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named() {
+/// Returns a cluster with the snapshots and tags of a `release.toml`.
+fn with_started_release(template: &str, settings: &str) -> Site {
     let mut account = scenario(1, 0.4);
     "s-1vcpu-1gb".clone_into(&mut account.cluster.size);
-    let site = Site::of(account, "release.keep_snapshots = 1\n");
+    let site = Site::of(account, settings);
 
-    let template = include_str!("../released/ad08f45/release.toml");
     let mut text = template.replace("{now}", &Timestamp::now().as_second().to_string());
+    let first_snapshot = site.api.world.with(|world| world.images()[0].id);
+    text = text.replace("{snap}", &first_snapshot.to_string());
     for name in toml::from_str::<StartedRelease>(template).unwrap().snapshots {
         let id = site.api.world.with(|world| world.add_snapshot(&name, Flaw::None));
         text = text.replace(&format!("{{{name}}}"), &id.to_string());
@@ -217,13 +224,29 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
     for tag in &release.unattached_tags {
         site.api.world.with(|world| world.create_tag(tag)).unwrap();
     }
+    site
+}
+
+#[test]
+fn a_release_that_54dd567_has_marked_as_busy_is_finished_and_loses_that_mark() {
+    let site = with_started_release(include_str!("../released/54dd567/release.toml"), "");
+
+    site.run("deploy --yes", 0);
+    assert_eq!(site.versions(), ["web-v2"]);
+    assert_eq!(site.api.tags("base", "dropscale-busy:"), [""; 0]);
+}
+
+#[test]
+fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named() {
+    let template = include_str!("../released/ad08f45/release.toml");
+    let site = with_started_release(template, "release.keep_snapshots = 1\n");
 
     site.run("deploy --yes -o text", 0).says("Deleted older snapshots: web-20261230-0817\n");
     assert_eq!(site.versions(), ["web-20261230-0819"]);
 }
 
 /// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
-/// the released one, too. ad08f45 has the same scripts.
+/// the released one, too. ad08f45 and 54dd567 have the same scripts.
 #[test]
 fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
     assert_eq!(

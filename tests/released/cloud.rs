@@ -16,7 +16,7 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 7] = [
+const RELEASES: [(&str, &str); 8] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
@@ -24,6 +24,7 @@ const RELEASES: [(&str, &str); 7] = [
     ("1e8ab29", include_str!("1e8ab29/cloud.toml")),
     ("3a12ce0", include_str!("3a12ce0/cloud.toml")),
     ("ad08f45", include_str!("ad08f45/cloud.toml")),
+    ("54dd567", include_str!("54dd567/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.
@@ -157,7 +158,10 @@ async fn clones_that_the_journal_of_2f7c62e_names_are_adopted_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_that_a_reboot_of_1e8ab29_has_left_outside_is_put_back() {
-    let bench = Bench::new("");
+    assert_reboot_is_finished(&Bench::new("")).await;
+}
+
+async fn assert_reboot_is_finished(bench: &Bench) {
     bench.by_hand("web001", |world, id| {
         for tag in ["dropscale-rolling", "dropscale-rebooting"] {
             world.create_tag(tag).and(world.tag_droplet(tag, id)).unwrap();
@@ -184,4 +188,12 @@ async fn a_worker_stays_while_a_preparation_of_3a12ce0_may_run_on_it() {
     }
     bench.autoscale(&mut bench.controller(), MINUTE * 18).await;
     assert_eq!(bench.finishing(), ["web001"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_a_series_of_54dd567_has_left_outside_is_put_back() {
+    let bench = Bench::new("");
+    bench.tag_base(&dated("dropscale-series:web:{600}:6cbe0f29f6918844:bastion-1"));
+    bench.tag_base(&dated("dropscale:claim:web:{900}:a350fab396d93b3c62617374696f6e2d31"));
+    assert_reboot_is_finished(&bench).await;
 }

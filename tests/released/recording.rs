@@ -5,9 +5,10 @@ use std::path::Path;
 use dropscale::recording::{Playback, RecordedPeriod, RecordingKey};
 use dropscale::worker::PastMetrics;
 
-#[test]
-fn what_ad08f45_has_recorded_is_read_whole() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/ad08f45/state");
+/// Reads the recording of a release, and returns the number of CPU samples of each droplet.
+fn count_samples(release: &str) -> Vec<usize> {
+    let root =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{release}/state"));
     let key = RecordingKey::new("http://127.0.0.1:47812", "web", None);
     let mut recording = RecordedPeriod::default();
     recording.identify([3_164_001]);
@@ -15,6 +16,15 @@ fn what_ad08f45_has_recorded_is_read_whole() {
     assert_eq!(recording.damaged, 0);
 
     let replay = Playback::new(&recording, &PastMetrics::default(), "");
-    let samples: Vec<usize> = replay.lanes.iter().map(|lane| lane.cpu.samples().len()).collect();
-    assert_eq!(samples, [9, 9]);
+    replay.lanes.iter().map(|lane| lane.cpu.samples().len()).collect()
+}
+
+#[test]
+fn what_ad08f45_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("ad08f45"), [9, 9]);
+}
+
+#[test]
+fn what_54dd567_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("54dd567"), [54, 19]);
 }
