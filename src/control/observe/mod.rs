@@ -41,6 +41,7 @@ mod resolve;
 mod samples;
 mod sampling;
 mod schedule;
+mod snapshot_request;
 mod snapshots;
 mod trial;
 mod watched;
@@ -70,6 +71,7 @@ use resolve::NameCache;
 pub use resolve::find_image;
 pub use samples::Samples;
 use schedule::FetchSchedule;
+use snapshot_request::SnapshotCheck;
 pub(crate) use snapshots::{SnapshotUsesError, read_snapshot_uses, read_unneeded_snapshots};
 use trial::CanaryReader;
 pub(crate) use trial::has_sticky_sessions;
@@ -113,6 +115,7 @@ pub(crate) struct ClusterObserver {
     other_droplets: Option<OtherDroplets>,
     creation_time: CreationTime,
     rebuild: RebuildCheck,
+    snapshot: SnapshotCheck,
     schedule: FetchSchedule,
     samples: Samples,
     /// The requests per second of the last two weeks, for the forecast.
@@ -160,6 +163,7 @@ impl ClusterObserver {
             other_droplets: None,
             creation_time: CreationTime::default(),
             rebuild: RebuildCheck::default(),
+            snapshot: SnapshotCheck::default(),
             health: BTreeMap::new(),
             own_checks: OwnChecks::default(),
             missing_preparation_tag: None,
@@ -194,6 +198,7 @@ impl ClusterObserver {
             creation_time: self.creation_time,
             // An operation must not act on an old answer.
             rebuild: RebuildCheck::default(),
+            snapshot: self.snapshot,
             health: self.health.clone(),
             own_checks: self.own_checks.fork(),
             missing_preparation_tag: None,

@@ -47,6 +47,7 @@ impl ClusterObserver {
             Box::pin(self.names.resolve_version(&*self.cloud, &self.spec, &mut observation))
                 .await?;
             Box::pin(self.rebuild.correct(&*self.cloud, &mut observation)).await;
+            Box::pin(self.snapshot.correct(&*self.cloud, &mut observation)).await;
             self.fill_in_health(&mut observation);
             Ok(observation)
         })

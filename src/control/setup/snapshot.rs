@@ -24,6 +24,9 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long Linux can keep written data in memory: 30 seconds, and 5 until it next looks.
 const WRITE_BACK_TIME: Duration = Duration::from_secs(35);
 
+/// A record of a request only proves a snapshot that starts soon, so an older one is written again.
+const ANNOUNCEMENT_LIFETIME: Duration = Duration::from_secs(60);
+
 /// How long a snapshot waits for another action on the droplet.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -47,6 +50,12 @@ pub(crate) struct SnapshotRelease<'a> {
     deployment: &'a Deployment,
     /// Whether DigitalOcean may have accepted a request for the snapshot.
     is_requested: AtomicBool,
+}
+
+/// The tag that says that a snapshot is about to be requested.
+struct Announcement {
+    tag: String,
+    at: Timestamp,
 }
 
 impl<'a> SnapshotRelease<'a> {
@@ -77,6 +86,8 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     /// Takes a snapshot of the droplet as it is now.
     pub async fn take(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
         let may_reuse = self.release.is_none();
+        let mut announcement = self.announce(droplet.id, name).await;
+        self.detach_earlier_announcements(droplet, announcement.as_ref()).await;
         self.wait_for_writes(droplet).await;
 
         let mut busy_since = self.cloud.clock().now();
@@ -102,10 +113,21 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
                 return Ok(image);
             }
 
-            if let Some(action) = self.request(droplet.id, name, &actions, busy_since).await? {
-                return self.wait_for_image(droplet, action, Some(name), earlier.as_ref()).await;
+            announcement = self.renew(announcement, droplet.id, name).await;
+            match self.request(droplet.id, name, &actions, busy_since).await {
+                Ok(Some(action)) => {
+                    return self
+                        .wait_for_image(droplet, action, Some(name), earlier.as_ref())
+                        .await;
+                }
+                Ok(None) => delays.wait().await,
+                Err(error) => {
+                    if !self.is_requested() {
+                        self.retract(announcement).await;
+                    }
+                    return Err(error.into());
+                }
             }
-            delays.wait().await;
         }
     }
 
@@ -125,20 +147,49 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         tokio::time::sleep(wait).await;
     }
 
-    /// Records the request, so that the snapshot is known to be ours if this process dies. Without
-    /// that tag, it is never deleted.
-    async fn announce(&self, droplet: DropletId, name: &str) -> Option<String> {
-        let request = SnapshotRequest::new(droplet, self.cloud.clock().now(), name);
-        let tag = request.tag(&self.release?.spec.clone_prefix);
-        if let Err(error) = self.cloud.create_tag(&tag).await {
+    /// Records the request on the droplet. Other machines then show the release, and the snapshot
+    /// is known to be ours if this process dies. Without that tag, it is never deleted.
+    async fn announce(&self, droplet: DropletId, name: &str) -> Option<Announcement> {
+        let at = self.cloud.clock().now();
+        let tag = SnapshotRequest::new(droplet, at, name).tag(&self.release?.spec.clone_prefix);
+        if let Err(error) = self.cloud.add_tag(&tag, droplet).await {
             tracing::info!(%error, "cannot record the request for a snapshot");
         }
-        Some(tag)
+        Some(Announcement { tag, at })
     }
 
-    /// Takes the record of a failed request back, so that it cannot claim another snapshot.
-    async fn retract(&self, announcement: Option<String>) {
-        if let Some(tag) = announcement
+    /// Replaces an announcement that has become too old during a wait.
+    async fn renew(
+        &self,
+        announcement: Option<Announcement>,
+        droplet: DropletId,
+        name: &str,
+    ) -> Option<Announcement> {
+        let age = elapsed(announcement.as_ref()?.at, self.cloud.clock().now());
+        if age < ANNOUNCEMENT_LIFETIME {
+            return announcement;
+        }
+        let renewed = self.announce(droplet, name).await;
+        self.retract(announcement).await;
+        renewed
+    }
+
+    /// Takes the records of interrupted runs off the droplet. They stay in the account as proofs.
+    async fn detach_earlier_announcements(&self, droplet: &Droplet, own: Option<&Announcement>) {
+        let (Some(release), Some(own)) = (self.release, own) else { return };
+        for tag in &droplet.tags {
+            if *tag != own.tag
+                && SnapshotRequest::parse(&release.spec.clone_prefix, tag).is_some()
+                && let Err(error) = self.cloud.untag_droplet(tag, droplet.id).await
+            {
+                tracing::info!(%error, "cannot remove an earlier request for a snapshot");
+            }
+        }
+    }
+
+    /// Takes the record of a request back, so that it cannot claim another snapshot.
+    async fn retract(&self, announcement: Option<Announcement>) {
+        if let Some(Announcement { tag, .. }) = announcement
             && let Err(error) = self.cloud.delete_tag(&tag).await
         {
             tracing::info!(%error, "cannot delete the request for a snapshot");
@@ -165,7 +216,6 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         known_actions: &[DropletAction],
         busy_since: Timestamp,
     ) -> Result<Option<ActionId>, CloudError> {
-        let announcement = self.announce(droplet, name).await;
         self.set_requested(true);
         let error = match self.cloud.take_snapshot(droplet, name).await {
             Ok(action) => return Ok(Some(action)),
@@ -178,13 +228,16 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
             return Ok(Some(action));
         }
         self.set_requested(false);
-        self.retract(announcement).await;
 
         // A droplet can be off before its shutdown has ended, and refuses other actions until then.
         if error.is_transient() && elapsed(busy_since, self.cloud.clock().now()) < BUSY_TIMEOUT {
             return Ok(None);
         }
         Err(error)
+    }
+
+    fn is_requested(&self) -> bool {
+        self.release.is_some_and(|release| release.is_requested.load(Ordering::Relaxed))
     }
 
     fn set_requested(&self, is_requested: bool) {

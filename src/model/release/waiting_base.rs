@@ -1,14 +1,14 @@
-//! The base droplet that was taken out for an update, while the release of that update runs.
+//! The base droplet that was taken out for an update, while that update is being released.
 
 use crate::model::cluster::{Member, Observation, ReleaseKind, ReleaseState, Role};
 
 pub(crate) struct WaitingBase<'a> {
     pub member: &'a Member,
-    /// The name of the snapshot that has its update.
+    /// The name of the snapshot that has its update, once that exists.
     pub version: String,
     /// Whether the canary has yet to pass.
     pub is_untried: bool,
-    /// Whether the release puts it back.
+    /// Whether the release is known to put it back.
     pub returns: bool,
 }
 
@@ -25,6 +25,11 @@ impl<'a> WaitingBase<'a> {
         if member.role != Role::Base {
             return None;
         }
+        if observation.releasing.is_none() && observation.snapshot_request().is_some() {
+            let version = "its update".to_owned();
+            return Some(Self { member, version, is_untried: true, returns: false });
+        }
+
         let started = observation.releasing?;
         let release = observation.release.as_ref().filter(|release| release.number >= started)?;
         let record = observation.release_record()?;
@@ -50,7 +55,7 @@ impl<'a> WaitingBase<'a> {
         } else if self.is_untried {
             "it returns after the verdict, if the version works"
         } else {
-            "it returns when the clones have been replaced"
+            "the release is going to put it back"
         }
     }
 

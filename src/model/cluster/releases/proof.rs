@@ -3,7 +3,8 @@
 //!
 //! `dropscale-snapshot:<prefix>:<base droplet>:<image>:<checksum of the name>`
 //!
-//! A snapshot has no ID until it is finished, so its request is recorded first:
+//! A snapshot has no ID until it is finished, so its request is recorded first. The base droplet
+//! has that tag, which tells other machines that a release is about to start:
 //!
 //! `dropscale-taking:<prefix>:<base droplet>:<time>:<checksum of the name>`
 //!
@@ -17,7 +18,7 @@ use std::ops::RangeInclusive;
 use jiff::Timestamp;
 
 use crate::model::cluster::tags::fields::parse_unix_seconds;
-use crate::model::cluster::{DropletId, Image, Tag, TagValue};
+use crate::model::cluster::{DropletId, Image, Observation, Tag, TagValue};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SnapshotProof {
@@ -112,6 +113,15 @@ impl SnapshotRequest {
         }
     }
 
+    /// Parses a tag with any clone prefix.
+    pub fn of_any_cluster(tag: &str) -> Option<Self> {
+        if let TagValue::SnapshotRequest(request) = Tag::parse(tag)?.value {
+            Some(request)
+        } else {
+            None
+        }
+    }
+
     pub fn from_fields(fields: &str) -> Option<Self> {
         let [base, at, checksum] = fields.split(':').collect::<Vec<_>>()[..] else { return None };
         Some(Self {
@@ -138,6 +148,23 @@ impl SnapshotRequest {
         let Some(created_at) = image.created_at else { return false };
         image.droplet == Some(self.base)
             && checksum(&image.name) == self.name_checksum
-            && START_DELAY_S.contains(&(created_at.as_second() - self.at.as_second()))
+            && self.can_start_at(created_at)
+    }
+
+    /// Returns true if a snapshot that starts at this time can be the requested one.
+    pub fn can_start_at(&self, at: Timestamp) -> bool {
+        START_DELAY_S.contains(&(at.as_second() - self.at.as_second()))
+    }
+}
+
+impl Observation {
+    /// Returns the request for the snapshot that a release is waiting for.
+    pub(crate) fn snapshot_request(&self) -> Option<SnapshotRequest> {
+        let tags = &self.base_member()?.droplet.tags;
+        let requests = tags.iter().filter_map(|tag| SnapshotRequest::of_any_cluster(tag));
+        let newest = requests.max_by_key(|request| request.at)?;
+
+        let has_started = self.release_records.last().is_some_and(|record| record.at >= newest.at);
+        if has_started { None } else { Some(newest) }
     }
 }
