@@ -30,8 +30,14 @@ pub fn release_trouble(cluster: &ClusterState) -> Option<&'static str> {
         return Some("rolling back");
     }
 
+    is_release_in_doubt(cluster).then_some("release in doubt")
+}
+
+/// Returns true while a release watches responses that may be worse than before.
+pub fn is_release_in_doubt(cluster: &ClusterState) -> bool {
+    let Some(observation) = &cluster.observation else { return false };
     let step = next_step(observation, &cluster.spec, &cluster.policy, None);
-    matches!(step, NextStep::Wait(Waiting::Doubt(_))).then_some("release in doubt")
+    matches!(step, NextStep::Wait(Waiting::Doubt(_)))
 }
 
 /// Returns true while autoscaling waits after a failed operation of any machine.

@@ -45,7 +45,12 @@ pub(super) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
 /// timeouts.
 pub fn release_step_duration(timing: &Timing) -> Duration {
     let trial = timing.metrics_step * TRIAL_HALF_STEPS / 2;
-    timing.boot / 6 + trial + timing.drain + timing.shutdown / 6
+    timing.boot / 6 + trial + removal_duration(timing)
+}
+
+/// Returns about how long the old droplets of a step take to leave.
+pub(super) fn removal_duration(timing: &Timing) -> Duration {
+    timing.drain + timing.shutdown / 6
 }
 
 /// Returns how many clones to replace next, if there are this many and some have been replaced

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::Rollout;
 use super::batches::{batches_within, release_step_duration};
 use super::rollout::TEMPORARY;
-use crate::model::cluster::{Role, round_estimate};
+use super::{BaseProblem, Rollout};
+use crate::model::cluster::{DropletId, Role, round_estimate};
 use crate::model::policy::Policy;
 
 /// Droplets that are not judged only wait for their health check, which saves this many samples.
@@ -39,7 +39,7 @@ impl Rollout<'_> {
         let batches = self.batches(self.successors_needed(), room);
         Some(Effort {
             rounds: batches.len(),
-            duration: self.duration_of(batches.len()),
+            duration: round_estimate(self.duration_of(batches.len())),
             additional: batches.into_iter().max().unwrap_or(1),
         })
     }
@@ -60,31 +60,39 @@ impl Rollout<'_> {
         (fastest.0 > self.policy.max).then_some(fastest)
     }
 
-    /// Estimates the time until the end. A round that is under way counts in full.
-    pub fn time_left(&self) -> Duration {
-        let to_come = self.successors_needed();
-        if to_come == 0 && !self.is_trial() {
-            return Duration::ZERO;
+    /// Counts the rounds whose droplets have not been created yet.
+    pub(super) fn later_rounds(&self) -> usize {
+        let to_start = self.successors_to_start();
+        if to_start == 0 && !self.is_trial() {
+            return 0;
         }
 
         let under_way = self.observation.replacements().count();
         let room = self.room(TEMPORARY).unwrap_or(0) + under_way;
         if self.is_rolling_back() {
-            return self.duration_of(self.batches(to_come, room).len());
+            return self.batches(to_start, room).len();
         }
 
         // The batches grow from the canary on, so the whole release is planned again.
-        let in_place = self.successors_in_place();
-        let all_batches = self.batches(in_place + to_come, room);
-        let done = if self.is_trial() {
-            0
-        } else if self.is_judged() {
-            // The canary was accepted, so its round is as good as over.
-            in_place.max(1)
-        } else {
-            in_place
+        let mut started = under_way;
+        if !self.is_trial() {
+            started += self.successors_in_place();
+        }
+        rounds_left(&self.batches(started + to_start, room), started)
+    }
+
+    /// The number of droplets that need a successor, and have none yet.
+    fn successors_to_start(&self) -> usize {
+        let has_successor = |id: DropletId| {
+            let mut successors = self.observation.replacements();
+            successors.any(|clone| clone.replaces == Some(id) && self.has_target(clone))
         };
-        self.duration_of(rounds_left(&all_batches, done))
+        let mut replaced: Vec<DropletId> =
+            self.outdated().iter().map(|clone| clone.droplet.id).collect();
+        if self.needs_lasting_clone() {
+            replaced.extend(self.observation.base);
+        }
+        replaced.into_iter().filter(|id| !has_successor(*id)).count()
     }
 
     /// The number of clones of the new version whose predecessors are gone.
@@ -117,16 +125,30 @@ impl Rollout<'_> {
         batches_within(successors, room)
     }
 
-    pub fn duration_of(&self, rounds: usize) -> Duration {
+    /// Estimates this many rounds, and the return of the base droplet if that is still to come.
+    pub(super) fn duration_of(&self, rounds: usize) -> Duration {
+        let rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
+        self.round_duration().saturating_mul(rounds).saturating_add(self.attach_duration())
+    }
+
+    /// The base droplet's first health check is reported after half a step, on average.
+    fn attach_duration(&self) -> Duration {
+        let problem = self.observation.base_member().and_then(BaseProblem::of);
+        let is_to_come = matches!(problem, Some(BaseProblem::Outside | BaseProblem::HealthUnknown));
+        if self.returns_base() && is_to_come {
+            self.spec.timing.metrics_step / 2
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// Estimates the time from the creation of a batch until its predecessors are gone.
+    pub(super) fn round_duration(&self) -> Duration {
         let timing = &self.spec.timing;
         let mut round = release_step_duration(timing);
         if !self.is_judged() {
             round = round.saturating_sub(timing.metrics_step * SAMPLES_FOR_VERDICT);
         }
-        round += self.observation.preparation_time();
-        if rounds == 0 {
-            return Duration::ZERO;
-        }
-        round_estimate(round.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX)))
+        round + self.observation.preparation_time()
     }
 }

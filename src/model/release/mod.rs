@@ -9,8 +9,10 @@
 //! droplet back, `rollback` hurries after a failure, and `effort` estimates the time. `blockage`
 //! finds the way out where it cannot go on, and `progress` has the words.
 //! `named_rollback` decides what `rollback --from` does, and `advice` which commands to suggest.
+//! `outline` and `time_left` are the steps and the clock that every screen shows.
 
 mod advice;
+mod base_problem;
 mod base_return;
 mod baseline;
 pub(crate) mod batches;
@@ -20,6 +22,7 @@ mod broken;
 mod effort;
 mod evidence;
 mod named_rollback;
+mod outline;
 mod overload;
 mod pace;
 mod progress;
@@ -31,6 +34,7 @@ pub(crate) mod rollout;
 mod snapshots;
 mod step;
 mod suspicion;
+mod time_left;
 mod unreleased;
 pub(crate) mod verdict;
 mod waiting_base;
@@ -39,11 +43,16 @@ pub(crate) use advice::{
     command_to_retire_base, deploy_command, lasting_command_to_retire_base,
     lasting_rollback_command, rollback_command,
 };
+pub(crate) use base_problem::BaseProblem;
 pub(crate) use blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
 pub use blockage::Blockage;
 pub(crate) use effort::Effort;
 #[doc(hidden)]
 pub use named_rollback::{NamedRollback, NoRollback};
+pub(crate) use outline::{
+    OutlineStep, ReplacedCount, StepKind, StepStatus, final_outline, outline,
+    outline_during_snapshot,
+};
 pub(crate) use pace::{LoadHold, PacedStep, next_paced_step};
 pub use progress::ReleaseProgress;
 pub(crate) use progress::{
@@ -58,5 +67,6 @@ pub use snapshots::SnapshotRetention;
 pub(crate) use snapshots::{SnapshotUses, UnneededSnapshot, has_ended_well, unused_snapshots};
 pub(crate) use step::next_step;
 pub use step::{NextStep, StepAction, Waiting};
+pub(crate) use time_left::TimeLeft;
 pub(crate) use verdict::{JUDGED_STEPS, differences, remark_on_times};
 pub(crate) use waiting_base::WaitingBase;

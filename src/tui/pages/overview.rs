@@ -263,7 +263,7 @@ fn draw_news(frame: &mut Frame, page: Rect, context: &Context) -> Rect {
 
     let mut autoscaler = Autoscaler::new(context);
     autoscaler.warnings.extend(notices(context, None, MAX_NOTICES));
-    let mut news = autoscaler.news(indented(page).width);
+    let mut news = autoscaler.news_within(indented(page).width, rows);
     // Otherwise the chart of the droplets shows the limits.
     if page.height < rows + MIN_HEIGHT_WITH_CHARTS
         && let Some(limits) = describe_limits(context)

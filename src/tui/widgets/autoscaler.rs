@@ -9,8 +9,9 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::outlook::Outlook;
-use super::progress::{RunningOperation, describe_release, release_clock, waiting_change};
-use super::{account, wrap};
+use super::progress::{RunningOperation, describe_release, waiting_change};
+use super::release::{has_just_ended, rollback_advice};
+use super::{PendingRelease, account, release_clock, release_steps, wrap};
 use crate::control::scaling::Outcome;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::{ReleaseState, Verdict, elapsed};
@@ -20,9 +21,11 @@ use crate::model::release::{NextStep, ReleaseProgress, Waiting};
 use crate::tui::connecting::describe_wait;
 use crate::tui::format::clock;
 use crate::tui::harm::Harm;
+use crate::tui::health::is_release_in_doubt;
 use crate::tui::live::Live;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
+use crate::util::text::capitalize;
 
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);
@@ -43,11 +46,16 @@ enum Rank {
     Steady,
 }
 
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub struct Autoscaler {
+    /// What visitors suffer, or may suffer from a release.
     harm: Option<Line<'static>>,
     /// The running release, unless the title is about it.
     release: Option<Line<'static>>,
+    /// The steps of the running release.
+    release_steps: Option<Line<'static>>,
+    /// How long that release or its snapshot takes. Empty if that is unknown.
+    release_clock: String,
     /// Two or three words.
     pub title: String,
     pub style: Style,
@@ -72,12 +80,20 @@ impl Autoscaler {
     pub fn new(context: &Context) -> Self {
         let mut summary = Self::summarize(context);
         let harm = Harm::find(context);
-        summary.harm = harm.map(|harm| describe_harm(harm, context));
+        summary.harm = harm.map(|harm| describe_harm(harm, context)).or_else(|| doubt(context));
+        summary.release_steps = running_steps(context);
+        let clock = match PendingRelease::find(context) {
+            Some(pending) => pending.clock,
+            None => release_clock(context),
+        };
+        summary.release_clock = clock.unwrap_or_default();
         if summary.rank != Rank::ReleaseStep {
             summary.release = release_news(context);
         }
         if matches!(harm, Some(Harm::Errors { .. })) && !is_releasing(context) {
             summary.release = summary.release.or_else(|| recent_rollback(context));
+        } else {
+            summary.warnings.extend(recent_rejection(context));
         }
         summary.waiting = waiting_change(context);
         summary.errors.extend(last_failure(context));
@@ -127,10 +143,35 @@ impl Autoscaler {
         news
     }
 
+    /// Like [`Self::news`], with the steps of a release if they take no row from other news.
+    pub fn news_within(&self, width: u16, rows: u16) -> Vec<Line<'static>> {
+        let Some(mut steps) = self.release_steps.clone() else { return self.news(width) };
+
+        // The clock moves to the steps, where it is on the page of the release, too.
+        let mut without_clock = Self { release_clock: String::new(), ..self.clone() };
+        if self.rank == Rank::ReleaseStep {
+            without_clock.time.clear();
+        }
+        let mut news = without_clock.news(width);
+        if news.len() >= rows.into() {
+            return self.news(width);
+        }
+
+        steps.push_span(self.release_clock.clone());
+        let below_release = if self.harm.is_some() { 2 } else { 1 };
+        news.insert(below_release.min(news.len()), steps);
+        news
+    }
+
     /// Returns the news that every page shows: what visitors suffer, and what is running.
     pub fn urgent_news(&self, width: u16) -> Vec<Line<'static>> {
         let mut news = Vec::from_iter(self.harm.clone());
-        news.extend(self.release.clone());
+        if let Some(mut release) = self.release.clone() {
+            if !self.release_clock.is_empty() {
+                release.push_span(format!("  {}", self.release_clock));
+            }
+            news.push(release);
+        }
         news.extend(self.operation_news(width));
         news
     }
@@ -305,11 +346,31 @@ fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
     let mut text = harm.evidence();
     let findings = context.cluster.findings.iter().filter(|finding| is_about_errors(finding));
     if matches!(harm, Harm::Errors { .. })
+        && let Some(advice) = rollback_advice(context)
+    {
+        text = format!("{text}: {advice}");
+    } else if matches!(harm, Harm::Errors { .. })
         && let Some(group) = group_findings(findings).first()
     {
         text = format!("{text}: {}", context.complete(&group.solution()));
     }
     titled_line(harm.title().to_owned(), style, &[&text])
+}
+
+/// Names the key for a rollback while responses are worse, but not bad enough to count as harm.
+fn doubt(context: &Context) -> Option<Line<'static>> {
+    if !is_release_in_doubt(context.cluster) {
+        return None;
+    }
+    let advice = capitalize(&rollback_advice(context)?);
+    Some(titled_line("Release in doubt".to_owned(), context.theme().warning, &[&advice]))
+}
+
+fn running_steps(context: &Context) -> Option<Line<'static>> {
+    if let Some(pending) = PendingRelease::find(context) {
+        return Some(pending.steps(context.theme()));
+    }
+    if is_releasing(context) { Some(release_steps(context)) } else { None }
 }
 
 /// Returns the problems, except for the one that the harm reports with a newer number.
@@ -336,9 +397,8 @@ fn is_releasing(context: &Context) -> bool {
 fn release_news(context: &Context) -> Option<Line<'static>> {
     let cluster = context.cluster;
     let theme = context.theme();
-    if let Some(name) = cluster.awaited_snapshot() {
-        let title = format!("Taking snapshot {name}, which is then released");
-        return Some(Line::styled(title, theme.capacity));
+    if let Some(pending) = PendingRelease::find(context) {
+        return Some(titled_line(format!("{} for a release", pending.title), theme.capacity, &[]));
     }
 
     let observation = cluster.observation.as_ref()?;
@@ -350,29 +410,37 @@ fn release_news(context: &Context) -> Option<Line<'static>> {
     let ReleaseProgress { step, text, .. } =
         ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
     let text = context.complete(&text);
-    let clock = release_clock(context).unwrap_or_default();
     Some(match step {
         NextStep::Blocked(_) => titled_line(title, theme.error, &["The release is blocked"]),
         NextStep::Wait(Waiting::Doubt(_)) => titled_line(title, theme.warning, &[&text]),
-        NextStep::Wait(Waiting::Pause(_)) => titled_line(title, theme.capacity, &[&text]),
         // The operation that holds the lock is the next news.
-        NextStep::Wait(Waiting::Lock(_)) => titled_line(title, theme.capacity, &[&clock]),
-        _ => titled_line(title, theme.capacity, &[&text, &clock]),
+        NextStep::Wait(Waiting::Lock(_)) => titled_line(title, theme.capacity, &[]),
+        _ => titled_line(title, theme.capacity, &[&text]),
     })
 }
 
 /// Names a rollback that has just ended, because the errors of its version are reported late.
 fn recent_rollback(context: &Context) -> Option<Line<'static>> {
-    let observation = context.cluster.observation.as_ref()?;
-    let why = rejection(context)?;
-    let record = observation.release_record()?;
-    let duration = Duration::from_secs(u64::from(record.minutes?) * 60);
-    if elapsed(record.at, context.now) > duration + SHOW_FAILURE {
-        return None;
-    }
+    let title = format!("{} was rolled back", just_rolled_back(context)?);
+    Some(titled_line(title, context.theme().warning, &[&rejection(context)?]))
+}
 
-    let title = format!("{} was rolled back", observation.version_name(&record.version));
-    Some(titled_line(title, context.theme().warning, &[&why]))
+/// Keeps the reason for a rejection on the screen, since its rollback can end between two refreshes.
+fn recent_rejection(context: &Context) -> Option<Line<'static>> {
+    let title = format!("{} was rejected", just_rolled_back(context)?);
+    Some(titled_line(title, context.theme().warning, &[&rejection(context)?]))
+}
+
+/// Returns the name of the version whose release has just ended with a rollback.
+fn just_rolled_back(context: &Context) -> Option<String> {
+    let observation = context.cluster.observation.as_ref()?;
+    let record = observation.release_record()?;
+    let is_over = has_just_ended(observation, context) && PendingRelease::find(context).is_none();
+    if record.has_failed() && is_over {
+        Some(observation.version_name(&record.version))
+    } else {
+        None
+    }
 }
 
 /// Says why the version of the last release was rejected.

@@ -38,7 +38,7 @@ pub fn draw_news_with(
     let autoscaler = Autoscaler::new(context);
     let width = indented(page).width;
     if of_page.is_empty() {
-        return draw_headline(frame, page, context, rows, &autoscaler.news(width));
+        return draw_headline(frame, page, context, rows, &autoscaler.news_within(width, rows));
     }
 
     let mut news = autoscaler.urgent_news(width);

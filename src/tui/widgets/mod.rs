@@ -15,6 +15,7 @@ mod outlook;
 mod period;
 mod programs;
 mod progress;
+mod release;
 mod selection;
 mod sparkline;
 mod story;
@@ -34,7 +35,7 @@ pub use lanes::lanes_within;
 pub use moment::{draw_moment, final_log_lines, sample_near};
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
-pub use progress::{RunningOperation, release_clock};
+pub use progress::RunningOperation;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Margin, Rect};
 use ratatui::style::{Color, Modifier, Style, Stylize};
@@ -42,6 +43,9 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{
     Block, BorderType, Borders, Clear, Padding, Paragraph, Scrollbar, ScrollbarOrientation,
     ScrollbarState,
+};
+pub use release::{
+    PendingRelease, format_minutes, is_attaching, release_clock, release_outline, release_steps,
 };
 pub use selection::RowSelection;
 pub use sparkline::draw_cpu_sparkline;

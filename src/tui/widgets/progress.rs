@@ -8,6 +8,7 @@ use std::time::Duration;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
+use super::{is_attaching, release_clock};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
     Change, DropletStep, OperationState, Selection, StepState, reconstruct,
@@ -17,7 +18,6 @@ use crate::model::cluster::{
     Droplet, DropletId, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
 };
 use crate::model::policy::ScalingAction;
-use crate::model::release::Rollout;
 use crate::tui::Theme;
 use crate::tui::format::clock;
 use crate::tui::view::Context;
@@ -56,7 +56,7 @@ impl<'a> RunningOperation<'a> {
 
         let machine = lock.host.clone().unwrap_or_else(|| "Another machine".to_owned());
         let state = reconstruct(lock, &observation.members);
-        let of_release = release_activity(&state, observation);
+        let of_release = release_activity(&state, observation, context);
         let is_release_step = of_release.is_some();
         let activity = match (of_release, state.kind.direction) {
             (Some(activity), _) => activity,
@@ -103,6 +103,13 @@ impl<'a> RunningOperation<'a> {
     pub fn steps(&self, context: &Context) -> Vec<Line<'static>> {
         let theme = context.theme();
         let operation = &*self.state;
+
+        // Another machine that moves no droplet during a release has no steps of its own to show.
+        let is_releasing =
+            context.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
+        if is_releasing && context.cluster.running().is_none() && operation.names().is_empty() {
+            return Vec::new();
+        }
 
         let mut groups: Vec<SameStep> = Vec::new();
         for clone in &operation.clones {
@@ -170,17 +177,6 @@ impl SameStep {
     }
 }
 
-/// Returns how long the running release still takes: `about 6m left`.
-pub fn release_clock(context: &Context) -> Option<String> {
-    let cluster = context.cluster;
-    let observation = cluster.observation.as_ref()?;
-    if observation.release.as_ref()?.state == ReleaseState::Rejected {
-        return None;
-    }
-    let left = Rollout::running(observation, &cluster.spec, &cluster.policy)?.time_left();
-    (!left.is_zero()).then(|| format!("about {} left", format_duration(left)))
-}
-
 /// Describes the confirmed number of droplets that has not started, and how to change it.
 pub fn waiting_change(context: &Context) -> Option<Line<'static>> {
     let (text, operation) = match context.cluster.waiting_resize()? {
@@ -223,11 +219,18 @@ pub fn describe_release(observation: &Observation) -> Option<String> {
 }
 
 /// Describes an operation of another machine that is a step of a release, and not scaling.
-fn release_activity(operation: &OperationState, observation: &Observation) -> Option<String> {
+fn release_activity(
+    operation: &OperationState,
+    observation: &Observation,
+    context: &Context,
+) -> Option<String> {
     observation.releasing?;
     let release = observation.release.as_ref()?;
     let mut members = operation.droplets().filter_map(|id| observation.member(id));
-    if !members.any(|member| observation.is_moved_by_release(member)) {
+    let moves_clone = members.any(|member| observation.is_moved_by_release(member));
+    // No tag marks the base droplet while it returns.
+    let moves_base = operation.droplets().next().is_none() && is_attaching(context);
+    if !moves_clone && !moves_base {
         return None;
     }
 

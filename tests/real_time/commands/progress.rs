@@ -77,6 +77,19 @@ fn a_release_ends_with_its_result_and_the_next_step() {
 }
 
 #[test]
+fn the_base_droplet_returns_between_the_canary_and_the_other_clones() {
+    let site = Site::new(1, "release.min_requests = 10\n");
+    site.run("detach base --yes", 0);
+    let mut terminal = site.watch("deploy --retire-base --yes", 120);
+    terminal.wait_for("the clock", |terminal| terminal.count("m left") > 0);
+
+    let screen = Site::record("deploy", terminal);
+    let steps = screen.lines().filter_map(|line| line.strip_prefix("  ✓ ")?.split(' ').next());
+    assert_eq!(Vec::from_iter(steps), ["Snapshot", "Canary", "Attach", "Replace"], "{screen}");
+    assert!(!screen.contains(" left"), "{screen}");
+}
+
+#[test]
 fn a_base_droplet_that_cannot_return_fails_its_step_but_not_the_release() {
     for (is_off, remedy) in [
         (true, "run `dropscale power-on base`, and then `dropscale attach base`."),

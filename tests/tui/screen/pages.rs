@@ -101,7 +101,7 @@ fn the_release_page_compares_both_versions() {
     for text in [
         "Trying web-v2",
         "1 clone     20% of traffic",
-        "✓ snapshot  ✓ booted  ✓ healthy  ● canary  ○ 0 of 3 replaced",
+        "● Canary  ○ Replace 0 of 3",
         "╭ Server errors",
         "╭ Response p95",
     ] {

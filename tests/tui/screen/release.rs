@@ -164,7 +164,7 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
     for (width, height) in [(80, 24), (200, 60), (120, 36)] {
         screen.resize(width, height);
         screen.expect("web-next was rejected  6.7% of all responses were server errors, 0.1%");
-        screen.expect("✓ snapshot  ✓ booted  ✓ healthy  ✗ canary  ○ all  ✓ rolled back");
+        screen.expect("✓ Snapshot  ✗ Canary  ✓ Roll back");
         assert_eq!(screen.text().matches("6.7%").count(), 1);
         screen.expect("--retire-base");
         screen.expect("╭ Droplets");
@@ -202,4 +202,12 @@ fn errors_that_outlast_a_rollback_are_shown_with_it() {
     });
     screen.expect("Requests fail");
     screen.expect("web-next was rolled back  6.7% of all responses were server errors");
+}
+
+#[test]
+fn no_release_is_denied_or_offered_before_the_cluster_has_been_read() {
+    let mut screen = Screen::new(Fixture::new(3).starting());
+    screen.keys("R");
+    screen.expect("Connecting");
+    screen.expect_absent("Press N");
 }

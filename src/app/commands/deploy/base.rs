@@ -1,13 +1,12 @@
 //! The base droplet after a release that should have put it back. The release has succeeded without
 //! it, but a person has to look after it.
 
-use crate::app::program::screen::StepEnd;
-use crate::model::cluster::{Health, LoadBalancer, Observation};
+use crate::model::cluster::{LoadBalancer, Observation};
+use crate::model::release::BaseProblem;
 
 /// A base droplet that is not known to serve again.
 pub struct MissingBase {
-    pub step_end: StepEnd,
-    pub problem: String,
+    problem: String,
     remedy: String,
 }
 
@@ -24,39 +23,29 @@ impl MissingBase {
         }
 
         let base = observation.base_member()?;
-        let name = &base.droplet.name;
+        let problem = BaseProblem::of(base)?;
         let command = |command| format!("`{}`", observation.command_for(command, &base.droplet));
-        let failed = |problem, remedy| Some(Self { step_end: StepEnd::Failed, problem, remedy });
+        let check = observation.health_check_command(&base.droplet);
 
-        if base.is_off() {
-            let mut remedy = format!("To put it back, run {}", command("power-on"));
-            if !base.attached {
-                remedy = format!("{remedy}, and then {}", command("attach"));
+        let remedy = match problem {
+            BaseProblem::Off if base.attached => {
+                format!("To put it back, run {}", command("power-on"))
             }
-            return failed(format!("{name} is off"), remedy);
-        }
-        if !base.is_in_rotation() {
-            let remedy = format!("To put it back, run {}", command("attach"));
-            return failed(format!("{name} is not behind the load balancer"), remedy);
-        }
-
-        let check = observation.health_check_command(&base.droplet)?;
-        match base.health {
-            Health::Healthy => None,
-            Health::Unhealthy => failed(
-                format!("{name} fails the health check"),
-                format!(
-                    "It gets requests as soon as it passes. To see why it fails, run `{check}`, \
-                     which must succeed. {}",
-                    LoadBalancer::FIREWALL_ADVICE
-                ),
+            BaseProblem::Off => format!(
+                "To put it back, run {}, and then {}",
+                command("power-on"),
+                command("attach")
             ),
-            Health::Unknown => Some(Self {
-                step_end: StepEnd::Incomplete,
-                problem: format!("{name} is not reported as healthy yet"),
-                remedy: format!("To check it, run `{check}`"),
-            }),
-        }
+            BaseProblem::Outside => format!("To put it back, run {}", command("attach")),
+            BaseProblem::Unhealthy => format!(
+                "It gets requests as soon as it passes. To see why it fails, run `{}`, which must \
+                 succeed. {}",
+                check?,
+                LoadBalancer::FIREWALL_ADVICE
+            ),
+            BaseProblem::HealthUnknown => format!("To check it, run `{}`", check?),
+        };
+        Some(Self { problem: problem.describe(&base.droplet.name), remedy })
     }
 
     pub fn describe(&self) -> String {

@@ -1,5 +1,5 @@
-//! The steps of a release on a terminal. They follow from the cluster, so it does not matter which
-//! machine makes them.
+//! Shows the outline of a release on a terminal, and adds what only a witness knows: how long each
+//! step took, and how the steps ended that the cluster no longer shows.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::base::MissingBase;
 use crate::app::commands::steps::show_rows;
 use crate::app::program::console::Console;
 use crate::app::program::screen::{Board, Gauge, StepEnd};
@@ -15,18 +14,17 @@ use crate::app::program::session::Session;
 use crate::control::scaling::reconstruct;
 use crate::control::worker::{ReleaseEnd, ReleaseError};
 use crate::model::cluster::{
-    DropletId, Member, Metric, Observation, ReleaseKind, ReleaseRecord, Responses, Trial, Verdict,
-    last, plural, short_list,
+    Metric, Observation, ReleaseKind, ReleaseRecord, Responses, Trial, Verdict, last,
 };
 use crate::model::release::{
-    Deployment, PacedStep, ReleaseStart, Rollout, next_paced_step, remark_on_times,
+    Deployment, OutlineStep, PacedStep, ReleaseStart, ReplacedCount, Rollout, StepKind, StepStatus,
+    final_outline, next_paced_step, outline,
 };
 
-pub const SNAPSHOT: &str = "Snapshot";
-const CANARY: &str = "Canary";
-const REPLACE: &str = "Replace";
-const ROLL_BACK: &str = "Roll back";
-const ATTACH: &str = "Attach";
+pub const SNAPSHOT: &str = StepKind::Snapshot.label();
+const CANARY: &str = StepKind::Canary.label();
+const REPLACE: &str = StepKind::Replace.label();
+const ROLL_BACK: &str = StepKind::RollBack.label();
 
 const BY_ROLLBACK: &str = "stopped by a rollback";
 const BY_RELEASE: &str = "stopped by another release";
@@ -47,10 +45,6 @@ pub struct ReleaseSteps<'a> {
     start: Option<Observation>,
     /// Whether the cluster has had this release.
     has_started: bool,
-    /// How many droplets the running step has to replace.
-    to_replace: usize,
-    /// The clones among them.
-    old_clones: Vec<DropletId>,
 }
 
 impl<'a> ReleaseSteps<'a> {
@@ -70,7 +64,9 @@ impl<'a> ReleaseSteps<'a> {
         let mut release = None;
         if let Some(rollout) = Rollout::running(&start, session.spec(), &policy) {
             release = Some(rollout.record.id);
-            console.board(|board| board.announce(labels(&rollout)));
+            let steps = outline(&start, session.spec(), &policy);
+            let to_come = steps.iter().filter(|step| end_of(step.status).is_none());
+            console.board(|board| board.announce(to_come.map(|step| step.kind.label()).collect()));
         }
 
         let mut steps = Self {
@@ -80,8 +76,6 @@ impl<'a> ReleaseSteps<'a> {
             release,
             start: Some(start),
             has_started: false,
-            to_replace: 0,
-            old_clones: Vec::new(),
         };
         steps.has_started = steps.is_ours(before);
         steps
@@ -102,7 +96,7 @@ impl<'a> ReleaseSteps<'a> {
         while observed.changed().await.is_ok() {
             let observation = observed.borrow_and_update().clone();
             if let Some(observation) = observation {
-                self.show_result(&observation);
+                self.note_release(&observation);
                 if self.is_ours(&observation) {
                     self.show_running(&observation);
                 }
@@ -113,23 +107,36 @@ impl<'a> ReleaseSteps<'a> {
 
     /// Ends the last step. Its rows stay as they were left.
     pub fn show_end(&mut self, end: &ReleaseEnd) {
+        let spec = self.session.spec();
+        let has_ended = matches!(end.result, Ok(()) | Err(ReleaseError::NotInUse));
+
+        let mut steps = Vec::new();
         if let Some(observation) = &end.observation {
-            self.show_result(observation);
+            self.note_release(observation);
+            if self.is_ours(observation) {
+                let policy = self.session.policy().in_force(observation);
+                steps = if has_ended {
+                    final_outline(observation, spec, &policy)
+                } else {
+                    outline(observation, spec, &policy)
+                };
+            }
         }
+
         self.console.board(|board| {
             board.resume();
             if !self.has_started && end.result.is_err() {
                 board.withdraw_step();
                 return;
             }
+            show_outline(board, &steps);
 
-            match (&end.result, &end.observation) {
-                (Ok(()) | Err(ReleaseError::NotInUse), Some(observation)) => {
-                    self.end_step(board, observation);
-                }
-                (Err(ReleaseError::Stopped), _) => board.end_step(StepEnd::Incomplete),
-                _ => board.end_step(StepEnd::Failed),
-            }
+            let is_stopped = end.result == Err(ReleaseError::Stopped);
+            board.end_step(if has_ended || is_stopped {
+                StepEnd::Incomplete
+            } else {
+                StepEnd::Failed
+            });
         });
     }
 
@@ -147,33 +154,49 @@ impl<'a> ReleaseSteps<'a> {
             || rollout.is_some_and(|rollout| self.deployment.is_part_of(&rollout))
     }
 
-    /// Ends the running step if a verdict or another release has done that.
-    fn show_result(&mut self, observation: &Observation) {
+    /// Notes that our release has started, or ends its step if another one has taken its place.
+    fn note_release(&mut self, observation: &Observation) {
         let Some(record) = observation.release_record() else { return };
-        let is_ours = self.is_ours(observation);
-        self.has_started |= is_ours;
-        let is_later = self.release.is_some_and(|release| record.id > release);
+        self.has_started |= self.is_ours(observation);
+        let Some(ours) = self.release else { return };
+        if !self.has_started || record.id <= ours {
+            return;
+        }
 
+        // The rejection and the next release can both come between two observations.
+        let mut records = observation.release_records.iter();
+        let verdict = records.find(|past| past.id == ours).and_then(|past| past.verdict.as_ref());
+        let is_continued = self.is_ours(observation);
         self.console.board(|board| {
             board.resume();
-            if is_ours {
-                show_verdict(board, &record, observation);
-            } else if self.has_started && is_later {
+            if is_continued && (board.is_running(ROLL_BACK) || !is_rollback(&record)) {
+                return;
+            }
+            if let Some(Verdict::Fails(why)) = verdict
+                && !board.has_begun(ROLL_BACK)
+            {
+                board.conclude_step(StepEnd::Failed, why.to_string());
+            } else {
                 let text = if is_rollback(&record) { BY_ROLLBACK } else { BY_RELEASE };
                 board.conclude_step(StepEnd::Incomplete, text.to_owned());
             }
+            board.announce(Vec::new());
+            board.set_time_left(None);
         });
     }
 
-    fn show_running(&mut self, observation: &Observation) {
+    fn show_running(&self, observation: &Observation) {
+        let spec = self.session.spec();
         let policy = self.session.policy().in_force(observation);
-        let rollout = Rollout::running(observation, self.session.spec(), &policy);
-        let step = next_paced_step(observation, self.session.spec(), &policy, None);
-        let console = self.console;
-        console.board(|board| {
+        let rollout = Rollout::running(observation, spec, &policy);
+        let step = next_paced_step(observation, spec, &policy, None);
+
+        self.console.board(|board| {
+            board.resume();
             board.gauges = observation.trial.as_ref().map(gauges).unwrap_or_default();
-            if let Some(rollout) = &rollout {
-                self.show_step(board, rollout);
+            board.set_time_left(rollout.as_ref().and_then(Rollout::time_left));
+            show_outline(board, &outline(observation, spec, &policy));
+            if rollout.is_some() {
                 show_droplets(board, observation);
             }
             // The driver only repeats this every few minutes, but its numbers change.
@@ -182,129 +205,107 @@ impl<'a> ReleaseSteps<'a> {
             }
         });
     }
-
-    fn show_step(&mut self, board: &mut Board, rollout: &Rollout<'_>) {
-        let version = rollout.observation.version_name(rollout.target());
-        let remaining = rollout.successors_needed();
-
-        if rollout.is_trial() {
-            if !board.has_begun(CANARY) {
-                board.begin(CANARY, version, Some(rollout.duration_of(1)));
-            }
-            return;
-        }
-        if rollout.is_rolling_back() {
-            if !board.has_begun(ROLL_BACK) {
-                board.end_step(StepEnd::Incomplete);
-                board.announce(Vec::new());
-                let expected = (remaining > 0).then(|| rollout.time_left());
-                board.begin(ROLL_BACK, format!("to {version}"), expected);
-                self.note_old_clones(rollout);
-            }
-        } else if remaining > 0 && !board.has_begun(REPLACE) {
-            let text = format!("{} with {version}", plural(remaining, "droplet"));
-            board.begin(REPLACE, text, Some(rollout.time_left()).filter(|left| !left.is_zero()));
-            self.note_old_clones(rollout);
-        }
-
-        let is_replacing = remaining > 0 || rollout.observation.unfinished().next().is_some();
-        if rollout.returns_base() && !rollout.is_rolling_back() && !is_replacing {
-            self.show_return(board, rollout.observation);
-        } else if let Some(step) = board.running()
-            && step.label != ATTACH
-            && self.to_replace > 1
-        {
-            step.count = Some((self.to_replace.saturating_sub(remaining), self.to_replace));
-        }
-    }
-
-    fn note_old_clones(&mut self, rollout: &Rollout<'_>) {
-        self.to_replace = rollout.successors_needed();
-        self.old_clones = rollout.outdated().iter().map(|clone| clone.droplet.id).collect();
-    }
-
-    fn show_return(&self, board: &mut Board, observation: &Observation) {
-        if let Some(base) = observation.base_member()
-            && !board.has_begun(ATTACH)
-        {
-            self.end_step(board, observation);
-            board.begin(ATTACH, base.droplet.name.clone(), None);
-        }
-    }
-
-    /// Ends the running step by what the cluster shows of its work.
-    fn end_step(&self, board: &mut Board, observation: &Observation) {
-        if !self.is_ours(observation) {
-            board.end_step(StepEnd::Incomplete);
-        } else if board.is_running(ATTACH) {
-            match MissingBase::find(observation) {
-                Some(missing) => board.conclude_step(missing.step_end, missing.problem),
-                None => board.end_step(StepEnd::Done),
-            }
-        } else if board.is_running(CANARY) {
-            // Only a verdict completes this step.
-            board.end_step(StepEnd::Incomplete);
-        } else {
-            self.end_replacement(board, observation);
-        }
-    }
-
-    /// A person can protect, detach or power off a clone during the release, and then it stays.
-    fn end_replacement(&self, board: &mut Board, observation: &Observation) {
-        let old_clones = self.old_clones.iter().filter_map(|id| observation.member(*id));
-        let left: Vec<&Member> = old_clones.filter(|clone| !clone.is_draining()).collect();
-        if left.is_empty() {
-            board.end_step(StepEnd::Done);
-            return;
-        }
-        let names = short_list(&left, |clone| clone.droplet.name.clone());
-        board.conclude_step(StepEnd::Incomplete, format!("{names} could not be replaced"));
-    }
 }
 
 fn is_rollback(record: &ReleaseRecord) -> bool {
     matches!(record.kind, ReleaseKind::Cancel | ReleaseKind::Undo)
 }
 
-fn labels(rollout: &Rollout<'_>) -> Vec<&'static str> {
-    if rollout.is_rolling_back() {
-        return vec![ROLL_BACK];
+fn end_of(status: StepStatus) -> Option<StepEnd> {
+    match status {
+        StepStatus::Pending | StepStatus::Running => None,
+        StepStatus::Done => Some(StepEnd::Done),
+        StepStatus::Incomplete => Some(StepEnd::Incomplete),
+        StepStatus::Failed => Some(StepEnd::Failed),
     }
-
-    let mut labels = Vec::new();
-    if rollout.is_trial() {
-        labels.push(CANARY);
-    }
-    if rollout.successors_needed() > 0 {
-        labels.push(REPLACE);
-    }
-    if rollout.returns_base() {
-        labels.push(ATTACH);
-    }
-    labels
 }
 
-/// Ends the step that the verdict is about.
-fn show_verdict(board: &mut Board, record: &ReleaseRecord, observation: &Observation) {
-    let is_canary = board.is_running(CANARY);
-    let is_judged_step = is_canary || board.is_running(REPLACE);
-    let times = remark_on_times(observation);
+/// Brings the board up to date, however many steps have passed since the last time.
+fn show_outline(board: &mut Board, steps: &[OutlineStep]) {
+    // The command knows better whether it has taken a snapshot.
+    let steps = || steps.iter().filter(|step| step.kind != StepKind::Snapshot);
 
-    match &record.verdict {
-        Some(Verdict::Fails(why)) if is_judged_step => {
-            board.conclude_step(StepEnd::Failed, format!("{why}{times}"));
+    // The cluster cannot always tell which step has failed, but a canary that still runs here was
+    // never accepted.
+    let is_rolled_back = steps().any(|step| step.kind == StepKind::RollBack);
+    if is_rolled_back && (board.is_running(CANARY) || board.has_failed(CANARY)) {
+        if let Some(failed) = steps().find(|step| step.status == StepStatus::Failed) {
+            show_step(board, &OutlineStep { kind: StepKind::Canary, ..failed.clone() });
         }
-        Some(works @ Verdict::Works { .. }) if is_canary => {
-            board.conclude_step(StepEnd::Done, works.reason() + &times);
+        for step in steps().filter(|step| step.kind == StepKind::RollBack) {
+            show_step(board, step);
         }
-        Some(Verdict::NotChecked(_)) if is_canary => {
-            board.conclude_step(StepEnd::Incomplete, "healthy, but not checked further".to_owned());
-        }
-        None if is_judged_step && is_rollback(record) => {
-            board.conclude_step(StepEnd::Incomplete, BY_ROLLBACK.to_owned());
-        }
-        _ => {}
+        return;
     }
+
+    // The step that runs on the board goes first, so that it ends before another one begins.
+    if let Some(step) = steps().find(|step| board.is_running(step.kind.label())) {
+        show_step(board, step);
+    }
+    for step in steps() {
+        show_step(board, step);
+    }
+}
+
+fn show_step(board: &mut Board, step: &OutlineStep) {
+    let label = step.kind.label();
+    if let Some(end) = end_of(step.status) {
+        show_ended_step(board, step, end);
+        return;
+    }
+
+    if step.status == StepStatus::Pending {
+        // An earlier version of dropscale leaves the base droplet for the end.
+        if step.kind == StepKind::Attach && board.is_running(label) {
+            board.postpone_step();
+        }
+        return;
+    }
+
+    // A canary that stays as an additional clone has replaced nothing.
+    let is_idle = step.count.is_some_and(|count| count.done == count.total);
+    if label == REPLACE && is_idle && !board.is_announced(label) && !board.has_begun(label) {
+        return;
+    }
+    if !board.has_begun(label) {
+        begin(board, step);
+    }
+    if board.is_running(label)
+        && let Some(running) = board.running()
+        && let Some(ReplacedCount { done, total }) = step.count
+        && total > 1
+    {
+        running.count = Some((done, total));
+    }
+}
+
+fn show_ended_step(board: &mut Board, step: &OutlineStep, end: StepEnd) {
+    let label = step.kind.label();
+    if !board.has_begun(label) {
+        // A step that had ended before the command started is left out, unless it has failed.
+        let is_news =
+            end == StepEnd::Failed || board.is_announced(label) || step.kind == StepKind::RollBack;
+        if !is_news {
+            return;
+        }
+        begin(board, step);
+    }
+
+    if board.is_running(label) {
+        board.conclude_step(end, step.text.clone());
+    } else if step.kind == StepKind::Attach || (end == StepEnd::Failed && !board.has_failed(label))
+    {
+        // The base droplet can return later, and a rejection can come after a step has ended.
+        board.revise_step(label, end, step.text.clone());
+    }
+}
+
+fn begin(board: &mut Board, step: &OutlineStep) {
+    board.end_step(StepEnd::Incomplete);
+    if step.kind == StepKind::RollBack {
+        board.announce(Vec::new());
+    }
+    board.begin_out_of_order(step.kind.label(), step.text.clone());
 }
 
 /// Shows the droplets of the release that another machine works on. Those of our own operations
@@ -337,4 +338,82 @@ fn gauge(label: &'static str, metric: Metric, values: Vec<f64>, least_top: f64) 
     // A value as usual stays low enough for a rise to show.
     let top = values.iter().copied().fold(least_top.max(values[0] * 2.0), f64::max);
     Some(Gauge { label, values, top, latest })
+}
+
+#[cfg(test)]
+mod tests {
+    use StepKind::{Attach, Canary, Replace, RollBack};
+    use StepStatus::{Done, Failed, Pending, Running};
+
+    use super::*;
+
+    type Outline<'a> = &'a [(StepKind, StepStatus, &'a str)];
+
+    const TRIAL: Outline<'static> =
+        &[(Canary, Running, "v2"), (Attach, Pending, "base"), (Replace, Pending, "2")];
+    const ATTACHING: Outline<'static> =
+        &[(Canary, Done, "works"), (Attach, Running, "base"), (Replace, Pending, "2")];
+    const REPLACED: Outline<'static> =
+        &[(Canary, Done, "works"), (Attach, Done, "base"), (Replace, Done, "2")];
+    const REJECTED_LATE: Outline<'static> =
+        &[(Canary, Done, "accepted"), (Replace, Failed, "errors"), (RollBack, Done, "to v1")];
+
+    fn record_after(outlines: &[Outline<'_>]) -> Vec<String> {
+        let mut board = Board::new(std::time::Instant::now());
+        board.announce(outlines[0].iter().map(|(kind, ..)| kind.label()).collect());
+        for outline in outlines {
+            let steps: Vec<OutlineStep> = outline
+                .iter()
+                .map(|&(kind, status, text)| OutlineStep {
+                    kind,
+                    status,
+                    text: text.to_owned(),
+                    count: None,
+                })
+                .collect();
+            show_outline(&mut board, &steps);
+        }
+        board.summary()
+    }
+
+    #[test]
+    fn a_rejection_shows_its_reason_whatever_runs_when_it_arrives() {
+        assert_eq!(
+            record_after(&[TRIAL, REPLACED, REJECTED_LATE]),
+            [
+                "Done Canary works",
+                "Done Attach base",
+                "Failed Replace errors",
+                "Done Roll back to v1"
+            ]
+        );
+        assert_eq!(
+            record_after(&[TRIAL, ATTACHING, REJECTED_LATE])[2..],
+            ["Failed Replace errors", "Done Roll back to v1"]
+        );
+        assert_eq!(
+            record_after(&[TRIAL, REJECTED_LATE, REJECTED_LATE]),
+            ["Failed Canary errors", "Done Roll back to v1"]
+        );
+    }
+
+    #[test]
+    fn a_base_droplet_that_returns_late_gets_its_tick() {
+        let off: Outline<'_> =
+            &[(Canary, Done, "works"), (Attach, Failed, "base is off"), (Replace, Running, "2")];
+        assert_eq!(record_after(&[TRIAL, off])[1], "Failed Attach base is off");
+        assert_eq!(record_after(&[TRIAL, off, REPLACED])[1], "Done Attach base");
+    }
+
+    #[test]
+    fn the_base_droplet_comes_last_if_an_earlier_version_makes_the_steps() {
+        let replacing: Outline<'_> =
+            &[(Canary, Done, "works"), (Attach, Pending, "base"), (Replace, Running, "2")];
+        let attaching: Outline<'_> =
+            &[(Canary, Done, "works"), (Attach, Running, "base"), (Replace, Done, "2")];
+        assert_eq!(
+            record_after(&[TRIAL, ATTACHING, replacing, attaching, REPLACED]),
+            ["Done Canary works", "Done Replace 2", "Done Attach base"]
+        );
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crate::control::scaling::DropletStep;
+use crate::model::release::TimeLeft;
 
 #[derive(Debug)]
 pub struct Board {
@@ -16,6 +17,8 @@ pub struct Board {
     /// The step that waits for the running one.
     pub(super) deferred: Option<Step>,
     pub gauges: Vec<Gauge>,
+    /// How long all steps still take, and when that was estimated.
+    time_left: Option<(TimeLeft, Instant)>,
 }
 
 #[derive(Debug)]
@@ -62,8 +65,15 @@ pub struct Gauge {
 }
 
 impl Board {
-    pub(super) fn new(now: Instant) -> Self {
-        Self { now, steps: Vec::new(), upcoming: Vec::new(), deferred: None, gauges: Vec::new() }
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            now,
+            steps: Vec::new(),
+            upcoming: Vec::new(),
+            deferred: None,
+            gauges: Vec::new(),
+            time_left: None,
+        }
     }
 
     pub fn announce(&mut self, labels: Vec<&'static str>) {
@@ -77,6 +87,39 @@ impl Board {
             self.upcoming.drain(..=position);
         }
         self.steps.push(Step::new(label, text, expected, self.now));
+    }
+
+    /// Begins a step, while those that were announced before it are still to come.
+    pub fn begin_out_of_order(&mut self, label: &'static str, text: String) {
+        self.upcoming.retain(|upcoming| *upcoming != label);
+        self.begin(label, text, None);
+    }
+
+    /// Makes the running step the last of those that are still to come.
+    pub fn postpone_step(&mut self) {
+        if let Some(step) = self.steps.pop_if(|step| step.end.is_none()) {
+            self.upcoming.push(step.label);
+        }
+    }
+
+    /// Changes the result of a step that has ended.
+    pub fn revise_step(&mut self, label: &str, new_end: StepEnd, text: String) {
+        if let Some(step) = self.steps.iter_mut().rfind(|step| step.label == label)
+            && let Some((end, _)) = &mut step.end
+        {
+            *end = new_end;
+            step.text = text;
+        }
+    }
+
+    pub(crate) fn set_time_left(&mut self, time_left: Option<TimeLeft>) {
+        self.time_left = time_left.map(|time_left| (time_left, self.now));
+    }
+
+    /// Returns `about 6m left`, if that is known.
+    pub(super) fn describe_time_left(&self) -> Option<String> {
+        let (time_left, estimated_at) = self.time_left?;
+        time_left.describe(self.now - estimated_at)
     }
 
     /// Begins a step that has to come before the running one, which waits for [`Self::resume`].
@@ -119,6 +162,23 @@ impl Board {
 
     pub fn is_running(&self, label: &str) -> bool {
         self.steps.last().is_some_and(|step| step.end.is_none() && step.label == label)
+    }
+
+    pub fn is_announced(&self, label: &str) -> bool {
+        self.upcoming.contains(&label)
+    }
+
+    pub fn has_failed(&self, label: &str) -> bool {
+        let has_failed = |step: &Step| matches!(step.end, Some((StepEnd::Failed, _)));
+        self.steps.iter().any(|step| step.label == label && has_failed(step))
+    }
+
+    /// Returns the end, the label and the text of each step that has ended.
+    #[cfg(test)]
+    pub fn summary(&self) -> Vec<String> {
+        let describe =
+            |step: &Step| Some(format!("{:?} {} {}", step.end?.0, step.label, step.text));
+        self.steps.iter().filter_map(describe).collect()
     }
 
     pub fn has_begun(&self, label: &str) -> bool {

@@ -95,6 +95,9 @@ impl Layout {
         for label in deferred.chain(&board.upcoming) {
             footer.push(self.line().add(Some(Ink::Faint), &format!("  ○ {label}")).text);
         }
+        if let Some(time_left) = board.describe_time_left() {
+            footer.push(self.line().with_clock(&time_left));
+        }
         if !board.gauges.is_empty() {
             footer.extend([String::new(), self.gauges(&board.gauges)]);
         }

@@ -11,7 +11,6 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
-use steps::{Progress, first_steps};
 
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::recording::Lane;
@@ -25,8 +24,8 @@ use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{
-    Autoscaler, ChartSubject, Charts, awaits_metrics, draw_headline, final_log_lines,
-    headline_rows, indented, note, panel, rows_of, value, wrap,
+    Autoscaler, ChartSubject, Charts, PendingRelease, awaits_metrics, draw_headline,
+    final_log_lines, headline_rows, indented, note, panel, rows_of, value, wrap,
 };
 
 const VERSION_WIDTH: usize = 18;
@@ -423,6 +422,11 @@ impl View for ReleasePage {
     }
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
+        // Neither key would be about the release that another machine is starting.
+        if context.cluster.awaited_snapshot().is_none() && PendingRelease::find(context).is_some() {
+            return Vec::new();
+        }
+
         let mut hints = vec![(KeyAction::NewRelease, "new release")];
         let rollback = context.cluster.observation.as_deref().and_then(Deployment::undo);
         if rollback.is_some() || context.cluster.awaited_snapshot().is_some() {
@@ -442,7 +446,10 @@ impl View for ReleasePage {
         let width = indented(area).width;
 
         let is_running = comparison.as_ref().is_some_and(Comparison::is_running);
-        let news = if is_running || context.cluster.awaited_snapshot().is_some() {
+        let news = if context.cluster.observation.is_none() {
+            // Nothing is known about releases yet.
+            autoscaler.news(width)
+        } else if is_running || PendingRelease::find(context).is_some() {
             autoscaler.news_around(lines, width)
         } else {
             [autoscaler.urgent_news(width), lines].concat()
@@ -459,9 +466,10 @@ impl View for ReleasePage {
 
 fn headline(comparison: Option<&Comparison>, context: &Context) -> Vec<Line<'static>> {
     let theme = context.theme();
-    if let Some(name) = context.cluster.awaited_snapshot() {
-        let title = Span::styled(format!("Taking snapshot {name}"), theme.capacity).bold();
-        return vec![title.into(), first_steps(theme, 0, Progress::Running).into()];
+    if let Some(pending) = PendingRelease::find(context) {
+        let mut steps = pending.steps(theme);
+        steps.push_span(Span::styled(pending.clock.unwrap_or_default(), theme.label));
+        return vec![Span::styled(pending.title, theme.capacity).bold().into(), steps];
     }
     if let Some(comparison) = comparison {
         return comparison.headline().into();

@@ -1,72 +1,16 @@
 //! How far a release is: its verdict in one sentence, and its steps in one row.
 
-use std::time::Duration;
-
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::Comparison;
-
-use crate::model::cluster::{
-    Health, Member, ReleaseFailure, ReleaseKind, ReleaseState, Verdict, format_duration, plural,
-};
+use crate::model::cluster::{Member, ReleaseKind, ReleaseState, Verdict, plural};
 use crate::model::release::{
-    NextStep, ReleaseProgress, Waiting, command_to_retire_base, is_replaceable,
+    NextStep, ReleaseProgress, StepAction, StepKind, StepStatus, Waiting, command_to_retire_base,
 };
-use crate::tui::Theme;
-use crate::tui::widgets::{RunningOperation, release_clock};
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Progress {
-    Done,
-    Running,
-    /// It has ended without a result.
-    Unchecked,
-    Failed,
-    Pending,
-}
-
-/// What a new version goes through before it replaces more than one clone.
-const FIRST_STEPS: [&str; 4] = ["snapshot", "booted", "healthy", "canary"];
-
-/// How many of the first steps are done in each state.
-const SNAPSHOT_TAKEN: usize = 1;
-const BOOTED: usize = 2;
-const HEALTHY: usize = 3;
-
-fn steps_done(clone: &Member) -> usize {
-    let mut done = SNAPSHOT_TAKEN;
-    if clone.is_active() {
-        done += 1;
-    }
-    if clone.serves() && clone.health == Health::Healthy {
-        done += 1;
-    }
-    done
-}
-
-fn step(theme: &Theme, progress: Progress, name: &str) -> Span<'static> {
-    let name =
-        if (progress, name) == (Progress::Running, FIRST_STEPS[1]) { "booting" } else { name };
-    let (symbol, style) = match progress {
-        Progress::Done => ("✓", theme.ok),
-        Progress::Running => ("●", Style::new().bold()),
-        Progress::Unchecked => ("!", theme.warning),
-        Progress::Failed => ("✗", theme.error.bold()),
-        Progress::Pending => ("○", theme.label),
-    };
-    Span::styled(format!("{symbol} {name}  "), style)
-}
-
-/// Returns the first steps, of which some are done.
-pub fn first_steps(theme: &Theme, done: usize, next: Progress) -> Vec<Span<'static>> {
-    let progress = |index: usize| match index.cmp(&done) {
-        std::cmp::Ordering::Less => Progress::Done,
-        std::cmp::Ordering::Equal => next,
-        std::cmp::Ordering::Greater => Progress::Pending,
-    };
-    FIRST_STEPS.iter().enumerate().map(|(index, name)| step(theme, progress(index), name)).collect()
-}
+use crate::tui::widgets::{
+    RunningOperation, format_minutes, is_attaching, release_clock, release_outline, release_steps,
+};
 
 impl Comparison<'_> {
     pub fn title(&self) -> Span<'static> {
@@ -123,6 +67,9 @@ impl Comparison<'_> {
         if let Some(why) = self.failure() {
             sentences.push(context.sentence(&why.to_string()) + ".");
         }
+        if let Some(problem) = self.describe_failed_attach() {
+            sentences.push(problem + ".");
+        }
         if let Some(present) = self.describe_present(&progress) {
             sentences.push(present + ".");
         }
@@ -140,6 +87,10 @@ impl Comparison<'_> {
         if matches!(progress.step, NextStep::Wait(Waiting::Lock(_)))
             && let Some(running) = RunningOperation::find(&self.context)
         {
+            if running.is_release_step && is_attaching(&self.context) {
+                let step = NextStep::Do(StepAction::ReturnBase);
+                return Some(step.describe(self.observation, &self.context.cluster.spec));
+            }
             if !running.state.kind.id().is_of_release() {
                 return Some(format!("{} first", running.title));
             }
@@ -201,104 +152,26 @@ impl Comparison<'_> {
         }
     }
 
+    /// Says why the base droplet has not returned.
+    fn describe_failed_attach(&self) -> Option<String> {
+        let steps = release_outline(&self.context);
+        let attach = steps.into_iter().find(|step| step.kind == StepKind::Attach)?;
+        if attach.status == StepStatus::Failed { Some(attach.text) } else { None }
+    }
+
     /// Returns the steps, and how long the release has taken or will take.
     pub fn steps(&self) -> Line<'static> {
-        let theme = self.context.theme();
-        let mut steps = if self.record.kind == ReleaseKind::Repair {
-            vec![self.last_step("outdated clones replaced")]
-        } else if self.release.state == ReleaseState::Rejected {
-            self.rollback_steps()
-        } else {
-            self.forward_steps()
-        };
-
+        let mut line = release_steps(&self.context);
         if let Some(time) = self.describe_time() {
-            steps.push(Span::styled(time, theme.label));
+            line.push_span(Span::styled(time, self.context.theme().label));
         }
-        steps.into()
-    }
-
-    fn last_step(&self, text: &str) -> Span<'static> {
-        let progress = if self.is_running() { Progress::Running } else { Progress::Done };
-        step(self.context.theme(), progress, text)
-    }
-
-    fn rollback_steps(&self) -> Vec<Span<'static>> {
-        let mut steps = Vec::new();
-        if let Some(failure) = self.failure() {
-            steps.extend(self.failed_steps(failure));
-            steps.push(step(self.context.theme(), Progress::Pending, "all"));
-        }
-        steps.push(self.last_step(if self.is_running() { "rolling back" } else { "rolled back" }));
-        steps
+        line
     }
 
     fn describe_time(&self) -> Option<String> {
         if self.is_running() {
             return release_clock(&self.context);
         }
-
-        let total = match self.record.minutes? {
-            0 => "<1m".to_owned(),
-            minutes => format_duration(Duration::from_secs(u64::from(minutes) * 60)),
-        };
-        Some(format!("{total} in all"))
-    }
-
-    fn failed_steps(&self, failure: &ReleaseFailure) -> Vec<Span<'static>> {
-        let theme = self.context.theme();
-        match failure {
-            // Whether it has booted is not recorded.
-            ReleaseFailure::NotStarted => {
-                vec![
-                    step(theme, Progress::Done, FIRST_STEPS[0]),
-                    step(theme, Progress::Failed, "not started"),
-                ]
-            }
-            ReleaseFailure::Unhealthy { .. }
-            | ReleaseFailure::Stopped { .. }
-            | ReleaseFailure::HealthUnknown { .. }
-            | ReleaseFailure::Worker { .. } => first_steps(theme, BOOTED, Progress::Failed),
-            ReleaseFailure::Errors { .. }
-            | ReleaseFailure::ClientErrors { .. }
-            | ReleaseFailure::Slow { .. }
-            | ReleaseFailure::Strict => first_steps(theme, HEALTHY, Progress::Failed),
-        }
-    }
-
-    /// Returns the steps of a release that has not failed.
-    fn forward_steps(&self) -> Vec<Span<'static>> {
-        let theme = self.context.theme();
-        let is_accepted = self.release.state == ReleaseState::Accepted;
-        let done = if is_accepted {
-            FIRST_STEPS.len()
-        } else {
-            self.new.clones.iter().copied().map(steps_done).max().unwrap_or(SNAPSHOT_TAKEN)
-        };
-        let mut steps = if matches!(self.record.verdict, Some(Verdict::NotChecked(_))) {
-            first_steps(theme, HEALTHY, Progress::Unchecked)
-        } else {
-            first_steps(theme, done, Progress::Running)
-        };
-
-        let outdated = self.count_replaceable(&self.old.clones);
-        let replaced = self.count_replaceable(&self.new.clones);
-        if self.is_running() {
-            let progress = if is_accepted { Progress::Running } else { Progress::Pending };
-            let total = outdated + replaced;
-            steps.push(step(theme, progress, &format!("{replaced} of {total} replaced")));
-        } else {
-            let progress = if outdated == 0 { Progress::Done } else { Progress::Pending };
-            steps.push(step(theme, progress, "all"));
-        }
-        steps
-    }
-
-    fn count_replaceable(&self, clones: &[&Member]) -> usize {
-        let spec = &self.context.cluster.spec;
-        clones
-            .iter()
-            .filter(|clone| is_replaceable(clone, spec) && clone.replaces.is_none())
-            .count()
+        Some(format!("{} in all", format_minutes(self.record.minutes?.into())))
     }
 }

@@ -1,0 +1,91 @@
+//! The clock of a running release. It follows from the cluster, so every screen shows the same.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::batches::removal_duration;
+use super::{NextStep, PacedStep, Rollout, StepAction, Waiting, next_paced_step};
+use crate::model::cluster::{elapsed, format_duration, round_estimate};
+
+/// How long a release still takes, as of one observation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TimeLeft {
+    /// The rest of what is under way, which passes by itself.
+    current: Duration,
+    /// What cannot start before that has ended, however late it is.
+    later: Duration,
+}
+
+impl TimeLeft {
+    /// Returns `about 6m left`, for a moment this long after the observation.
+    pub fn describe(self, passed: Duration) -> Option<String> {
+        let left = self.current.saturating_sub(passed) + self.later;
+        if left.is_zero() {
+            return None;
+        }
+        Some(format!("about {} left", format_duration(round_estimate(left))))
+    }
+}
+
+impl Rollout<'_> {
+    /// Estimates the time until the end. `None` while nobody can know how long it waits.
+    pub fn time_left(&self) -> Option<TimeLeft> {
+        if self.is_waiting_indefinitely() {
+            return None;
+        }
+        let now = self.observation.at;
+        let removal = removal_duration(&self.spec.timing);
+        let trial = self.round_duration().saturating_sub(removal);
+        let later = self.duration_of(self.later_rounds());
+
+        let step = self.step();
+        if matches!(step, NextStep::Wait(Waiting::Start(_) | Waiting::Verdict))
+            && let Some(started_at) = self.batch_started_at()
+        {
+            let current = trial.saturating_sub(elapsed(started_at, now));
+            return Some(TimeLeft { current, later: later + removal });
+        }
+        if let Some(started_at) = self.removal_started_at() {
+            let current = removal.saturating_sub(elapsed(started_at, now));
+            return Some(TimeLeft { current, later });
+        }
+
+        // Whoever makes a step does not read the cluster meanwhile, so a due one counts as started.
+        let can_start = self.observation.lock().is_none();
+        Some(match step {
+            NextStep::Do(StepAction::Add { .. }) if can_start => {
+                TimeLeft { current: trial, later: later.saturating_sub(trial) }
+            }
+            NextStep::Do(StepAction::Remove(_) | StepAction::Discard(_)) if can_start => {
+                TimeLeft { current: removal, later }
+            }
+            _ if self.observation.replacements().next().is_some() => {
+                TimeLeft { current: Duration::ZERO, later: later + removal }
+            }
+            _ => TimeLeft { current: Duration::ZERO, later },
+        })
+    }
+
+    fn is_waiting_indefinitely(&self) -> bool {
+        matches!(
+            next_paced_step(self.observation, self.spec, self.policy, None),
+            PacedStep::Held(_)
+                | PacedStep::Go(
+                    NextStep::Blocked(_)
+                        | NextStep::Wait(Waiting::Pause(_) | Waiting::Doubt(_) | Waiting::Jobs(_))
+                )
+        )
+    }
+
+    /// A batch is judged as a whole, so its newest droplet counts.
+    fn batch_started_at(&self) -> Option<Timestamp> {
+        self.observation.replacements().map(|clone| clone.droplet.created_at).max()
+    }
+
+    fn removal_started_at(&self) -> Option<Timestamp> {
+        let observation = self.observation;
+        let moved = observation.unfinished().filter(|clone| observation.is_moved_by_release(clone));
+        moved.filter_map(|clone| clone.droplet.draining()).map(|operation| operation.at).max()
+    }
+}
