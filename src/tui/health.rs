@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::harm::Harm;
 use super::status::stale_for;
+use super::view::Context;
 use crate::control::worker::ClusterState;
 use crate::model::cluster::FEW_ERRORS;
 use crate::model::cluster::{ReleaseState, elapsed};
+use crate::model::policy::Decision;
 use crate::model::release::{NextStep, Waiting, next_step};
 
 /// A refresh that takes longer is late.
@@ -38,6 +41,15 @@ pub fn is_release_in_doubt(cluster: &ClusterState) -> bool {
     let Some(observation) = &cluster.observation else { return false };
     let step = next_step(observation, &cluster.spec, &cluster.policy, None);
     matches!(step, NextStep::Wait(Waiting::Doubt(_)))
+}
+
+/// Returns true if the droplets that a decision asks for are there already. Decisions count a new
+/// droplet of a release and its predecessor as one, although both get requests.
+pub fn is_need_met_by_release(decision: &Decision, context: &Context) -> bool {
+    let Some(observation) = &context.cluster.observation else { return false };
+    let extra = observation.replacements().filter(|clone| observation.is_extra(clone)).count();
+    let missing = decision.desired.saturating_sub(decision.current);
+    (1..=extra).contains(&missing) && !matches!(Harm::find(context), Some(Harm::Overloaded { .. }))
 }
 
 /// Returns true while autoscaling waits after a failed operation of any machine.

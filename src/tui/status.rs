@@ -9,7 +9,9 @@ use ratatui::text::Span;
 use super::Theme;
 use super::autoscaling::Autoscaling;
 use super::harm::Harm;
-use super::health::{error_percent, is_backing_off, outdated_for, release_trouble};
+use super::health::{
+    error_percent, is_backing_off, is_need_met_by_release, outdated_for, release_trouble,
+};
 use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
@@ -85,7 +87,7 @@ impl Status {
         let is_known_healthy = healthy == members.len() || (healthy > 0 && cluster.group.is_none());
 
         // A count says less than this, so it never replaces it.
-        let is_too_small = needs_droplets(cluster) && (is_stuck(cluster) || problems.count() > 0);
+        let is_too_small = needs_droplets(context) && (is_stuck(cluster) || problems.count() > 0);
 
         if let Some(percent) = error_percent(cluster) {
             Self::new(Level::Error, Harm::Errors { percent }.evidence())
@@ -149,8 +151,11 @@ impl Status {
     }
 }
 
-fn needs_droplets(cluster: &ClusterState) -> bool {
-    let Some(decision) = &cluster.decision else { return false };
+fn needs_droplets(context: &Context) -> bool {
+    let Some(decision) = &context.cluster.decision else { return false };
+    if is_need_met_by_release(decision, context) {
+        return false;
+    }
     // If the health check holds it, more droplets would not help.
     decision.wanted == ScalingAction::Up && !decision.is_held_by_health_check()
 }

@@ -11,6 +11,7 @@ use crate::control::next::Next;
 use crate::model::cluster::{elapsed, format_duration, format_time_left, plural};
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
 use crate::tui::autoscaling::Autoscaling;
+use crate::tui::health::is_need_met_by_release;
 use crate::tui::view::Context;
 
 pub struct Outlook {
@@ -37,6 +38,11 @@ impl Outlook {
         let theme = context.theme();
         let cause = context.sentence(&context.cluster.why(decision));
         let state = Autoscaling::of(context.cluster);
+        if !state.is_on() && is_need_met_by_release(decision, context) {
+            let reason = "The new droplets of the release carry the load for now".to_owned();
+            let steady = Self::changing("No change".to_owned(), theme.label, reason);
+            return Self { is_steady: true, ..steady };
+        }
         if !state.is_on() {
             let style =
                 if decision.wanted == ScalingAction::Up { theme.warning } else { theme.label };
