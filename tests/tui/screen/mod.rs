@@ -36,6 +36,7 @@ mod reboot;
 mod recording;
 mod release;
 mod resize;
+mod second_terminal;
 mod series;
 mod settings;
 mod tabs;
