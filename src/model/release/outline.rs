@@ -148,7 +148,8 @@ impl Outliner<'_> {
         let Rollout { observation, record, .. } = &self.rollout;
         let (status, text) = match &record.verdict {
             Some(works @ Verdict::Works { .. }) => {
-                (StepStatus::Done, works.reason() + &remark_on_times(observation))
+                let reason = works.reason_with(observation.caveats(record));
+                (StepStatus::Done, reason + &remark_on_times(observation))
             }
             Some(Verdict::NotChecked(_)) => {
                 (StepStatus::Incomplete, "healthy, but not checked further".to_owned())

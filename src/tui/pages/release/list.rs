@@ -80,7 +80,9 @@ impl Comparison<'_> {
         let record = &past.record;
         let role = if is_latest { self.role(record.version.image) } else { None };
         let outcome = match &record.verdict {
-            Some(works @ Verdict::Works { .. }) if record.id == self.record.id => works.reason(),
+            Some(works @ Verdict::Works { .. }) if record.id == self.record.id => {
+                works.reason_with(self.observation.caveats(record))
+            }
             Some(Verdict::Works { .. }) => return role.unwrap_or_else(|| "worked".to_owned()),
             None if record.kind != ReleaseKind::Release => {
                 format!("{} {}", record.kind.word(), past.outcome())

@@ -4,7 +4,7 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::Comparison;
-use crate::model::cluster::{Member, ReleaseKind, ReleaseState, Verdict, plural};
+use crate::model::cluster::{Caveats, Member, ReleaseKind, ReleaseState, Verdict, plural};
 use crate::model::release::{
     NextStep, ReleaseProgress, StepAction, StepKind, StepStatus, Waiting, command_to_retire_base,
 };
@@ -56,9 +56,13 @@ impl Comparison<'_> {
         let context = &self.context;
         let cluster = self.context.cluster;
         let progress = ReleaseProgress::new(self.observation, &cluster.spec, &cluster.policy);
-        // After a renewal or an unchecked release, the text of the progress has advice.
-        let has_advice =
-            self.is_renewal() || matches!(self.record.verdict, Some(Verdict::NotChecked(_)));
+        // After a renewal, or a release that is unchecked or has caveats, the text of the progress
+        // says more.
+        let has_caveats = !self.record.has_failed()
+            && self.observation.caveats(&self.record) != Caveats::default();
+        let has_advice = self.is_renewal()
+            || has_caveats
+            || matches!(self.record.verdict, Some(Verdict::NotChecked(_)));
         if has_advice && matches!(progress.step, NextStep::Ended) {
             return format!("{}.", context.complete(&context.sentence(&progress.text))).into();
         }
