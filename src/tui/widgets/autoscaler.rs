@@ -62,6 +62,8 @@ pub struct Autoscaler {
     rank: Rank,
     /// Why, in one sentence.
     reason: String,
+    /// Whether the reason is that of a rejection, which matters more than the steps of droplets.
+    is_rejection: bool,
     /// The steps of the running operation, or else more about the reason.
     lines: Vec<Line<'static>>,
     /// A confirmed number of droplets that has not started.
@@ -131,6 +133,7 @@ impl Autoscaler {
         let has_news = !news.is_empty() || !errors.is_empty() || warning_rows > MAX_ROWS_ABOVE_CALM;
 
         news.extend(match self.rank {
+            Rank::ReleaseStep if self.is_rejection => [errors, warnings].concat(),
             Rank::ReleaseStep | Rank::Operation => {
                 [errors, Vec::from_iter(self.reason_below(width)), warnings].concat()
             }
@@ -176,6 +179,11 @@ impl Autoscaler {
         news
     }
 
+    /// Leaves the release to a page that says more about it.
+    pub fn without_release(self) -> Self {
+        Self { release: None, ..self }
+    }
+
     /// Returns the urgent news, with the lines of the release's page in the place of the release.
     pub fn news_around(&self, release: Vec<Line<'static>>, width: u16) -> Vec<Line<'static>> {
         let mut news = Vec::from_iter(self.harm.clone());
@@ -195,6 +203,9 @@ impl Autoscaler {
 
         let reason = if self.reason_below(width).is_some() { "" } else { &self.reason };
         let mut news = vec![self.title_line(reason)];
+        if self.is_rejection {
+            news.extend(self.reason_below(width));
+        }
         news.extend(self.waiting.clone());
         news.extend(self.lines.clone());
         news
@@ -258,11 +269,11 @@ impl Autoscaler {
             title = format!("{title} {serving} → {expected}");
         }
 
-        let reason = match rejection(context) {
-            Some(rejection) if running.is_release_step => rejection,
-            _ => context.sentence(&running.reason(context)),
-        };
+        let rejection = if running.is_release_step { rejection(context) } else { None };
+        let is_rejection = rejection.is_some();
+        let reason = rejection.unwrap_or_else(|| context.sentence(&running.reason(context)));
         Self {
+            is_rejection,
             rank: if running.is_release_step { Rank::ReleaseStep } else { Rank::Operation },
             time: running.time(context),
             reason,

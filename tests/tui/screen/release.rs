@@ -202,6 +202,9 @@ fn errors_that_outlast_a_rollback_are_shown_with_it() {
     });
     screen.expect("Requests fail");
     screen.expect("web-next was rolled back  6.7% of all responses were server errors");
+
+    screen.keys("R");
+    assert_eq!(screen.text().matches("6.7%").count(), 1, "{}", screen.text());
 }
 
 #[test]

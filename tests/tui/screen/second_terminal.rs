@@ -179,7 +179,9 @@ async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_it
     overview.frames_until("Requests fail").await;
     overview.screen.expect("errors: press t to roll back");
 
-    overview.frames_until("bad was rejected").await;
-    overview.screen.expect("of all responses were server errors");
+    for frame in overview.frames_until("bad was rejected").await {
+        let headline = frame.split('╭').next().unwrap();
+        assert!(headline.contains("of all responses were server errors"), "{frame}");
+    }
     overview.screen.expect_absent("to roll back");
 }

@@ -452,7 +452,7 @@ impl View for ReleasePage {
         } else if is_running || PendingRelease::find(context).is_some() {
             autoscaler.news_around(lines, width)
         } else {
-            [autoscaler.urgent_news(width), lines].concat()
+            [autoscaler.without_release().urgent_news(width), lines].concat()
         };
         // The steps have a row of their own.
         let rest = draw_headline(frame, area, context, headline_rows(area) + 1, &news);
