@@ -10,7 +10,7 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, FEW_ERRORS, Member, Observation, ReleaseKind, Responses, elapsed,
 };
 use crate::model::policy::{Limits, Policy};
-use crate::model::release::{Deployment, lasting_rollback_command};
+use crate::model::release::{Deployment, Rollout, lasting_rollback_command};
 use crate::util::sort::Sort;
 
 /// Server errors are reported when this many samples in a row have too many.
@@ -157,7 +157,10 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
         return None;
     }
 
-    let released = suspect_version(observation);
+    // During an overload, a rollback would only take droplets away.
+    let running = Rollout::running(observation, spec, policy);
+    let is_overloaded = running.is_some_and(|rollout| rollout.is_overload_to_blame());
+    let released = if is_overloaded { None } else { suspect_version(observation) };
     let command = if released.is_some() { lasting_rollback_command(observation) } else { None };
     let kind = FindingKind::ServerErrors { percent: sum.error_share() * 100.0, released };
     Some(Finding { command, ..Finding::for_cluster(kind) })

@@ -187,6 +187,11 @@ impl Rollout<'_> {
         TrialLoad::new(self, &baseline).sort(&trial.since)
     }
 
+    /// Returns true if the newest responses are bad because of the load, and not of the version.
+    pub fn is_overload_to_blame(&self) -> bool {
+        self.sorted_samples().ends_with_overload()
+    }
+
     /// Returns what the result has to say besides the verdict, including what is stored already.
     pub fn caveats(&self, has_sticky_sessions: bool) -> Caveats {
         let mut caveats = self.observation.caveats(&self.record);

@@ -132,6 +132,13 @@ pub fn rollback_advice(context: &Context) -> Option<String> {
         return None;
     }
 
+    // Without the new droplets, even more requests would fail.
+    let cluster = context.cluster;
+    let running = Rollout::running(observation, &cluster.spec, &cluster.policy);
+    if running.is_some_and(|rollout| rollout.is_overload_to_blame()) {
+        return None;
+    }
+
     let key = context.first_key(KeyContext::Page, KeyAction::RollBack);
     if key.is_empty() || context.state.refusal().is_some() {
         return None;

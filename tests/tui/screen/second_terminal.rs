@@ -185,3 +185,19 @@ async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_it
     }
     overview.screen.expect_absent("to roll back");
 }
+
+#[tokio::test(start_paused = true)]
+async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
+    let bench = at_real_pace(1);
+    bench.world.with(|world| world.add_built_image("good", Flaw::None));
+    let mut overview = Watcher::open(&bench, "").await;
+    let _deploy = release_elsewhere(&bench, "good").await;
+    overview.frames_until("health check").await;
+
+    bench.world.with(|world| world.set_load_factor(10.0));
+    overview.frames_until("before judging the version").await;
+    for _ in 0..20 {
+        let frame = overview.next_frame().await;
+        assert!(frame.contains("Requests fail") && !frame.contains("to roll back"), "{frame}");
+    }
+}
