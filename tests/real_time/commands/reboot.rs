@@ -82,7 +82,7 @@ fn yes_does_not_cut_the_power() {
     let api = Api::of(&hanging);
     let (code, document, _) = quick(&api, &["reboot", "web001", "--yes"]);
     assert!(
-        code == 1 && document.to_string().contains("reboot web001 --power-cycle --config "),
+        code == 1 && document.to_string().contains("reboot 3164003 --power-cycle --config "),
         "{document}"
     );
     assert_eq!((reboots(&api), api.members().len()), (vec!["reboot"], 2));
