@@ -94,6 +94,12 @@ fn slow_responses_of_a_crowded_cluster_reject_no_version() {
     assert_eq!(try_seed(1193), None);
 }
 
+/// The first list after the start was from before it.
+#[test]
+fn a_late_list_ends_no_release() {
+    assert_eq!(try_seed(1943), None);
+}
+
 #[test]
 #[ignore = "takes many minutes"]
 fn thousands_of_random_shifts() {

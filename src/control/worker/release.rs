@@ -138,6 +138,8 @@ impl Driver<'_> {
             && let Ok(ReleaseStart::Write(after)) =
                 deployment.check(seen, spec, &policy.in_force(seen))
         {
+            // A late response from before the start would say that the release has ended.
+            self.note_release(&after);
             self.observation = Some(after.into());
         }
     }

@@ -300,7 +300,7 @@ impl<'a> Driver<'a> {
         self.sleep(self.controller.spec.timing.poll).await
     }
 
-    fn note_release(&mut self, observation: &Observation) {
+    pub(super) fn note_release(&mut self, observation: &Observation) {
         if let Some(release) = &observation.release
             && self.newest_release.is_none_or(|newest| release.number > newest.number)
         {
