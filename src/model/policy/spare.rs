@@ -98,6 +98,7 @@ impl RemainingLoad {
             let is_full = measured.mean >= FULL_READING_PERCENT;
             let least = if is_full { FULL_CPU_PERCENT } else { measured.mean };
             load.after_percent = load.after_percent.max(least);
+            load.shared_percent = load.shared_percent.max(least);
         }
         Some(load)
     }
