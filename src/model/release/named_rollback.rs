@@ -93,8 +93,8 @@ impl NamedRollback {
         {
             return Ok(id);
         }
-        let named = images.iter().filter(|image| image.name == name);
-        if let Some(newest) = named.max_by_key(|image| (image.created_at, image.id)) {
+        let namesakes = images.iter().filter(|image| image.name == name);
+        if let Some(newest) = namesakes.max_by_key(|image| (image.created_at, image.id)) {
             return Ok(newest.id);
         }
 

@@ -17,6 +17,7 @@ pub(crate) type StepSink<'a> = &'a (dyn Fn(&Plan) + Sync);
 
 /// The progress of a replacement.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Replacement {
     /// The clone that is replaced.
     pub droplet: Droplet,
