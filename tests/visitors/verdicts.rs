@@ -77,6 +77,21 @@ fn a_broken_version_is_rejected_once_the_overload_has_ended() {
 }
 
 #[test]
+fn the_errors_of_an_earlier_overload_hide_no_broken_version() {
+    // With work for eight droplets, a broken eighth one leaves the errors as they were.
+    let outcome = passes(&Shift::new(7, 114.0, 9, Task::BadRelease));
+    assert!(!outcome.says("works:"), "{outcome}");
+}
+
+#[test]
+fn a_good_version_passes_at_once_if_it_relieves_an_earlier_overload() {
+    for cpu_percent in [114.0, 160.0] {
+        let outcome = passes(&Shift::new(3, cpu_percent, 9, Task::Release));
+        assert!(outcome.says("works:") && !outcome.says(TOO_BUSY), "{outcome}");
+    }
+}
+
+#[test]
 fn errors_that_began_before_an_overload_still_count() {
     let mut shift = Shift::new(2, 45.0, 4, Task::BadRelease);
     shift.ramps.push(Ramp { at_minute: 9, minutes: 0, add: shift.rate() * 4.0 });

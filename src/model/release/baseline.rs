@@ -296,6 +296,13 @@ impl<'a> Baseline<'a> {
         newly_failing(step, self.errors_before().unwrap_or(0.0)) / self.share
     }
 
+    /// Returns true if errors that are no worse than before could still be the new droplets' whole
+    /// share. In an overloaded cluster, those fail the requests that others would have failed.
+    pub fn may_hide_failing_share(&self, step: &Responses) -> bool {
+        let have_successes_risen = self.traffic(step.successes()) > 1.0 + self.share / 2.0;
+        step.error_share() >= self.share * (1.0 - MATCH) && !have_successes_risen
+    }
+
     pub fn has_load_risen(&self, step: &Responses) -> bool {
         self.load.is_some_and(|usual| load_of(step, self.observation) > usual * RISEN_LOAD)
     }

@@ -177,6 +177,7 @@ impl Rollout<'_> {
         let baseline = Baseline::new(trial, self);
         let is_worse = |window: &[Responses]| baseline.compare(window).is_some();
         trial.since.chunks(1).chain(trial.since.windows(CHECKS)).any(is_worse)
+            || trial.since.iter().any(|sample| baseline.may_hide_failing_share(sample))
             || self.scattered_errors(since_joining(&trial.since, trial), &baseline).is_some()
     }
 
@@ -211,7 +212,8 @@ impl Rollout<'_> {
         let baseline = Baseline::new(trial, self);
         let mut windows = trial.since.chunks(1).chain(trial.since.windows(CHECKS));
         let stand_out = windows.any(|window| baseline.has_more_errors(window))
-            || self.scattered_errors(&trial.since, &baseline).is_some();
+            || self.scattered_errors(&trial.since, &baseline).is_some()
+            || self.sorted_samples().is_overload_lasting();
         if stand_out { Responses::sum(&trial.since) } else { None }
     }
 }

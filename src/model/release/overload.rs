@@ -1,5 +1,6 @@
 //! Keeps the load from being blamed on a version. A bad sample only counts if the old droplets had
-//! room at its time, or if it points to the version whatever the load. A good sample always counts.
+//! room at its time, or if it points to the version whatever the load. A good sample counts at any
+//! load.
 
 use jiff::Timestamp;
 
@@ -82,8 +83,7 @@ impl<'a> TrialLoad<'a> {
         let mut sorted = SortedSamples::default();
         for sample in samples {
             sorted.is_share_failing &= self.baseline.errors_reach_share(sample);
-            // Several samples that are hardly worse can be suspicious together.
-            let is_good = self.baseline.compare(&[*sample; CHECKS]).is_none();
+            let is_good = self.is_good(sample);
 
             if is_good || sorted.is_share_failing || !self.explains(sample) {
                 sorted.is_share_failing |= !is_good && self.baseline.errors_match_share(sample);
@@ -107,6 +107,15 @@ impl<'a> TrialLoad<'a> {
         let have_old_coped =
             !is_full(old_percent) || (was_calm && self.baseline.is_as_fast(sample));
         have_old_coped && self.baseline.errors_match_share(sample)
+    }
+
+    fn is_good(&self, sample: &Responses) -> bool {
+        let are_old_full = self.old_usage_around(sample.at).is_some_and(is_full);
+        if are_old_full && self.baseline.may_hide_failing_share(sample) {
+            return false;
+        }
+        // Several samples that are hardly worse can be suspicious together.
+        self.baseline.compare(&[*sample; CHECKS]).is_none()
     }
 
     fn explains(&self, sample: &Responses) -> bool {
