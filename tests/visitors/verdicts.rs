@@ -87,7 +87,7 @@ fn the_errors_of_an_earlier_overload_hide_no_broken_version() {
 fn a_good_version_passes_at_once_if_it_relieves_an_earlier_overload() {
     for cpu_percent in [114.0, 160.0] {
         let outcome = passes(&Shift::new(3, cpu_percent, 9, Task::Release));
-        assert!(outcome.says("works:") && !outcome.says(TOO_BUSY), "{outcome}");
+        assert!(outcome.says("works:") && !outcome.says("before judging"), "{outcome}");
     }
 }
 

@@ -102,8 +102,8 @@ impl LoadHold {
         let time_left = format_time_left(self.time_left);
         let mut text = match &self.held {
             HeldStep::Verdict => format!(
-                "Waiting for less load before judging the version, because the cluster is too \
-                 busy for a comparison. In {time_left}, the trial ends without one"
+                "Waiting for less load before judging the version. In {time_left}, its trial ends \
+                 as not checked"
             ),
             HeldStep::Departure { droplets, load } => format!(
                 "Waiting for less load before taking out {}: {load}. In {time_left}, the release \

@@ -10,7 +10,7 @@ use ratatui::text::{Line, Span};
 
 use super::outlook::Outlook;
 use super::progress::{RunningOperation, describe_release, waiting_change};
-use super::release::{has_just_ended, rollback_advice};
+use super::release::{has_just_ended, is_overload_to_blame, rollback_advice};
 use super::{PendingRelease, account, release_clock, release_steps, wrap};
 use crate::control::scaling::Outcome;
 use crate::control::worker::{ClusterState, ConnectionState};
@@ -356,7 +356,9 @@ fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
 
     let mut text = harm.evidence();
     let findings = context.cluster.findings.iter().filter(|finding| is_about_errors(finding));
-    if matches!(harm, Harm::Errors { .. })
+    if matches!(harm, Harm::Errors { .. }) && is_overload_to_blame(context) {
+        text = format!("{text}, because the cluster has too few droplets");
+    } else if matches!(harm, Harm::Errors { .. })
         && let Some(advice) = rollback_advice(context)
     {
         text = format!("{text}: {advice}");

@@ -117,6 +117,14 @@ pub fn has_just_ended(observation: &Observation, context: &Context) -> bool {
     observation.releasing.is_none() && ended_at.is_some_and(|at| elapsed(at, context.now) <= RECENT)
 }
 
+/// Returns true if the load explains the bad responses of the running release.
+pub fn is_overload_to_blame(context: &Context) -> bool {
+    let cluster = context.cluster;
+    let Some(observation) = cluster.observation.as_deref() else { return false };
+    let running = Rollout::running(observation, &cluster.spec, &cluster.policy);
+    running.is_some_and(|rollout| rollout.is_overload_to_blame())
+}
+
 /// Returns `press t to roll back` if errors can be the fault of a running or recent release.
 pub fn rollback_advice(context: &Context) -> Option<String> {
     let observation = context.cluster.observation.as_deref()?;
@@ -133,9 +141,7 @@ pub fn rollback_advice(context: &Context) -> Option<String> {
     }
 
     // Without the new droplets, even more requests would fail.
-    let cluster = context.cluster;
-    let running = Rollout::running(observation, &cluster.spec, &cluster.policy);
-    if running.is_some_and(|rollout| rollout.is_overload_to_blame()) {
+    if is_overload_to_blame(context) {
         return None;
     }
 

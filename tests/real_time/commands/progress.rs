@@ -85,7 +85,7 @@ fn the_base_droplet_returns_between_the_canary_and_the_other_clones() {
 
     let screen = Site::record("deploy", terminal);
     let steps = screen.lines().filter_map(|line| line.strip_prefix("  ✓ ")?.split(' ').next());
-    assert_eq!(Vec::from_iter(steps), ["Snapshot", "Canary", "Attach", "Replace"], "{screen}");
+    assert_eq!(steps.collect::<Vec<_>>(), ["Snapshot", "Canary", "Attach", "Replace"], "{screen}");
     assert!(!screen.contains(" left"), "{screen}");
 }
 

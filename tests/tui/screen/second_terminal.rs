@@ -198,6 +198,10 @@ async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
     overview.frames_until("before judging the version").await;
     for _ in 0..20 {
         let frame = overview.next_frame().await;
-        assert!(frame.contains("Requests fail") && !frame.contains("to roll back"), "{frame}");
+        assert!(
+            frame.contains("because the cluster has too few droplets")
+                && !frame.contains("to roll back"),
+            "{frame}"
+        );
     }
 }
