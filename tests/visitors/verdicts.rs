@@ -41,9 +41,15 @@ fn a_trial_waits_for_the_end_of_an_overload() {
     for cpu_percent in [92.0, 120.0, 150.0] {
         let outcome = passes(&surging(Task::Release, cpu_percent, 30));
         assert!(outcome.says("before judging the version"), "{outcome}");
-        assert!(outcome.says("works: about"), "{outcome}");
+        assert!(outcome.says("works: about") && !outcome.says("differs: Response"), "{outcome}");
         assert_eq!(outcome.says("were server errors"), cpu_percent > 100.0, "{outcome}");
     }
+}
+
+#[test]
+fn no_remark_blames_a_version_for_the_slowness_of_more_traffic() {
+    let outcome = passes(&surging(Task::Release, 75.0, 30));
+    assert!(!outcome.says("The new version differs"), "{outcome}");
 }
 
 #[test]

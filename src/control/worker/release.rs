@@ -13,7 +13,7 @@ use crate::control::scaling::{ConfirmedRelease, Outcome, Reporter};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::policy::Refusal;
-use crate::model::release::{Deployment, ReleaseStart, UnneededSnapshot, differences};
+use crate::model::release::{Deployment, ReleaseStart, Rollout, UnneededSnapshot, differences};
 
 /// With how many old droplets the load of a new one is compared.
 const COMPARED_DROPLETS: usize = 4;
@@ -155,9 +155,13 @@ impl Driver<'_> {
             ..observation.clone()
         };
 
+        let ClusterController { spec, policy, .. } = &*self.controller;
+        let rollout = Rollout::running(observation, spec, policy);
+        let is_load_similar = rollout.is_none_or(|rollout| rollout.is_load_similar());
+
         let metrics = vec![Metric::Cpu, Metric::Load, Metric::Memory];
         let measured = Box::pin(self.controller.observer.measure_once(compared, metrics)).await;
-        match measured.map(|observation| differences(&observation)) {
+        match measured.map(|observation| differences(&observation, is_load_similar)) {
             Ok(found) if found.is_empty() => {}
             Ok(found) => self.remark(&format!("The new version differs: {}", found.join(", "))),
             Err(error) => {

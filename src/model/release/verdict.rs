@@ -28,8 +28,8 @@ const RESPONSE_LAG: usize = 2;
 const LONGEST_TRIAL_S: u64 = 3600;
 
 /// Describes in what the new droplets are clearly worse than the others. That alone does not reject
-/// their version.
-pub fn differences(observation: &Observation) -> Vec<String> {
+/// their version. Response times are from different times, so they need a similar load.
+pub fn differences(observation: &Observation, is_load_similar: bool) -> Vec<String> {
     let (new_droplets, old_droplets): (Vec<&Member>, Vec<&Member>) = observation
         .serving()
         .filter(|member| member.role != Role::Guest)
@@ -46,7 +46,8 @@ pub fn differences(observation: &Observation) -> Vec<String> {
         }
     }
 
-    if let Some(trial) = &observation.trial
+    if is_load_similar
+        && let Some(trial) = &observation.trial
         && let Some(before) = trial.response_time_before
         && let Some(since) = trial.response_time_since
         && since > before * WORSE
@@ -275,6 +276,13 @@ impl Rollout<'_> {
             before: baseline.errors_before(),
             since: responses.error_share(),
         })
+    }
+
+    /// Returns true unless the droplets have lately had more requests than before the release.
+    pub fn is_load_similar(&self) -> bool {
+        let Some(trial) = &self.observation.trial else { return true };
+        let baseline = Baseline::new(trial, self);
+        !last(&trial.since, CHECKS).iter().any(|sample| baseline.has_load_risen(sample))
     }
 
     /// Says why a trial that starts now will not be able to judge the responses.
