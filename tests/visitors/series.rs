@@ -19,6 +19,16 @@ fn a_series_stops_before_it_overloads_a_droplet_with_a_job() {
 }
 
 #[test]
+fn a_backup_on_one_droplet_hides_no_job_on_another() {
+    let troubles = vec![
+        "droplet = 'web-base'\nkind = 'job'\ncpu = 0.45".to_owned(),
+        "droplet = 'web001'\nkind = 'backup'".to_owned(),
+    ];
+    let outcome = run(&Shift { troubles, ..Shift::new(4, 46.0, 4, Task::RebootAll) });
+    assert!(outcome.says("the busiest of 3 droplets would be overloaded"), "{outcome}");
+}
+
+#[test]
 fn a_series_stops_beside_a_droplet_whose_requests_fail_already() {
     let outcome = beside("kind = 'job'\ncpu = 0.8", Shift::new(3, 42.0, 3, Task::RebootAll));
     assert!(!has_succeeded(&outcome) && outcome.counts() == [3], "{outcome}");

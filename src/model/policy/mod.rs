@@ -20,6 +20,7 @@ mod surge;
 pub mod target;
 mod thresholds;
 mod trend;
+mod uneven;
 
 pub use decide::decide;
 pub(crate) use decide::decide_after;

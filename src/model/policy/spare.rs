@@ -9,8 +9,8 @@ use super::Policy;
 use super::diagnosis::HARMLESS_ERROR_SHARE;
 use super::estimate::SharedLoad;
 use super::target::is_saturated;
+use super::uneven::{DropletWithJob, UnevenLoad, size_factor};
 use crate::model::cluster::{DropletId, FEW_ERRORS, Member, Metric, Observation, elapsed, plural};
-use crate::util::sort::Sort;
 
 /// From this CPU usage on, responses get slow, and a small rise makes requests fail.
 pub(crate) const TIGHT_CPU_PERCENT: f64 = 90.0;
@@ -18,12 +18,6 @@ const FULL_CPU_PERCENT: f64 = 100.0;
 
 /// A full processor reads a little less than 100%.
 const FULL_READING_PERCENT: f64 = 98.0;
-
-/// Equal droplets differ by less than this, so more than that is a job of the droplet's own.
-const LEAST_JOB_PERCENT: f64 = 15.0;
-
-/// A droplet's readings show its share of the traffic once it has run for this many steps.
-const SETTLING_STEPS: u32 = 5;
 
 /// The CPU usage behind a load balancer, before and after some droplets leave.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -69,27 +63,22 @@ impl RemainingLoad {
             remaining: staying.len(),
         };
 
-        if let Some(busiest) = BusiestDroplet::find(&serving, observation, policy) {
-            let is_staying = !leaving.contains(&busiest.id);
-            let is_full = is_saturated(Metric::Cpu, busiest.percent);
-            let by_requests =
-                busiest.others_percent * size_factor(&busiest.others, &staying) * growth;
+        if let Some(uneven) = UnevenLoad::find(observation, policy) {
+            // A runaway program leaves with its droplet, and a backup gives way to requests.
+            let are_visitors_fine = !do_requests_fail(observation, policy);
+            let is_harmless = |droplet: &&DropletWithJob| {
+                droplet.is_full() && (leaving.contains(&droplet.id) || are_visitors_fine)
+            };
+            let (harmless, lasting): (Vec<_>, Vec<_>) =
+                uneven.with_jobs.iter().partition(is_harmless);
 
-            if is_full && !(is_staying && do_requests_fail(observation, policy)) {
-                // A runaway program leaves with its droplet, and a backup gives way to requests.
-                return Some(Self {
-                    after_percent: by_requests,
-                    shared_percent: by_requests,
-                    ..load
-                });
+            if !harmless.is_empty() {
+                let usual_percent = uneven.others_percent * size_factor(&uneven.others, &staying);
+                load.shared_percent = usual_percent * growth;
+                load.after_percent = load.shared_percent;
             }
-            if is_staying {
-                let with_job = busiest.percent + busiest.usual_percent * (growth - 1.0);
-                let least = if is_full { FULL_CPU_PERCENT } else { 0.0 };
-                if with_job.max(least) > load.after_percent {
-                    load.after_percent = with_job.max(least);
-                    load.job_percent = busiest.percent - busiest.usual_percent;
-                }
+            for droplet in lasting.into_iter().filter(|it| !leaving.contains(&it.id)) {
+                load.include_job(droplet, growth);
             }
         }
 
@@ -101,6 +90,19 @@ impl RemainingLoad {
             load.shared_percent = load.shared_percent.max(least);
         }
         Some(load)
+    }
+
+    /// Takes a remaining droplet for the busiest one if it is. Only its requests grow.
+    fn include_job(&mut self, droplet: &DropletWithJob, growth: f64) {
+        let job_percent = droplet.percent - droplet.requests_percent;
+        let mut after_percent = droplet.requests_percent * growth + job_percent;
+        if droplet.is_full() {
+            after_percent = after_percent.max(FULL_CPU_PERCENT);
+        }
+        if after_percent > self.after_percent {
+            self.after_percent = after_percent;
+            self.job_percent = job_percent;
+        }
     }
 
     /// Returns it with this many times the CPU usage afterwards.
@@ -153,53 +155,6 @@ impl fmt::Display for RemainingLoad {
     }
 }
 
-/// A droplet that is clearly busier than the others. All get the same share of the requests, so the
-/// difference is work of its own.
-struct BusiestDroplet<'a> {
-    id: DropletId,
-    percent: f64,
-    /// What its share of the requests needs of its processors.
-    usual_percent: f64,
-    /// The other droplets whose usage is known, and their mean.
-    others: Vec<&'a Member>,
-    others_percent: f64,
-}
-
-impl<'a> BusiestDroplet<'a> {
-    fn find(serving: &[&'a Member], observation: &Observation, policy: &Policy) -> Option<Self> {
-        let with_usage = |member: &&'a Member| {
-            let reading = member.readings.get(&Metric::Cpu)?;
-            let is_fresh = reading.age(observation.at) <= policy.stale_after;
-            let age = elapsed(observation.booted_at(member), reading.at);
-            let is_settled = age >= policy.metrics_step * SETTLING_STEPS;
-            (is_fresh && is_settled).then_some((*member, reading.value))
-        };
-        let mut usages: Vec<(&Member, f64)> = serving.iter().filter_map(with_usage).collect();
-        usages.stable_sort_by(|(_, left), (_, right)| left.total_cmp(right));
-        let (busiest, percent) = usages.pop()?;
-        let (_, second_percent) = *usages.last()?;
-        if is_saturated(Metric::Cpu, second_percent) {
-            return None;
-        }
-
-        // A droplet that was just out for a reboot reads too low, so the higher median counts.
-        let (median, median_percent) = usages[usages.len() / 2];
-        let usual_percent = median_percent * size_factor(&[median], &[busiest]);
-        if percent - usual_percent < LEAST_JOB_PERCENT {
-            return None;
-        }
-
-        let sum: f64 = usages.iter().map(|(_, percent)| percent).sum();
-        Some(Self {
-            id: busiest.droplet.id,
-            percent,
-            usual_percent,
-            others_percent: sum / usages.len() as f64,
-            others: usages.into_iter().map(|(member, _)| member).collect(),
-        })
-    }
-}
-
 /// Returns true if the newest responses are known, and have more than a few server errors.
 fn do_requests_fail(observation: &Observation, policy: &Policy) -> bool {
     let of_trial = observation.trial.as_ref().and_then(|trial| trial.since.last());
@@ -209,13 +164,6 @@ fn do_requests_fail(observation: &Observation, policy: &Policy) -> bool {
             && newest.server_errors >= FEW_ERRORS
             && newest.error_share() > HARMLESS_ERROR_SHARE
     })
-}
-
-/// Returns how much busier than the mean of `measured` the smallest staying droplet is.
-fn size_factor(measured: &[&Member], staying: &[&Member]) -> f64 {
-    let slowness = |member: &&Member| 1.0 / f64::from(member.droplet.size.vcpus.max(1));
-    let mean = measured.iter().map(slowness).sum::<f64>() / measured.len() as f64;
-    staying.iter().map(slowness).fold(0.0, f64::max) / mean
 }
 
 /// Returns the CPU usage of the smallest of these droplets, given their mean.
