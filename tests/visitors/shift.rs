@@ -19,7 +19,7 @@ pub enum Task {
     RebootAll,
     /// Replaces the oldest clone.
     Replace,
-    /// The same in two terminals, of which the second confirms this many seconds later.
+    /// The same in two terminals. The second one confirms this many seconds later.
     ReplaceTwice(u64),
 }
 

@@ -170,8 +170,8 @@ impl Rollout<'_> {
 }
 
 impl Deployment {
-    /// Warns if a rollback goes past a release that was rolled back already. Whoever asks for it
-    /// may not know that yet.
+    /// Warns if a rollback goes past a release that was rolled back already. The user may not
+    /// know that yet.
     pub(crate) fn warn_of_earlier_rollback(&self, observation: &Observation) -> Option<String> {
         let last = observation.release.as_ref()?;
         let leaves_version_in_use = self.is_rollback() && *self.version() != last.in_use;

@@ -125,7 +125,7 @@ impl NamedRollback {
             return self.leave_version_in_use(release, running.as_ref(), observation);
         }
 
-        // The options of another release belong to whoever has started it.
+        // The options of another release belong to the user who started it.
         let is_other_release_running = running.as_ref().is_some_and(Rollout::is_judged);
         if self.retires_base
             && !is_other_release_running

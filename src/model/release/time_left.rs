@@ -11,7 +11,7 @@ use crate::model::cluster::{elapsed, format_duration, round_estimate};
 /// How long a release still takes, as of one observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeLeft {
-    /// The rest of what is under way, which passes by itself.
+    /// The rest of the running step. It counts down between two observations.
     current: Duration,
     /// What cannot start before that has ended, however late it is.
     later: Duration,
@@ -29,7 +29,7 @@ impl TimeLeft {
 }
 
 impl Rollout<'_> {
-    /// Estimates the time until the end. `None` while nobody can know how long it waits.
+    /// Estimates the time until the end. `None` during a wait with no known end.
     pub fn time_left(&self) -> Option<TimeLeft> {
         if self.is_waiting_indefinitely() {
             return None;
@@ -51,7 +51,7 @@ impl Rollout<'_> {
             return Some(TimeLeft { current, later });
         }
 
-        // Whoever makes a step does not read the cluster meanwhile, so a due one counts as started.
+        // A machine does not read the cluster during its own step, so a due step counts as started.
         let can_start = self.observation.lock().is_none();
         Some(match step {
             NextStep::Do(StepAction::Add { .. }) if can_start => {

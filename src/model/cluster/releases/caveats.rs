@@ -30,7 +30,7 @@ impl Caveats {
         }
     }
 
-    /// Returns them as further sentences, each of which starts with a full stop.
+    /// Returns sentences to append to a result. Empty if there is nothing to say.
     pub fn remarks(&self) -> String {
         let mut text = String::new();
         if self.errors > 0 {
