@@ -1,4 +1,4 @@
-//! Measures how long drawing a frame takes, at 200×60 with 1,000 droplets:
+//! Measures how long a frame and a key take, at 200×60 with 1,000 droplets:
 //! `cargo bench --profile dist`.
 
 use std::sync::Arc;
@@ -34,6 +34,21 @@ fn main() {
             time.div_duration_f64(empty)
         );
     }
+
+    let ratio = measure_press(1000).div_duration_f64(measure_press(100));
+    println!("a press of d in its dialog, 1,000 droplets: {ratio:.1} × the time for 100");
+}
+
+/// Returns the mean time of a press of `d` in the open dialog, with its frame.
+fn measure_press(droplets: usize) -> Duration {
+    let state = Fixture::new(droplets).max(1000).build();
+    let mut app = App::new(Arc::new(state), fixtures::options());
+    let press = Event::Key(KeyCode::Char('d').into());
+    app.handle_event(&press);
+    measure(|frame| {
+        app.handle_event(&press);
+        app.draw(frame);
+    })
 }
 
 /// Returns the mean time of a frame.

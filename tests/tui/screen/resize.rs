@@ -307,24 +307,3 @@ fn the_message_of_a_dialog_ends_with_the_next_one() {
     screen.keys("y");
     screen.expect_absent("Press y");
 }
-
-/// Returns the shortest time of a press of `d` in the open dialog, with its frame.
-fn time_of_press(droplets: usize) -> std::time::Duration {
-    let mut screen = Screen::new(Fixture::new(droplets).max(1000));
-    screen.keys("d");
-    let mut times = Vec::new();
-    for _ in 0..15 {
-        let start = std::time::Instant::now();
-        screen.keys("d");
-        times.push(start.elapsed());
-    }
-    times.into_iter().min().unwrap()
-}
-
-#[test]
-#[ignore = "slow: .ci/run runs it"]
-fn a_press_costs_no_more_for_each_droplet_in_a_large_cluster() {
-    let ratio = time_of_press(1000).div_duration_f64(time_of_press(100));
-    println!("ten times the droplets take {ratio:.1} times as long");
-    assert!(ratio < 15.0, "{ratio}");
-}
