@@ -18,6 +18,7 @@ mod releases;
 mod resources;
 mod spec;
 mod stage;
+mod stuck;
 mod tags;
 mod time;
 
@@ -71,6 +72,7 @@ pub(crate) use stage::{Absence, Stage};
 pub use tags::backoff::{Backoff, FailureClass};
 pub(crate) use tags::busy::BusyRelease;
 pub use tags::cooldown::{Marker, Pause};
+pub(crate) use tags::failure::{FailedAttempt, FailedStep, FailureRecord, Reply, Work};
 pub(crate) use tags::fields::MAX_TAG_LENGTH;
 #[doc(hidden)]
 pub use tags::kind::tags_markdown;

@@ -249,13 +249,17 @@ impl Observation {
     /// The clones that an operation is adding or removing, or that an interrupted one left behind.
     /// Without those that are still being created or finishing their jobs: the rest has to wait.
     pub fn unfinished(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|member| match member.stage() {
+        self.members.iter().filter(|member| self.has_unfinished_operation(member))
+    }
+
+    pub(super) fn has_unfinished_operation(&self, member: &Member) -> bool {
+        match member.stage() {
             Stage::Creating | Stage::Abandoned => {
                 member.is_rolling() || !member.is_being_created(self.at)
             }
             Stage::Joining | Stage::Leaving => true,
             Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => member.is_rolling(),
-        })
+        }
     }
 
     /// Returns how many droplets fail the health check if it is more than half. Then the check
@@ -342,7 +346,8 @@ impl Observation {
 
     /// The clone that scaling down removes first. One that does not serve comes before all others:
     /// one that is off, then the one that has failed its health check for longest, then a detached
-    /// one. Among serving clones it is the newest of an old version, or the newest of all.
+    /// one. Among serving clones it is the newest of an old version, or the newest of all, and one
+    /// that DigitalOcean has locked comes last.
     pub fn next_to_remove(&self, spec: &ClusterSpec, is_requested: bool) -> Option<&Member> {
         self.removable(spec, is_requested).max_by_key(|member| self.removal_rank(member, spec))
     }
@@ -363,6 +368,7 @@ impl Observation {
             member.is_off(),
             member.failing_since.map(Reverse),
             !member.attached,
+            !member.droplet.locked,
             self.is_outdated(member, spec),
             member.droplet.created_at,
             member.droplet.id,
@@ -399,7 +405,7 @@ impl Observation {
         self.markers.iter().filter_map(|marker| marker.remaining(self.at, interval)).max()
     }
 
-    /// The backoff that delays automatic operations, and the rest of it. One that ends later than
+    /// The backoff after failed additions, and the rest of it. One that ends later than
     /// any backoff can was written with a wrong clock and does not count.
     pub fn backoff(&self, timing: &Timing) -> Option<(&Backoff, Duration)> {
         let backoff = self
@@ -502,7 +508,8 @@ fn is_in_removable_stage(clone: &Member, is_requested: bool) -> bool {
         return false;
     }
     match clone.stage() {
-        Stage::InService => true,
+        // DigitalOcean refuses to delete a locked droplet.
+        Stage::InService => is_requested || !clone.droplet.locked,
         Stage::Off => is_requested,
         stage @ Stage::Out(_) => is_requested && stage.is_detached(),
         Stage::Creating | Stage::Joining | Stage::Finishing | Stage::Leaving | Stage::Abandoned => {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub(super) use reason::Reason;
 
-use crate::model::cluster::{FailureClass, seconds_left};
+use crate::model::cluster::{FailureClass, Reply, seconds_left};
 
 const SETTLE_BILL: &str =
     "Check your balance and payment method at https://cloud.digitalocean.com/account/billing";
@@ -156,6 +156,18 @@ impl CloudError {
             CloudErrorKind::Rejected | CloudErrorKind::SizeUnavailable => FailureClass::Refused,
             _ if self.is_unauthorized() => FailureClass::Refused,
             _ => FailureClass::Api,
+        }
+    }
+
+    /// Returns what DigitalOcean has answered, for other machines to read.
+    pub(crate) fn reply(&self) -> Reply {
+        if let CloudErrorKind::MissingScope { scope } = self.kind {
+            return Reply::MissingScope([&[scope], self.further_scopes()].concat().join(" or "));
+        }
+        match self.status {
+            Some(status) => Reply::Error { status, message: self.message.clone() },
+            // Without a response, the message may name this machine's proxy.
+            None => Reply::NoResponse,
         }
     }
 

@@ -1,5 +1,5 @@
-//! How long automatic operations wait after a failed one. The wait is a tag on the base droplet, so
-//! that every controller respects it.
+//! How long autoscaling waits after a failed addition, and a release after a failed step. The wait
+//! is a tag on the base droplet, so that every controller respects it.
 
 use std::time::Duration;
 
@@ -52,6 +52,10 @@ impl FailureClass {
             Self::Changed => "changed",
             Self::Api => "api",
         }
+    }
+
+    pub(super) fn from_word(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|class| class.word() == word)
     }
 
     /// Describes it in a few words.
@@ -113,8 +117,7 @@ impl Backoff {
         let mut parts = fields.split(':');
         let until = parse_unix_seconds(parts.next()?)?;
         let failures = parts.next()?.parse().ok()?;
-        let word = parts.next()?;
-        let class = FailureClass::ALL.into_iter().find(|class| class.word() == word)?;
+        let class = FailureClass::from_word(parts.next()?)?;
         Some(Self { until, failures, class })
     }
 

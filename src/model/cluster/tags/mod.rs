@@ -13,6 +13,7 @@
 pub(super) mod backoff;
 pub(super) mod busy;
 pub(super) mod cooldown;
+pub(super) mod failure;
 pub(super) mod fields;
 pub(super) mod kind;
 pub mod legacy;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::busy::{self, BusyRelease};
+use super::failure;
 use super::fields::parse_unix_seconds;
 use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
 use super::preparation;
@@ -11,8 +12,9 @@ use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
-    Backoff, CaveatsTag, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord,
-    ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
+    Backoff, CaveatsTag, FailureRecord, Lock, Marker, OperationTag, Pause, Presence, Release,
+    ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest,
+    TemporaryLimits,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -449,10 +451,22 @@ const AUTOSCALING: &[TagKind] = &[
         fields: "<until>:<failures>:<class>",
         read: |fields| Backoff::from_fields(fields).map(TagValue::Backoff),
         carrier: Carrier::Base,
-        meaning: "Operations have failed, so automatic ones wait",
+        meaning: "Additions have failed, so autoscaling waits",
         end: "at `<until>`. It stays a while longer to count failures",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[Sign::Base],
+    },
+    TagKind {
+        start: failure::START,
+        scope: TagScope::Prefix,
+        fields: "<add|remove|finish>:<since>:<time>:<until>:<failures>:<class>:<step>:<droplets>:<answer>",
+        read: |fields| Some(TagValue::Failure(Box::new(FailureRecord::from_fields(fields)?))),
+        carrier: Carrier::Base,
+        meaning: "This work has failed, and waits until `<until>`. The answer is DigitalOcean's, \
+                  if a request was the cause",
+        end: "when the work succeeds, or is no longer needed",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
     },
     TagKind {
         start: "dropscale-seen:",

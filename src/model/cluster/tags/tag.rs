@@ -6,9 +6,9 @@ use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
-    Backoff, BusyRelease, CaveatsTag, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause,
-    Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof,
-    SnapshotRequest, TemporaryLimits,
+    Backoff, BusyRelease, CaveatsTag, ClusterSpec, DropletId, FailureRecord, Lock, Marker,
+    OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold, SingleRun,
+    SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -54,6 +54,7 @@ pub(crate) enum TagValue<'a> {
     SeriesHold(SeriesHold),
     Limits(TemporaryLimits),
     Backoff(Backoff),
+    Failure(Box<FailureRecord>),
     Presence(Presence),
     SingleRun(SingleRun),
     Release(Release),
@@ -150,6 +151,7 @@ impl TagValue<'_> {
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),
+            Self::Failure(record) => Some(TagTime::Until(record.until)),
             Self::ApprovedDeletion { started_at: at, .. }
             | Self::SnapshotRequest(SnapshotRequest { at, .. }) => {
                 Some(TagTime::Until(at.checked_add(SNAPSHOT_TAG_LIFETIME).unwrap_or(*at)))

@@ -98,9 +98,14 @@ impl Checker {
         let prefix = &self.spec.clone_prefix;
         let is_for_base = |tag: &str| {
             self.spec.is_base_tag(tag)
-                || ["dropscale:prepare:", "dropscale-busy:", "dropscale-caveats:"]
-                    .iter()
-                    .any(|start| tag.starts_with(start))
+                || [
+                    "dropscale:prepare:",
+                    "dropscale-busy:",
+                    "dropscale-caveats:",
+                    "dropscale-failed:",
+                ]
+                .iter()
+                .any(|start| tag.starts_with(start))
                 || ReleaseRecord::parse(prefix, tag).is_some()
                 || Backoff::parse(&format!("{prefix}_release"), tag).is_some()
         };
