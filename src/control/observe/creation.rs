@@ -49,7 +49,8 @@ impl CreationTime {
             .filter(|member| member.role == Role::Clone)
             .map(|clone| &clone.droplet)
             .filter(|droplet| droplet.status != DropletStatus::New)
-            .max_by_key(|droplet| (droplet.created_at, droplet.id))?;
+            .max_by_key(|droplet| (droplet.created_at, droplet.id));
+        let Some(newest) = newest else { return self.duration };
         if self.clone == Some(newest.id) {
             return self.duration;
         }

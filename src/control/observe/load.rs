@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::Samples;
 use crate::io::cloud::Window;
 use crate::model::cluster::{
-    Estimate, LoadSample, Member, Metric, Observation, Scope, Series, quantile,
+    Estimate, LoadSample, Member, Metric, Observation, Role, Scope, Series, quantile,
 };
 use crate::model::policy::cap_load_averages;
 use crate::model::policy::target::is_saturated;
@@ -33,6 +33,7 @@ pub fn calculate(
         samples,
         members: members.collect(),
         healthy_counts: samples.checks.count_healthy(),
+        step,
     };
 
     let mut loads = Vec::new();
@@ -60,6 +61,7 @@ struct Past<'a> {
     members: Vec<CheckedMember<'a>>,
     /// The number of healthy droplets at each time, including those that were deleted since.
     healthy_counts: BTreeMap<Timestamp, usize>,
+    step: Duration,
 }
 
 impl Past<'_> {
@@ -274,13 +276,26 @@ impl Past<'_> {
     }
 
     /// Returns true if a droplet was serving at a time. If there are no health checks from that
-    /// time, a droplet that serves now is assumed to have served since its creation.
+    /// time, a droplet that serves now is assumed to have served since it could be ready.
     fn served(&self, checked: &CheckedMember<'_>, at: Timestamp) -> bool {
         if self.healthy_counts.contains_key(&at) {
             checked.results.and_then(|results| results.at(at)).is_some_and(|result| result > 0.0)
         } else {
-            checked.member.serves() && checked.member.droplet.created_at < at
+            let member = checked.member;
+            let serves = member.serves() || self.observation.serves_while_stuck(member);
+            serves && self.assumed_start(member) < at
         }
+    }
+
+    /// Returns a time that is rather too late than too early. A clone that is counted before it has
+    /// joined would multiply the load of the others, and cause needless additions.
+    fn assumed_start(&self, member: &Member) -> Timestamp {
+        let observation = self.observation;
+        if member.role != Role::Clone || observation.load_balancer.is_none() {
+            return member.droplet.created_at;
+        }
+        let booted_at = observation.booted_at(member);
+        booted_at.checked_add(observation.preparation_time() + self.step).unwrap_or(booted_at)
     }
 }
 

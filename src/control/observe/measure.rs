@@ -1,6 +1,5 @@
 //! Adds the metrics to an observation, and fetches those that are due.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future;
@@ -22,15 +21,13 @@ use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
 use crate::util::sort::Sort;
 
+/// Health checks have stopped if this many later samples have requests.
+const SILENT_STEPS: usize = 2;
+
 struct FinishedJob {
     position: usize,
     job: Job,
     response: Result<Fetched, CloudError>,
-}
-
-struct FailedJob {
-    job: Job,
-    error: CloudError,
 }
 
 impl ClusterObserver {
@@ -50,11 +47,14 @@ impl ClusterObserver {
         mut observation: Observation,
     ) -> Result<Observation, CloudError> {
         self.restore_cached_series(observation.at);
-        let failures = self.fetch_due(&mut observation).await;
-        if let Some(failure) = failures.iter().find(|failure| failure.error.is_unauthorized()) {
-            return Err(failure.error.clone());
+        self.failing.forget_unused(&observation, &self.spec.timing);
+        self.fetch_due(&mut observation).await?;
+        if self.failing.has_health() {
+            // A result that cannot be renewed would otherwise count for ever.
+            self.update_health(&observation);
         }
-        observation.problems.extend(metrics_unread(&failures, &observation));
+        observation.problems.extend(self.failing.problem(&observation));
+        observation.problems.extend(self.silent_health(&observation));
         observation.problems.extend(self.no_http_metrics(&observation));
         observation.problems.extend(self.unknown_health(&observation));
 
@@ -94,14 +94,23 @@ impl ClusterObserver {
         self.fill_in_responses(observation);
     }
 
-    /// Fetches and stores the metrics that are due. Returns the jobs that have failed.
-    async fn fetch_due(&mut self, observation: &mut Observation) -> Vec<FailedJob> {
+    /// Fetches and stores the metrics that are due. Fails only if the token is refused.
+    async fn fetch_due(&mut self, observation: &mut Observation) -> Result<(), CloudError> {
         let usage = self.cloud.usage();
         let coverage = self.http_coverage(observation);
         let mut jobs =
             self.schedule.due(observation, &self.selection, coverage, &self.spec.timing, usage);
         self.memory.request(&mut jobs, observation);
-        self.fetch(jobs, observation).await
+
+        // A single `auto` remembers no failure, so one window of the forecast has to try the way.
+        let is_window = |job: &Job| matches!(job.span(), Span::Window(_));
+        let (mut windows, mut jobs): (Vec<Job>, Vec<Job>) = jobs.into_iter().partition(is_window);
+        jobs.extend(windows.pop());
+        self.fetch(jobs, observation).await?;
+        if self.failing.has_past_requests() {
+            return Ok(());
+        }
+        self.fetch(windows, observation).await
     }
 
     /// Adds errors and response times to an observation. Returns false if they were current.
@@ -115,33 +124,61 @@ impl ClusterObserver {
             return false;
         }
 
-        // Without them, the rule decides alone.
-        self.fetch(jobs, observation).await;
+        // If the token may not read them, the rule decides alone.
+        let _ = self.fetch(jobs, observation).await;
         self.tidy_samples(observation.at);
         self.fill_in_responses(observation);
         true
     }
 
-    async fn fetch(&mut self, jobs: Vec<Job>, observation: &Observation) -> Vec<FailedJob> {
+    async fn fetch(&mut self, jobs: Vec<Job>, observation: &Observation) -> Result<(), CloudError> {
+        let now = observation.at;
         let mut requested = Vec::new();
-        for job in jobs {
-            match self.cached_response(&job, observation.at) {
+        for job in self.failing.select(jobs, now) {
+            match self.cached_response(&job, now) {
                 Some((series, fetched_at)) => self.store(&job, &series, observation, fetched_at),
                 None => requested.push(job),
             }
         }
 
-        let mut failures = Vec::new();
+        let mut denials = Vec::new();
         for FinishedJob { job, response, .. } in fetch_all(&*self.cloud, requested).await {
             match response {
                 Ok(series) => {
-                    self.store(&job, &series, observation, observation.at);
-                    self.keep_response(&job, &series, observation.at);
+                    self.failing.note_success(&job);
+                    self.store(&job, &series, observation, now);
+                    self.keep_response(&job, &series, now);
                 }
-                Err(error) => failures.push(FailedJob { job, error }),
+                Err(error) if error.is_unauthorized() => denials.push(error),
+                Err(error) => {
+                    let essential = &self.selection.essential;
+                    self.failing.note_failure(job, error, essential, now, &self.spec.timing);
+                }
             }
         }
-        failures
+        denials.into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Returns the source without which autoscaling removes no droplet, if one fails or is empty.
+    pub(crate) fn missing_source(&self, observation: &Observation) -> Option<Problem> {
+        self.failing.problem_for_removals(observation).or_else(|| self.silent_health(observation))
+    }
+
+    /// Reports health checks that have stopped. An idle load balancer has no results either, and
+    /// some never have any.
+    fn silent_health(&self, observation: &Observation) -> Option<Problem> {
+        observation.load_balancer.as_ref()?;
+        if !self.health.is_empty() || self.is_health_unknown || self.failing.has_health() {
+            return None;
+        }
+        let last_result_at = self.samples.checks.last_result_at()?;
+
+        let requests = self.samples.balancer(Metric::Requests)?.after(last_result_at);
+        let has_traffic = requests.iter().filter(|it| it.value > 0.0).count() >= SILENT_STEPS;
+        has_traffic.then(|| Problem::MetricsUnread {
+            sources: vec!["the load balancer".to_owned()],
+            error: "it gets requests, but has stopped reporting its health checks".to_owned(),
+        })
     }
 
     fn http_coverage(&self, observation: &Observation) -> HttpCoverage {
@@ -245,8 +282,14 @@ impl ClusterObserver {
         let is_known = samples.checks.add(series.balancer(), &droplets);
         self.is_health_unknown = !is_known;
         samples.add_past_serving_counts(samples.checks.count_healthy());
-        self.health =
-            samples.checks.latest(&droplets, observation.at, self.spec.timing.metrics_step);
+        self.update_health(observation);
+    }
+
+    fn update_health(&mut self, observation: &Observation) {
+        let droplets: Vec<&Droplet> =
+            observation.members.iter().map(|member| &member.droplet).collect();
+        let step = self.spec.timing.metrics_step;
+        self.health = self.samples.checks.latest(&droplets, observation.at, step);
     }
 
     /// Adds metrics and health to an observation.
@@ -349,59 +392,4 @@ async fn fetch_all(cloud: &dyn DynCloud, jobs: Vec<Job>) -> Vec<FinishedJob> {
     // The reported error must not depend on which request finished first.
     finished.stable_sort_by_key(|job| job.position);
     finished
-}
-
-/// Reports the droplets whose metrics could not be read.
-fn metrics_unread(failures: &[FailedJob], observation: &Observation) -> Option<Problem> {
-    let error = &failures.first()?.error;
-    let mut sources: Vec<String> =
-        failures.iter().map(|failure| failure.job.source(observation)).collect();
-    let mut known = BTreeSet::new();
-    sources.retain(|source| known.insert(source.clone()));
-    Some(Problem::MetricsUnread { sources, error: error.to_string() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::io::cloud::CloudErrorKind;
-    use crate::model::cluster::{DropletId, LoadBalancerId};
-
-    #[test]
-    fn failed_metrics_are_reported_by_droplet_with_the_first_error() {
-        let now = Timestamp::UNIX_EPOCH;
-        let window = Window { start: now, end: now };
-        let job = |id| Job::Droplet {
-            id: DropletId(id),
-            metrics: vec![Metric::Load],
-            series: &[],
-            window,
-            span: Span::Recent,
-        };
-        let error = CloudError {
-            kind: CloudErrorKind::Temporary,
-            request: "GET /v2/monitoring".to_owned(),
-            status: Some(503),
-            message: "busy".to_owned(),
-        };
-        let health = Job::Health {
-            id: LoadBalancerId("lb".to_owned()),
-            window,
-            span: Span::Recent,
-            serving: Vec::new(),
-        };
-        let jobs = [job(7), job(7), health, job(8), job(9), job(10)];
-        let failures: Vec<_> =
-            jobs.into_iter().map(|job| FailedJob { job, error: error.clone() }).collect();
-        let report = |failures| {
-            metrics_unread(failures, &Observation::empty(now)).map(|problem| problem.to_string())
-        };
-        assert_eq!(report(&[]), None);
-        let text = report(&failures).unwrap();
-        assert!(
-            text.starts_with("cannot read metrics of droplet 7, droplet 8 … the load balancer: "),
-            "{text}"
-        );
-        assert!(text.contains("busy"), "{text}");
-    }
 }

@@ -4,12 +4,12 @@
 //!
 //! `read` gets the resources, and `measure` their metrics.
 //! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them,
-//! `convert` turns the API's series into metrics, and `samples` keeps them. `health` reads the
+//! `failing` delays those that fail, `convert` turns the API's series into metrics, and `samples` keeps them. `health` reads the
 //! health checks, `load` calculates the past load. `own` reads the metrics of other sources, and
 //! `own_check` the health of droplets without a load balancer. `resolve` finds the resources that
 //! the configuration names, and `budget` limits how often detail pages are updated. `snapshots`
 //! reads what in the account uses them, and `certificates` those of the load balancer. `trial` and
-//! `release_load` read what a release needs.
+//! `release_load` read what a release needs. `unwritten` adds the tags that are only in memory.
 //!
 //! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance`
 //! limits the requests of both.
@@ -23,6 +23,7 @@ mod cached;
 mod certificates;
 mod convert;
 mod creation;
+mod failing;
 pub(crate) mod health;
 mod imbalance;
 mod job;
@@ -44,6 +45,7 @@ mod schedule;
 mod snapshot_request;
 mod snapshots;
 mod trial;
+mod unwritten;
 mod watched;
 
 use std::collections::BTreeMap;
@@ -57,6 +59,7 @@ pub use budget::{detail_interval, steps_per_reading};
 pub(crate) use cached::{CachedMetrics, CachedResponse, CachedSeries, CachedStatus};
 pub(crate) use certificates::CertificateWatch;
 pub(crate) use creation::CreationTime;
+use failing::FailingSources;
 use futures::future::BoxFuture;
 use health::Checked;
 pub(crate) use imbalance::Imbalance;
@@ -75,6 +78,7 @@ use snapshot_request::SnapshotCheck;
 pub(crate) use snapshots::{SnapshotUsesError, read_snapshot_uses, read_unneeded_snapshots};
 use trial::CanaryReader;
 pub(crate) use trial::has_sticky_sessions;
+pub(crate) use unwritten::UnwrittenTags;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, Window};
@@ -104,6 +108,7 @@ pub(crate) struct ClusterObserver {
     cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
     pub settings: SharedSettings,
+    pub unwritten: UnwrittenTags,
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
     names: NameCache,
@@ -117,6 +122,7 @@ pub(crate) struct ClusterObserver {
     rebuild: RebuildCheck,
     snapshot: SnapshotCheck,
     schedule: FetchSchedule,
+    failing: FailingSources,
     samples: Samples,
     /// The requests per second of the last two weeks, for the forecast.
     requests: Arc<Series>,
@@ -147,8 +153,10 @@ impl ClusterObserver {
             cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
             hooks,
             settings,
+            unwritten: UnwrittenTags::default(),
             spec,
             schedule: FetchSchedule::default(),
+            failing: FailingSources::default(),
             samples: Samples::default(),
             requests: Arc::default(),
             cached_series: Vec::new(),
@@ -184,8 +192,10 @@ impl ClusterObserver {
             cloud: Arc::clone(&self.cloud),
             hooks: Arc::clone(&self.hooks),
             settings: self.settings.clone(),
+            unwritten: self.unwritten.clone(),
             spec: Arc::clone(&self.spec),
             schedule: FetchSchedule::default(),
+            failing: FailingSources::default(),
             samples: Samples::default(),
             names: self.names.fork(),
             tags: self.tags.clone(),

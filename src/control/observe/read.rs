@@ -32,9 +32,10 @@ impl ClusterObserver {
     /// Reads droplets, tags and load balancer, without metrics.
     pub fn read(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {
-            let (droplets, resolved) = self.read_lists().await?;
-            let mut observation =
-                assemble(&self.spec, self.cloud.clock().now(), droplets, resolved);
+            let (mut droplets, resolved) = self.read_lists().await?;
+            let now = self.cloud.clock().now();
+            self.unwritten.show_on(&mut droplets, now);
+            let mut observation = assemble(&self.spec, now, droplets, resolved);
             if !self.tags.is_known() && may_have_lost_release(&observation) {
                 self.tags.read(&*self.cloud, &self.spec).await?;
             }
@@ -150,6 +151,18 @@ impl ClusterObserver {
         })
     }
 
+    /// Like [`Self::read_with_health`], but a failure of the metrics is only a problem of the
+    /// observation.
+    pub async fn read_with_health_if_possible(&mut self) -> Result<Observation, CloudError> {
+        let error = match self.read_with_health().await {
+            Err(error) if error.is_transient() => error,
+            read => return read,
+        };
+        let mut observation = self.read().await?;
+        observation.problems.push(Unread::health(error).problem());
+        Ok(observation)
+    }
+
     /// Like [`Self::read_with_health`], but returns a temporary error of the canary beside the
     /// observation.
     async fn read_with_canary(&mut self) -> Result<CanaryReading, CloudError> {
@@ -194,11 +207,15 @@ impl ClusterObserver {
         Ok(())
     }
 
-    /// Adds the health checks to an observation. A clone that is being added has no health yet.
+    /// Adds the health checks to an observation. A clone that is being added has no health yet,
+    /// unless its addition is set aside.
     pub(super) fn fill_in_health(&self, observation: &mut Observation) {
+        let set_aside: Vec<DropletId> =
+            observation.set_aside().iter().map(|member| member.droplet.id).collect();
         for member in &mut observation.members {
-            let checked =
-                if member.is_pending() { None } else { self.health.get(&member.droplet.id) };
+            let id = member.droplet.id;
+            let is_starting = member.is_pending() && !set_aside.contains(&id);
+            let checked = if is_starting { None } else { self.health.get(&id) };
             member.health = checked.map_or(Health::Unknown, |checked| checked.health);
             member.failing_since = checked.and_then(|checked| checked.failing_since);
         }
