@@ -232,6 +232,13 @@ impl Bench {
         })
     }
 
+    pub fn failure_tags(&self) -> Vec<String> {
+        self.world.with(|world| {
+            let tags = world.tags().into_iter().map(|(tag, _)| tag.to_owned());
+            tags.filter(|tag| tag.starts_with("dropscale-failed:")).collect()
+        })
+    }
+
     pub fn markers(&self) -> Vec<Marker> {
         self.world.with(|w| {
             w.tags().into_iter().filter_map(|(tag, _)| Marker::parse("web", tag)).collect()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use dropscale::cluster::{FailureClass, PROTECT_TAG};
+use dropscale::cluster::PROTECT_TAG;
 use dropscale::scaling::{
     Change, OperationState, Outcome, Phase, PhaseState, Refusal, Selection, has_unfinished,
 };
@@ -94,14 +94,9 @@ async fn a_draining_clone_that_a_person_untags_and_attaches_keeps_serving() {
         if phase == Phase::Drain {
             assert_eq!(clone.status, "active", "it was asked for before it was shut down");
         }
-        assert_eq!(
-            bench.look().await.backoff(&bench.spec.timing).unwrap().0.class,
-            FailureClass::Changed
-        );
-        assert!(
-            bench.look().await.backoff(&bench.spec.timing).unwrap().1 <= bench.spec.timing.backoff,
-            "{phase:?}"
-        );
+        let failures = bench.failure_tags();
+        let is_delayed = |tag: &String| tag.contains(":remove:") && tag.contains(":1:changed:");
+        assert!(matches!(&failures[..], [tag] if is_delayed(tag)), "{phase:?}: {failures:?}");
     }
 }
 

@@ -273,11 +273,9 @@ async fn an_api_that_is_later_than_the_limit_causes_a_backoff_and_no_removal() {
         matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("cannot be read back")),
         "{outcome:?}"
     );
-    assert!(
-        matches!(&bench.traces()[..], [tag] if tag.starts_with("dropscale:backoff:")),
-        "{:?}",
-        bench.traces()
-    );
+    let failures = bench.failure_tags();
+    assert!(matches!(&failures[..], [tag] if tag.contains(":remove:")), "{failures:?}");
+    assert_eq!(bench.traces(), [""; 0]);
     assert_eq!(bench.names(), ["web001"]);
 }
 

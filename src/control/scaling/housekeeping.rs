@@ -8,8 +8,8 @@ use jiff::Timestamp;
 
 use crate::io::cloud::{CloudError, DynCloud, TagSummary};
 use crate::model::cluster::{
-    Backoff, ClusterSpec, Marker, Observation, OperationTag, Presence, Remover, ScalingRecord, Tag,
-    TagTime, TagValue, elapsed,
+    Backoff, ClusterSpec, FailureRecord, Marker, Observation, OperationTag, Presence, Remover,
+    ScalingRecord, Tag, TagTime, TagValue, elapsed,
 };
 use crate::model::policy::Policy;
 
@@ -41,6 +41,11 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     for backoff in &observation.backoffs {
         if !is_backoff_needed(backoff, observation, spec) {
             tags.push(backoff.tag(prefix));
+        }
+    }
+    for (tag, record) in observation.failure_tags() {
+        if !is_failure_needed(&record, observation, spec) {
+            tags.push(tag.clone());
         }
     }
     for pause in &observation.pauses {
@@ -83,6 +88,19 @@ fn is_backoff_needed(backoff: &Backoff, observation: &Observation, spec: &Cluste
     }
     // An ended backoff is kept for a while, because it counts the failures in a row.
     elapsed(backoff.until, observation.at) <= longest || observation.is_check_suspect()
+}
+
+fn is_failure_needed(
+    record: &FailureRecord,
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> bool {
+    if observation.last_failure(record.work).as_ref() != Some(record) {
+        return false;
+    }
+    // A late list may show the record, but not yet what it is about.
+    record.until > observation.at
+        || observation.current_failure(record.work, &spec.timing).is_some()
 }
 
 fn expired_presences(observation: &Observation, prefix: &str) -> Vec<String> {

@@ -5,10 +5,11 @@
 //! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind,
 //! which plans it and composes it of the steps in `droplet`. `scaler` runs it from start to end,
 //! and `run` has what every running operation needs: the lock, and retried requests. `progress` is
-//! what is reported meanwhile, and `result` sums up the results. `adopt` takes over droplets that
-//! dropscale did not create.
+//! what is reported meanwhile, and `result` sums up the results. `backoff` delays the next attempt
+//! after a failure. `adopt` takes over droplets that dropscale did not create.
 
 mod adopt;
+mod backoff;
 mod droplet;
 mod housekeeping;
 mod kind;

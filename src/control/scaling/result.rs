@@ -2,7 +2,7 @@
 
 use super::{OperationState, Outcome};
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{FailureClass, plural};
+use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass, plural};
 use crate::model::policy::Refusal;
 
 /// Tells the user how to finish an operation that was interrupted.
@@ -78,6 +78,17 @@ impl OperationError {
             *cause = other.cause().cloned().map(Box::new);
         }
         self
+    }
+
+    /// Describes a failure for other machines. Its text is left out, because it can quote a hook.
+    pub(super) fn attempt(
+        &self,
+        step: FailedStep,
+        droplet: Option<DropletId>,
+    ) -> Option<FailedAttempt> {
+        let Self::Failed { class, cause, .. } = self else { return None };
+        let reply = cause.as_deref().map(CloudError::reply);
+        Some(FailedAttempt { step, class: *class, droplets: Vec::from_iter(droplet), reply })
     }
 
     fn cause(&self) -> Option<&CloudError> {

@@ -9,16 +9,15 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::droplet::leave::KEPT;
 use super::result::{
-    Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, find_denial,
+    DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, find_denial,
     summarize,
 };
-use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, StepResult, lock};
-use super::{CloneProgress, Operation, OperationState, WaitingResize};
+use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
+use super::{CloneProgress, Operation, OperationState, WaitingResize, backoff};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
-use crate::model::policy::{Policy, Refusal};
-use crate::util::sort::Sort;
+use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
+use crate::model::policy::Policy;
 
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
@@ -83,12 +82,12 @@ impl ClusterScaler {
     async fn supervise(&self, run: &Run) -> Vec<DropletResult> {
         let (running, ended) = oneshot::channel();
         let work = async move {
-            let results = match self.unless_stopped(Box::pin(run.work())).await {
+            let mut results = match self.unless_stopped(Box::pin(run.work())).await {
                 Some(Ok(results)) => results,
                 Some(Err(stop)) => vec![Err(stop)],
                 None => vec![Err(interrupted(run))],
             };
-            self.unless_stopped(conclude(run, &results)).await;
+            self.unless_stopped(conclude(run, &mut results)).await;
             // Closing the channel ends the renewal of the lock.
             drop(running);
             results
@@ -123,6 +122,7 @@ impl ClusterScaler {
         Run {
             hooks: Arc::clone(&observer.hooks),
             settings: observer.settings.clone(),
+            unwritten: observer.unwritten.clone(),
             reader: AsyncMutex::new(Reader {
                 observer: observer.with_writes_of(Arc::clone(&cloud)),
                 last: None,
@@ -142,7 +142,10 @@ impl ClusterScaler {
             needs_clones: OnceLock::new(),
             release_result: OnceLock::new(),
             has_judged: AtomicBool::new(false),
+            is_retry: AtomicBool::new(false),
             leftovers: Mutex::default(),
+            failures: Mutex::default(),
+            ignored_error: Mutex::default(),
             state: Mutex::new(state),
             report,
             record_output: self.record_output.clone(),
@@ -181,9 +184,9 @@ impl ClusterScaler {
 }
 
 /// Does what the next holder of the lock relies on.
-async fn conclude(run: &Run, results: &[DropletResult]) {
+async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
     if run.operation.kind().is_scaling {
-        update_backoff(run, results).await;
+        Box::pin(backoff::update(run, results)).await;
     }
     if run.base().is_some() {
         Box::pin(run.store_preparation_time()).await;
@@ -200,77 +203,4 @@ fn interrupted(run: &Run) -> OperationError {
         HOW_TO_PUT_BACK
     };
     OperationError::failed(FailureClass::Api, "interrupted").and(advice)
-}
-
-/// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that
-/// it never delays scaling.
-async fn update_backoff(run: &Run, results: &[DropletResult]) {
-    if let Some(result) = run.release_result.get() {
-        match result {
-            StepResult::LostDroplet(class) => {
-                write_backoff(run, &run.spec.release_prefix(), *class).await;
-            }
-            StepResult::MadeProgress => clear_backoffs(run, &run.spec.release_prefix()).await,
-        }
-        return;
-    }
-
-    let scope = run.options.backoff;
-    let prefix = match scope {
-        BackoffScope::Scaling => run.spec.clone_prefix.clone(),
-        BackoffScope::Release => run.spec.release_prefix(),
-    };
-    let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));
-    // Only scaling ends its backoff here: in a release, a droplet that has started can still fail.
-    if has_succeeded && scope == BackoffScope::Scaling {
-        clear_backoffs(run, &prefix).await;
-    } else if let Some(class) = results.iter().find_map(|result| failure_class(result, scope)) {
-        write_backoff(run, &prefix, class).await;
-    }
-}
-
-fn failure_class(result: &DropletResult, scope: BackoffScope) -> Option<FailureClass> {
-    match result {
-        Err(OperationError::Failed { class, .. }) => Some(*class),
-        // A release may choose the same step again, which must not be refused in silence for ever.
-        Err(OperationError::Refused(Refusal::NotRemovable { .. }))
-            if scope == BackoffScope::Release =>
-        {
-            Some(FailureClass::Changed)
-        }
-        _ => None,
-    }
-}
-
-async fn read_backoffs(run: &Run, prefix: &str) -> Vec<Backoff> {
-    let Some(base) = run.base() else { return Vec::new() };
-    let tags = run.cloud.droplet(base).await.map(|droplet| droplet.tags).unwrap_or_default();
-    let mut known: Vec<Backoff> =
-        tags.iter().filter_map(|tag| Backoff::parse(prefix, tag)).collect();
-    known.stable_sort();
-    known
-}
-
-async fn clear_backoffs(run: &Run, prefix: &str) {
-    for backoff in read_backoffs(run, prefix).await {
-        run.attempt(run.cloud.delete_tag(&backoff.tag(prefix))).await;
-    }
-}
-
-/// Writes the backoff after this failure, and deletes earlier ones.
-async fn write_backoff(run: &Run, prefix: &str, class: FailureClass) {
-    let Some(base) = run.base() else { return };
-    let known = read_backoffs(run, prefix).await;
-    let failures = known.last().map_or(0, |backoff| backoff.failures).saturating_add(1);
-
-    let backoff = Backoff::after(class, failures, run.cloud.clock().now(), &run.spec.timing);
-    let tag = backoff.tag(prefix);
-    if !run.attempt(run.cloud.add_tag(&tag, base)).await {
-        return;
-    }
-
-    // Tags hold whole seconds: two backoffs are the same if their tags are.
-    for old in known.iter().map(|old| old.tag(prefix)).filter(|old| *old != tag) {
-        run.attempt(run.cloud.delete_tag(&old)).await;
-    }
 }

@@ -11,7 +11,7 @@ mod start;
 mod work;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -23,14 +23,17 @@ pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 pub use self::work::DropletWork;
 use super::result::{DropletResult, OperationError};
 use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, WaitingResize};
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::{ClusterObserver, UnwrittenTags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, FailureClass, Marker, Member, Nonce, Observation, OperationTag,
-    RecordedReason, ScalingRecord,
+    ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Nonce, Observation,
+    OperationTag, RecordedReason, ScalingRecord,
 };
 use crate::model::policy::{Policy, Refusal};
+
+/// A retry repeats a step for this many times `step_poll`.
+const RETRY_POLLS: u32 = 2;
 
 /// Receives the progress of an operation.
 pub type Reporter = Arc<dyn Fn(&OperationState) + Send + Sync>;
@@ -57,6 +60,16 @@ pub enum StepResult {
     LostDroplet(FailureClass),
 }
 
+/// A failure of the work on one droplet.
+#[derive(Debug, Clone)]
+pub struct FailedWork {
+    /// The position of the droplet in the operation.
+    pub index: usize,
+    pub attempt: FailedAttempt,
+    /// False for the undoing of an addition.
+    pub is_addition: bool,
+}
+
 /// The observer, and its last observation.
 pub struct Reader {
     pub observer: ClusterObserver,
@@ -72,6 +85,7 @@ pub struct Run {
     pub cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
     pub settings: SharedSettings,
+    pub unwritten: UnwrittenTags,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,
@@ -95,8 +109,14 @@ pub struct Run {
     pub release_result: OnceLock<StepResult>,
     /// Whether it has stored a verdict.
     pub has_judged: AtomicBool,
+    /// Whether autoscaling tries a removal or recovery that has failed before.
+    pub is_retry: AtomicBool,
     /// By the position of the clone.
     pub leftovers: Mutex<BTreeMap<usize, Leftover>>,
+    /// What has failed on its droplets, in order.
+    pub failures: Mutex<Vec<FailedWork>>,
+    /// The last error of a change that it has left to a later clean-up.
+    pub ignored_error: Mutex<Option<OperationError>>,
     pub state: Mutex<OperationState>,
     pub report: Reporter,
     pub record_output: Option<OutputRecorder>,
@@ -255,14 +275,23 @@ impl Run {
 
     /// Makes a change once. If it fails, a later clean-up repeats it.
     pub async fn attempt(&self, change: impl Future<Output = Result<(), CloudError>>) -> bool {
-        match timeout(self.spec.timing.attach, change).await {
-            Ok(Ok(())) => true,
-            Ok(Err(error)) => {
-                tracing::debug!(nonce = %self.nonce, %error, "left to a later clean-up");
-                false
-            }
-            Err(_) => false,
+        let error = match timeout(self.spec.timing.attach, change).await {
+            Ok(Ok(())) => return true,
+            Ok(Err(error)) => OperationError::from(error),
+            Err(_) => OperationError::failed(FailureClass::Api, "DigitalOcean did not answer"),
+        };
+        tracing::debug!(nonce = %self.nonce, error = error.text(), "left to a later clean-up");
+        *lock(&self.ignored_error) = Some(error);
+        false
+    }
+
+    /// Returns how long a step may be repeated. A retry gives up soon, because it holds the lock
+    /// that an addition may be waiting for.
+    pub fn patience(&self, usual: Duration) -> Duration {
+        if self.is_retry.load(Ordering::Relaxed) {
+            return usual.min(self.spec.timing.step_poll * RETRY_POLLS);
         }
+        usual
     }
 
     /// Renews the lock whenever that is due, until `ended` resolves.

@@ -20,6 +20,8 @@ pub enum Reads {
     Droplets,
     /// Also the health checks, which say whether a droplet can be spared.
     Health,
+    /// Like `Health`, but goes on without them, so that their outage stops no addition.
+    HealthIfPossible,
     /// Like `Health`, but waits for new queue workers that cannot be reached: the result decides
     /// about them.
     Verdict,

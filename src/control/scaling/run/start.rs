@@ -2,6 +2,7 @@
 //! marker that starts the cooldown.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -12,7 +13,7 @@ use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Plan};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy,
+    DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, Work, elapsed, legacy,
 };
 use crate::model::policy::Refusal;
 
@@ -127,15 +128,23 @@ impl Run {
     }
 
     /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A
-    /// release has its own.
+    /// release has its own. Also notes whether the operation is a retry.
     fn check_backoff(&self, observation: &Observation) -> Result<(), Refusal> {
         if self.options.is_confirmed || self.options.backoff != BackoffScope::Scaling {
             return Ok(());
         }
-        let Some((backoff, remaining)) = observation.backoff(&self.spec.timing) else {
-            return Ok(());
+
+        let work = self.operation.change.work();
+        if let Some(refusal) = Refusal::of_backoff(work, observation, &self.spec) {
+            return Err(refusal);
+        }
+        let is_retry = match work {
+            Work::Removal => observation.current_failure(work, &self.spec.timing).is_some(),
+            Work::Recovery => observation.is_only_stuck(),
+            Work::Addition | Work::Upkeep => false,
         };
-        Err(Refusal::BackingOff { remaining, failures: backoff.failures, class: backoff.class })
+        self.is_retry.store(is_retry, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Writes the marker that starts the cooldown. `scale.go` knows only this marker and no lock:

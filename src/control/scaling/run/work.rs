@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{LastRead, Leftover, Reads, Run, lock};
+use super::{FailedWork, LastRead, Leftover, Reads, Run, lock};
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::result::{DropletResult, OperationError, summarize};
-use crate::control::scaling::{CloneProgress, Phase};
+use crate::control::scaling::{Change, CloneProgress, Phase};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation};
 
@@ -92,6 +92,11 @@ impl DropletWork<'_> {
 
     /// Reports the result of the work on the clone.
     pub fn end(&self, result: DropletResult) -> DropletResult {
+        let is_recorded = lock(&self.run.failures).iter().any(|it| it.index == self.index);
+        if !is_recorded && let Err(error) = &result {
+            self.record_failure(error, matches!(self.run.operation.change, Change::Up(_)));
+        }
+
         let now = self.run.cloud.clock().now();
         let outcome = summarize([&result]);
         self.change_progress(|clone| {
@@ -99,6 +104,16 @@ impl DropletWork<'_> {
             clone.outcome = Some(outcome);
         });
         result
+    }
+
+    /// Records that the current phase has failed, before later steps hide which one it was.
+    pub fn record_failure(&self, error: &OperationError, is_addition: bool) {
+        let state = lock(&self.run.state);
+        let Some(clone) = state.clones.get(self.index) else { return };
+        let phase = clone.phases.last().map_or(Phase::Lock, |last| last.phase);
+        if let Some(attempt) = error.attempt(phase.failed_step(), clone.droplet) {
+            lock(&self.run.failures).push(FailedWork { index: self.index, attempt, is_addition });
+        }
     }
 
     /// Sets what would remain of the work on this clone if the operation ended now.
@@ -230,9 +245,8 @@ impl DropletWork<'_> {
         &self,
         request: impl FnMut() -> A,
     ) -> Result<(), OperationError> {
-        self.poll(self.run.spec.timing.attach, request, |response| response.map(Some))
-            .await
-            .map(|_| ())
+        let patience = self.run.patience(self.run.spec.timing.attach);
+        self.poll(patience, request, |response| response.map(Some)).await.map(|_| ())
     }
 
     /// Puts a tag on a droplet, and creates the tag if necessary.
@@ -287,6 +301,7 @@ impl DropletWork<'_> {
             Reads::Release if is_planning => observer.read_for_release().await,
             Reads::Droplets | Reads::Release => observer.read().await,
             Reads::Health => observer.read_with_health().await,
+            Reads::HealthIfPossible => observer.read_with_health_if_possible().await,
             Reads::Verdict => {
                 observer.wait_for_new_droplets();
                 observer.read_with_health().await

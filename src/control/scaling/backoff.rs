@@ -1,0 +1,395 @@
+//! Records how an operation has ended, so that every retry waits and says why. Additions, removals,
+//! recoveries and the steps of a release each have their own delay, which a success ends.
+
+use jiff::Timestamp;
+
+use super::result::{Done, DropletResult, HOW_TO_FINISH, OperationError};
+use super::run::{BackoffScope, FailedWork, Run, StepResult, lock};
+use super::{Change, Phase};
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{
+    Backoff, DropletId, FailedAttempt, FailedStep, FailureClass, FailureRecord, Work,
+};
+use crate::model::policy::Refusal;
+use crate::util::sort::Sort;
+
+/// Updates the delays after an operation. A recovery that has left a droplet unfinished gets a
+/// failure among its results.
+pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
+    let Some(base) = run.base() else { return };
+    let failures = failed_work(run, results);
+    let stuck = find_stuck(run, results, &failures).await;
+
+    let is_recovery = run.operation.kind().id().is_recovery();
+    if is_recovery
+        && stuck.is_some()
+        && results.iter().all(Result::is_ok)
+        && let Some(error) = lock(&run.ignored_error).clone()
+    {
+        results.push(Err(error.and(HOW_TO_FINISH)));
+    }
+
+    let ending = Ending::of(run, results, &failures, stuck).await;
+    if ending.changes_nothing() {
+        return;
+    }
+    BaseTags::read(run, base).await.apply(ending).await;
+}
+
+/// Returns what has failed on each droplet, or at the start.
+fn failed_work(run: &Run, results: &[DropletResult]) -> Vec<FailedWork> {
+    let failures = lock(&run.failures).clone();
+    if !failures.is_empty() {
+        return failures;
+    }
+
+    let is_addition = matches!(run.operation.change, Change::Up(_));
+    let errors = results.iter().filter_map(|result| result.as_ref().err());
+    let attempts = errors.filter_map(|error| error.attempt(FailedStep::Start, None));
+    attempts.map(|attempt| FailedWork { index: 0, attempt, is_addition }).collect()
+}
+
+/// Returns the attempt that has left droplets unfinished, if these are set aside now. An addition
+/// that the API has interrupted gets one recovery first, because its clone may be about to serve.
+async fn find_stuck(
+    run: &Run,
+    results: &[DropletResult],
+    failures: &[FailedWork],
+) -> Option<FailedAttempt> {
+    let is_recovery = run.operation.kind().id().is_recovery();
+    let worked_on: Vec<DropletId> = lock(&run.state).droplets().collect();
+    if worked_on.is_empty() {
+        let failure = failures.first()?;
+        return is_recovery.then(|| failure.attempt.clone());
+    }
+
+    let ignored_error = lock(&run.ignored_error).clone();
+    if results.iter().all(Result::is_ok) && ignored_error.is_none() {
+        return None;
+    }
+
+    let mut stuck: Vec<FailedAttempt> = Vec::new();
+    let mut untried = Vec::new();
+    for id in still_unfinished(run, worked_on).await {
+        let own_failure = failures.iter().rfind(|it| it.attempt.droplets.contains(&id));
+        match (own_failure, &ignored_error) {
+            (Some(failure), _) if failure.is_addition && !is_recovery => {}
+            (Some(failure), _) => stuck.push(failure.attempt.clone()),
+            (None, Some(error)) => stuck.extend(error.attempt(FailedStep::Tag, Some(id))),
+            // It has waited for its turn behind a droplet that failed.
+            (None, None) => untried.push(id),
+        }
+    }
+
+    let mut droplets: Vec<DropletId> = stuck.iter().flat_map(|it| it.droplets.clone()).collect();
+    droplets.extend(untried);
+    Some(FailedAttempt { droplets, ..stuck.into_iter().next()? })
+}
+
+/// Returns those of these droplets that may still need a recovery.
+async fn still_unfinished(run: &Run, mut droplets: Vec<DropletId>) -> Vec<DropletId> {
+    if let Ok(observation) = run.reader.lock().await.observer.read().await {
+        droplets.retain(|id| observation.unfinished().any(|member| member.droplet.id == *id));
+    }
+    droplets
+}
+
+/// What the end of an operation means for one delay.
+enum Effect<T> {
+    Unchanged,
+    Ends,
+    Grows(T),
+}
+
+impl<T> Effect<T> {
+    fn of(failure: Option<T>, has_succeeded: bool) -> Self {
+        match failure {
+            _ if has_succeeded => Self::Ends,
+            Some(failure) => Self::Grows(failure),
+            None => Self::Unchanged,
+        }
+    }
+
+    fn is_unchanged(&self) -> bool {
+        matches!(self, Self::Unchanged)
+    }
+}
+
+struct Ending {
+    release: Effect<FailureClass>,
+    addition: Effect<FailedAttempt>,
+    removal: Effect<FailedAttempt>,
+    recovery: Effect<FailedAttempt>,
+}
+
+impl Ending {
+    async fn of(
+        run: &Run,
+        results: &[DropletResult],
+        failures: &[FailedWork],
+        stuck: Option<FailedAttempt>,
+    ) -> Self {
+        let is_resolved = stuck.is_none() && has_tried_stuck_droplets(run).await;
+        let recovery = Effect::of(stuck.clone(), is_resolved);
+        if let Some(release) = effect_on_release(run, results) {
+            return Self {
+                release,
+                addition: Effect::Unchanged,
+                removal: Effect::Unchanged,
+                recovery,
+            };
+        }
+
+        let is_recovery = run.operation.kind().id().is_recovery();
+        let is_set_aside = |failure: &FailedWork| {
+            let Some(stuck) = &stuck else { return false };
+            failure.attempt.droplets.iter().all(|id| stuck.droplets.contains(id))
+        };
+        let failed_addition =
+            failures.iter().find(|it| it.is_addition && !(is_recovery && is_set_aside(it)));
+        let failed_removal = failures.iter().find(|it| !it.is_addition && !is_set_aside(it));
+
+        let has_succeeded = results.iter().any(|it| it.as_ref().is_ok_and(Done::is_complete));
+        let has_removed = has_succeeded && matches!(run.operation.change, Change::Down(_));
+        Self {
+            release: Effect::Unchanged,
+            addition: Effect::of(failed_addition.map(|it| it.attempt.clone()), has_succeeded),
+            removal: Effect::of(failed_removal.map(|it| it.attempt.clone()), has_removed),
+            recovery,
+        }
+    }
+
+    fn changes_nothing(&self) -> bool {
+        self.release.is_unchanged()
+            && self.addition.is_unchanged()
+            && self.removal.is_unchanged()
+            && self.recovery.is_unchanged()
+    }
+}
+
+/// Returns true if the operation has worked on the droplets that were set aside.
+async fn has_tried_stuck_droplets(run: &Run) -> bool {
+    let Some(observation) = run.last_observation().await else { return false };
+    let worked_on: Vec<DropletId> = lock(&run.state).droplets().collect();
+    let has_recovered = run.operation.kind().id().is_recovery() && !worked_on.is_empty();
+    has_recovered
+        && observation.last_failure(Work::Recovery).is_some()
+        && observation.set_aside().iter().all(|member| worked_on.contains(&member.droplet.id))
+}
+
+/// Returns `None` unless the operation has worked for a release.
+fn effect_on_release(run: &Run, results: &[DropletResult]) -> Option<Effect<FailureClass>> {
+    match run.release_result.get() {
+        Some(StepResult::LostDroplet(class)) => return Some(Effect::Grows(*class)),
+        Some(StepResult::MadeProgress) => return Some(Effect::Ends),
+        None if run.options.backoff == BackoffScope::Scaling => return None,
+        None => {}
+    }
+
+    let class = results.iter().find_map(|result| match result {
+        Err(OperationError::Failed { class, .. }) => Some(*class),
+        // A release may choose the same step again, which must not be refused in silence for ever.
+        Err(OperationError::Refused(Refusal::NotRemovable { .. })) => Some(FailureClass::Changed),
+        _ => None,
+    });
+    // A droplet that has started can still fail, so a success does not end the backoff.
+    Some(class.map_or(Effect::Unchanged, Effect::Grows))
+}
+
+/// The tags of the base droplet, with those that are only in memory.
+struct BaseTags<'a> {
+    run: &'a Run,
+    base: DropletId,
+    tags: Vec<String>,
+    now: Timestamp,
+}
+
+impl<'a> BaseTags<'a> {
+    async fn read(run: &'a Run, base: DropletId) -> Self {
+        let mut tags = match run.cloud.droplet(base).await {
+            Ok(droplet) => droplet.tags,
+            Err(_) => last_known_tags(run, base).await,
+        };
+        tags.extend(run.unwritten.names());
+        tags.stable_sort();
+        tags.dedup();
+        Self { run, base, tags, now: run.cloud.clock().now() }
+    }
+
+    async fn apply(&self, ending: Ending) {
+        let spec = &self.run.spec;
+        match ending.release {
+            Effect::Unchanged => {}
+            Effect::Ends => self.delete_backoffs(&spec.release_prefix()).await,
+            Effect::Grows(class) => drop(self.extend_backoff(&spec.release_prefix(), class).await),
+        }
+
+        match ending.addition {
+            Effect::Unchanged => {}
+            Effect::Ends => {
+                self.delete_backoffs(&spec.clone_prefix).await;
+                self.delete_records(Work::Addition).await;
+            }
+            Effect::Grows(attempt) => self.delay_additions(attempt).await,
+        }
+
+        match ending.removal {
+            Effect::Unchanged => {}
+            Effect::Ends => self.delete_records(Work::Removal).await,
+            Effect::Grows(attempt) => {
+                let previous = self.recent_record(Work::Removal);
+                self.write_record(&self.record(Work::Removal, attempt, previous.as_ref())).await;
+            }
+        }
+
+        match ending.recovery {
+            Effect::Unchanged => {}
+            Effect::Ends => self.delete_records(Work::Recovery).await,
+            Effect::Grows(attempt) => self.set_aside(attempt).await,
+        }
+    }
+
+    /// Earlier versions only know the backoff, so that stays the brake, and the record explains it.
+    async fn delay_additions(&self, attempt: FailedAttempt) {
+        let backoff = self.extend_backoff(&self.run.spec.clone_prefix, attempt.class).await;
+        let previous = self.recent_record(Work::Addition).filter(|_| backoff.failures > 1);
+        let record = FailureRecord {
+            until: backoff.until,
+            failures: backoff.failures,
+            ..self.record(Work::Addition, attempt, previous.as_ref())
+        };
+        self.write_record(&record).await;
+    }
+
+    /// Sets droplets aside, together with those that were set aside before and not tried now.
+    async fn set_aside(&self, mut attempt: FailedAttempt) {
+        let observation = self.run.last_observation().await;
+        let stuck_before: Vec<DropletId> = observation
+            .iter()
+            .flat_map(|observation| observation.set_aside())
+            .map(|member| member.droplet.id)
+            .collect();
+
+        let mut previous = self.newest_record(Work::Recovery);
+        let has_new_droplet = attempt.droplets.iter().any(|id| !stuck_before.contains(id));
+        if has_new_droplet && stuck_before.is_empty() {
+            previous = None;
+        } else if has_new_droplet && let Some(previous) = &mut previous {
+            // A droplet that fails for the first time starts with the shortest delay.
+            previous.failures = 0;
+        }
+
+        if !attempt.droplets.is_empty() {
+            let worked_on: Vec<DropletId> = lock(&self.run.state).droplets().collect();
+            attempt.droplets.extend(stuck_before.iter().filter(|id| !worked_on.contains(id)));
+        }
+        self.write_record(&self.record(Work::Recovery, attempt, previous.as_ref())).await;
+    }
+
+    fn record(
+        &self,
+        work: Work,
+        attempt: FailedAttempt,
+        previous: Option<&FailureRecord>,
+    ) -> FailureRecord {
+        FailureRecord::after(work, attempt, previous, self.now, &self.run.spec.timing)
+    }
+
+    fn records(&self, work: Work) -> impl Iterator<Item = (&String, FailureRecord)> {
+        let records = self.tags.iter().filter_map(|tag| Some((tag, FailureRecord::parse(tag)?)));
+        records.filter(move |(_, record)| record.work == work)
+    }
+
+    fn newest_record(&self, work: Work) -> Option<FailureRecord> {
+        self.records(work).map(|(_, record)| record).max_by_key(|it| (it.at, it.failures))
+    }
+
+    fn recent_record(&self, work: Work) -> Option<FailureRecord> {
+        self.newest_record(work).filter(|record| self.expiry(record.until) > self.now)
+    }
+
+    async fn write_record(&self, record: &FailureRecord) {
+        let earlier = self.records(record.work).map(|(tag, _)| tag.clone()).collect();
+        self.replace(earlier, record.tag(&self.run.spec.clone_prefix), record.until).await;
+    }
+
+    async fn delete_records(&self, work: Work) {
+        let tags: Vec<String> = self.records(work).map(|(tag, _)| tag.clone()).collect();
+        for tag in tags {
+            self.delete(&tag).await;
+        }
+    }
+
+    fn backoffs(&self, prefix: &str) -> Vec<Backoff> {
+        let mut known: Vec<Backoff> =
+            self.tags.iter().filter_map(|tag| Backoff::parse(prefix, tag)).collect();
+        known.stable_sort();
+        known
+    }
+
+    async fn extend_backoff(&self, prefix: &str, class: FailureClass) -> Backoff {
+        let known = self.backoffs(prefix);
+        let failures = known.last().map_or(0, |backoff| backoff.failures).saturating_add(1);
+        let backoff = Backoff::after(class, failures, self.now, &self.run.spec.timing);
+
+        let earlier = known.iter().map(|old| old.tag(prefix)).collect();
+        self.replace(earlier, backoff.tag(prefix), backoff.until).await;
+        backoff
+    }
+
+    async fn delete_backoffs(&self, prefix: &str) {
+        for backoff in self.backoffs(prefix) {
+            self.delete(&backoff.tag(prefix)).await;
+        }
+    }
+
+    /// Writes a tag, and then deletes the earlier ones. If it cannot be written, it is kept in memory,
+    /// and other machines keep the earlier ones.
+    async fn replace(&self, mut earlier: Vec<String>, tag: String, until: Timestamp) {
+        let run = self.run;
+        // Tags hold whole seconds, so a new one can be the same as the last.
+        earlier.retain(|old| *old != tag);
+
+        if run.attempt(run.cloud.add_tag(&tag, self.base)).await {
+            for old in earlier {
+                self.delete(&old).await;
+            }
+            return;
+        }
+        for old in earlier {
+            run.unwritten.forget(&old);
+        }
+        run.unwritten.add(tag, self.base, self.expiry(until));
+    }
+
+    async fn delete(&self, tag: &str) {
+        self.run.unwritten.forget(tag);
+        self.run.attempt(self.run.cloud.delete_tag(tag)).await;
+    }
+
+    /// Returns the time until which a delay counts the failures in a row.
+    fn expiry(&self, until: Timestamp) -> Timestamp {
+        until.checked_add(self.run.spec.timing.backoff_max).unwrap_or(until)
+    }
+}
+
+async fn last_known_tags(run: &Run, base: DropletId) -> Vec<String> {
+    let Some(observation) = run.last_observation().await else { return Vec::new() };
+    observation.droplet(base).map(|droplet| droplet.tags.clone()).unwrap_or_default()
+}
+
+impl Phase {
+    pub(super) fn failed_step(self) -> FailedStep {
+        match self {
+            Self::Lock => FailedStep::Start,
+            Self::Create => FailedStep::Create,
+            Self::Boot => FailedStep::Boot,
+            Self::Attach => FailedStep::Attach,
+            Self::Health => FailedStep::Health,
+            Self::Mark | Self::Cleanup => FailedStep::Tag,
+            Self::Detach | Self::Drain => FailedStep::Detach,
+            Self::Shutdown | Self::Delete => FailedStep::Delete,
+            Self::Command => FailedStep::Restart,
+        }
+    }
+}
