@@ -156,12 +156,19 @@ impl<'a> PlanContext<'a> {
         self.check_unlocked()?;
         let mut warnings = Vec::new();
 
-        let unfinished: Vec<&str> =
-            observation.unfinished().map(|member| member.droplet.name.as_str()).collect();
+        let (stuck, unfinished): (Vec<&Member>, Vec<&Member>) =
+            observation.unfinished().partition(|member| observation.is_set_aside(member));
+        let names = |members| short_list(members, |member: &&Member| member.droplet.name.clone());
         if !unfinished.is_empty() {
-            let names = short_list(&unfinished, |name| *name);
             warnings.push(format!(
-                "an earlier operation is unfinished ({names}) and will be finished first"
+                "an earlier operation is unfinished ({}) and will be finished first",
+                names(&unfinished)
+            ));
+        }
+        if !stuck.is_empty() {
+            warnings.push(format!(
+                "an earlier operation is stuck ({}): `dropscale status` says why",
+                names(&stuck)
             ));
         }
 

@@ -18,7 +18,7 @@ use crate::control::scaling::run::{DropletWork, batch};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, Health, LoadBalancer, LoadBalancerId, Member, Membership,
-    Observation, Timing, elapsed, format_duration,
+    Observation, Timing, elapsed, format_duration, parse_replaces,
 };
 use crate::model::policy::{NotRemovable, Refusal};
 use crate::model::release::WaitingBase;
@@ -34,6 +34,8 @@ const MAX_REATTACHED: u32 = 3;
 #[derive(Debug, Clone, Copy)]
 pub enum HealthResults {
     Any,
+    /// Like `Any`, but an outage of the results must not stop growth, and only leaves them unknown.
+    AnyOrNone,
     /// Something was done to the droplet, so earlier ones say nothing. This also waits through an
     /// outage, since no later operation knows the time.
     FromNow,
@@ -58,7 +60,9 @@ pub async fn join(
     }
 
     work.enter(Phase::Health);
-    wait_for_health(work, balancer, droplet, observation, HealthResults::Any).await
+    let is_of_release = droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
+    let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
+    wait_for_health(work, balancer, droplet, observation, results).await
 }
 
 /// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an
@@ -270,12 +274,7 @@ pub async fn wait_for_health(
     let timing = &work.run.spec.timing;
     let started_at = work.run.cloud.clock().now();
     let deadline = Instant::now() + timing.health_known();
-    let results_after = match results {
-        HealthResults::Any => None,
-        HealthResults::FromNow | HealthResults::Proof => Some(started_at),
-    };
-    let mut reading =
-        poll_health(work, balancer, droplet, observation, results_after, deadline).await?;
+    let mut reading = poll_health(work, balancer, droplet, observation, results, deadline).await?;
 
     if matches!(results, HealthResults::Proof) && reading.is_unknown() {
         let health =
@@ -319,9 +318,18 @@ async fn poll_health(
     balancer: &LoadBalancer,
     droplet: &Droplet,
     observation: &Observation,
-    results_after: Option<Timestamp>,
+    results: HealthResults,
     deadline: Instant,
 ) -> Result<HealthReading, OperationError> {
+    let results_after = match results {
+        HealthResults::Any | HealthResults::AnyOrNone => None,
+        HealthResults::FromNow | HealthResults::Proof => Some(work.run.cloud.clock().now()),
+    };
+    let outage_limit = match results {
+        HealthResults::AnyOrNone => Some(work.run.spec.timing.attach),
+        HealthResults::Any | HealthResults::FromNow | HealthResults::Proof => None,
+    };
+
     let others: Vec<&Droplet> = observation
         .serving()
         .map(|member| &member.droplet)
@@ -344,7 +352,14 @@ async fn poll_health(
         let checks = batch::read_health(work, balancer, &droplets, interval).await?;
         Ok(HealthResponse { checks, is_after_deadline })
     };
-    let mut wait = HealthWait { id: droplet.id, results_after, may_give_up, empty_responses: 0 };
+    let mut wait = HealthWait {
+        id: droplet.id,
+        results_after,
+        may_give_up,
+        empty_responses: 0,
+        outage_limit,
+        failing_since: None,
+    };
     let reading =
         work.poll_every(interval, timeout, request, |response| wait.accept(response)).await?;
     Ok(reading.unwrap_or(HealthReading::Read(Health::Unknown)))
@@ -369,6 +384,9 @@ struct HealthWait {
     may_give_up: bool,
     /// How many responses in a row had no result for any droplet.
     empty_responses: u32,
+    /// If set, requests that fail for this long leave the health unknown.
+    outage_limit: Option<Duration>,
+    failing_since: Option<Instant>,
 }
 
 impl HealthWait {
@@ -377,11 +395,19 @@ impl HealthWait {
         response: Result<HealthResponse, CloudError>,
     ) -> Result<Option<HealthReading>, CloudError> {
         match response {
-            Ok(response) => Ok(self.final_health(&response).map(HealthReading::Read)),
-            Err(error) if error.is_transient() => Err(error),
+            Ok(response) => {
+                self.failing_since = None;
+                Ok(self.final_health(&response).map(HealthReading::Read))
+            }
+            Err(error) if error.is_transient() && !self.has_outage_lasted() => Err(error),
             // A lasting error ends the wait, but does not fail the operation.
             Err(error) => Ok(Some(HealthReading::Unreadable(error))),
         }
+    }
+
+    fn has_outage_lasted(&mut self) -> bool {
+        let failing_since = *self.failing_since.get_or_insert_with(Instant::now);
+        self.outage_limit.is_some_and(|limit| failing_since.elapsed() >= limit)
     }
 
     /// Returns `None` if the wait goes on.

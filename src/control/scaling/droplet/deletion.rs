@@ -55,7 +55,9 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
 
     let request = || work.run.cloud.droplet(clone.id);
     let is_off = |droplet: &Droplet| droplet.status == DropletStatus::Off;
-    let stopped = work.wait_until_gone_or(work.run.spec.timing.shutdown, request, is_off).await;
+    let usual = work.run.spec.timing.shutdown;
+    let timeout = if is_requested { work.run.patience(usual) } else { usual };
+    let stopped = work.wait_until_gone_or(timeout, request, is_off).await;
     if !stopped.unwrap_or(false) {
         work.note("it did not shut down in time");
     }
@@ -83,7 +85,7 @@ pub async fn delete(
 ) -> Result<(), OperationError> {
     work.enter(Phase::Delete);
     let timeout = work.run.spec.timing.delete;
-    let deadline = Instant::now() + timeout;
+    let deadline = Instant::now() + work.run.patience(timeout);
     loop {
         if let Some(balancer) = balancer::find_reattached(work, balancer, clone).await? {
             balancer::detach(work, &balancer, clone.id).await?;

@@ -69,6 +69,8 @@ pub async fn bring_into_service(
         Ok(done) => return Ok(done),
         Err(stop) => stop,
     };
+    let is_addition = true;
+    work.record_failure(&stop, is_addition);
 
     if stop.has_class(FailureClass::Health) && is_mass_failure(work).await {
         return keep_during_mass_failure(work, clone, &stop).await;
@@ -250,7 +252,13 @@ async fn wait_until_listed(work: &DropletWork<'_>, clone: &TaggedClone) {
 
 /// Removes a clone that is not in service, or fails and says what remains.
 pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> DropletResult {
-    let done = match remove_addition(work, clone).await {
+    let removal = remove_addition(work, clone).await;
+    if let Err(error) = &removal {
+        let is_addition = false;
+        work.record_failure(error, is_addition);
+    }
+
+    let done = match removal {
         Ok(achievement) => Done::new(&clone.name, achievement),
         Err(refused @ (OperationError::Refused(_) | OperationError::Outdated(_))) => {
             // It was protected or changed manually. From now on it is reported like any other

@@ -155,6 +155,29 @@ impl<'a> Removal<'a> {
         }
     }
 
+    /// Gives up the removal of a clone that is still in service, unless its shutdown has begun.
+    pub async fn abandon(self) -> DropletResult {
+        let Self { work, clone, .. } = self;
+        if deletion::was_shut_down(&self).await? {
+            return self.run(None).await;
+        }
+
+        work.enter(Phase::Attach);
+        work.set_leftover(Some(Leftover::Visible));
+        match clone.check_removable(work).await {
+            Ok(Some(_)) => self.return_to_service().await?,
+            Ok(None) => return Ok(Done::new(&clone.name, REMOVED)),
+            // A person has changed it, so it is left as it is.
+            Err(stop) if stop.is_refusal() => {}
+            Err(stop) => return Err(stop),
+        }
+
+        work.enter(Phase::Cleanup);
+        work.change(|| work.run.cloud.delete_tag(&clone.tag)).await?;
+        let why = "its removal had failed, and may no longer be wanted";
+        Ok(Done::new(&clone.name, KEPT).and(Some(why.to_owned())))
+    }
+
     /// Cancels the removal. If an earlier operation planned it, keeping a needed clone is a
     /// success.
     async fn keep_clone(&self, cause: OperationError) -> DropletResult {
@@ -215,7 +238,7 @@ impl<'a> Removal<'a> {
 
     /// Refuses if the clone is needed by now: other droplets may have failed while it drained.
     async fn require_still_spare(&self) -> Result<(), OperationError> {
-        let observation = self.work.read_cluster().await?;
+        let observation = self.require_health(self.work.read_cluster().await?).await?;
         self.check_others(&observation)?;
 
         // If another clone of this operation has turned out to be needed, so is this one.

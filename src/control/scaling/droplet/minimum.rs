@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use super::deletion;
 use super::leave::Removal;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::lock;
+use crate::control::scaling::run::{Reads, lock};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletStatus, Health, Member, Membership, Observation, elapsed,
+    ClusterSpec, Droplet, DropletStatus, FailureClass, Health, Member, Membership, Observation,
+    Problem, elapsed,
 };
 use crate::model::policy::Refusal;
 
@@ -16,8 +19,41 @@ impl Removal<'_> {
     /// Reads the cluster, and refuses if the clone is needed: others may have failed since the plan
     /// was made.
     pub async fn read_if_spare(&self) -> Result<Arc<Observation>, OperationError> {
-        let observation = self.work.read_cluster().await?;
+        let mut observation = self.work.read_cluster().await?;
+        if self.may_get_work(&observation) {
+            observation = self.require_health(observation).await?;
+        }
         self.check_minimum(&observation)?;
+        Ok(observation)
+    }
+
+    fn may_get_work(&self, observation: &Observation) -> bool {
+        let Some(member) = observation.member(self.clone.id) else { return false };
+        let balancer = observation.load_balancer.as_ref();
+        balancer.is_some_and(|balancer| balancer.has(self.clone.id))
+            || may_serve(member, observation, &self.work.run.spec)
+    }
+
+    /// Reads the cluster again while a recovery lacks the health checks. Without them, it is not
+    /// known whether the clone can be spared.
+    pub async fn require_health(
+        &self,
+        mut observation: Arc<Observation>,
+    ) -> Result<Arc<Observation>, OperationError> {
+        let run = self.work.run;
+        if !matches!(run.options.reads, Reads::HealthIfPossible) {
+            return Ok(observation);
+        }
+
+        let deadline = Instant::now() + run.patience(run.spec.timing.attach);
+        let is_unread = |problem: &&Problem| matches!(problem, Problem::MetricsUnread { .. });
+        while let Some(problem) = observation.problems.iter().find(is_unread) {
+            if Instant::now() >= deadline {
+                return Err(OperationError::failed(FailureClass::Api, problem.what()));
+            }
+            self.work.wait(run.spec.timing.step_poll * 2).await?;
+            observation = self.work.read_cluster().await?;
+        }
         Ok(observation)
     }
 

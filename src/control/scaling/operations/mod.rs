@@ -29,7 +29,9 @@ use super::result::{DropletResult, OperationError};
 use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};
 use super::{Kind, Operation, OperationKind, Plan, PlanOptions};
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits, Work,
+};
 use crate::model::policy::{Policy, Refusal};
 use crate::model::release::Deployment;
 
@@ -111,6 +113,15 @@ impl Change {
         }
     }
 
+    /// Returns the kind of work whose delay it waits for, if autoscaling makes it.
+    pub(super) fn work(&self) -> Work {
+        match self {
+            Self::Up(_) => Work::Addition,
+            Self::Down(_) => Work::Removal,
+            _ => Work::Recovery,
+        }
+    }
+
     /// Returns the title of its confirmation.
     pub(crate) fn title(&self) -> String {
         if let Self::Deploy(deployment) = self {
@@ -184,7 +195,9 @@ pub fn change_to_count(
         |member: &&Member| if is_check_wrong { member.is_in_rotation() } else { member.serves() };
 
     let serving = observation.members.iter().filter(serves).count();
-    let pending = observation.members.iter().filter(|member| member.is_pending()).count();
+    let is_coming =
+        |member: &&Member| member.is_pending() && !observation.is_stuck_addition(member);
+    let pending = observation.members.iter().filter(is_coming).count();
     if wanted > serving + pending {
         return Some(Change::Up(wanted - serving - pending));
     }
@@ -210,6 +223,9 @@ impl Operation {
         };
         match self.change {
             Change::Up(_) | Change::Pause(_) => RunOptions { reads: Reads::Droplets, ..usual },
+            Change::Recover | Change::RemoveIdle => {
+                RunOptions { reads: Reads::HealthIfPossible, ..usual }
+            }
             Change::Deploy(_) => RunOptions { is_planned: true, reads: Reads::Release, ..usual },
             Change::Replace => RunOptions {
                 is_planned: true,

@@ -4,6 +4,9 @@
 //! droplet that was out for a command or a reboot is put back. Clones without such a tag are left
 //! alone, whatever their state. This includes the operations of version `2f7c62e`, and additions
 //! that had to wait until DigitalOcean created the clone.
+//!
+//! Droplets on which an attempt has failed are set aside, and get recoveries of their own. If such a
+//! clone was to be removed but is still behind the load balancer, it stays.
 
 use std::time::Duration;
 
@@ -13,7 +16,7 @@ use super::down::{Departure, marked_removal_requests};
 use super::replace::is_broken;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::join::Readiness;
-use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, RemovalOptions};
+use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, creation, join, outside, rebooting};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};
@@ -42,10 +45,11 @@ pub fn has_unfinished(observation: &Observation) -> bool {
     !unfinished_clones(observation).is_empty()
 }
 
-/// Plans to finish or undo all unfinished operations.
+/// Plans to finish or undo the unfinished operations that are next.
 pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = context;
-    let clones: Vec<PlannedDroplet> = observation.unfinished().map(PlannedDroplet::new).collect();
+    let members = observation.next_to_recover();
+    let clones: Vec<PlannedDroplet> = members.iter().map(|it| PlannedDroplet::new(it)).collect();
     if clones.is_empty() {
         return Err(Refusal::NothingToFinish);
     }
@@ -53,9 +57,9 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 
     // Without the load balancer it is unknown which clones are serving.
     let intake = observation.require_intake(spec)?;
-    let leaving = observation
-        .unfinished()
-        .filter(|clone| clone.is_draining() && !clone.droplet.is_protected(spec));
+    let leaving = members.iter().filter(|clone| {
+        clone.is_draining() && !clone.droplet.is_protected(spec) && !is_outdated(clone, observation)
+    });
     let removals = leaving.flat_map(|clone| marked_removal_requests(clone.droplet.id, intake));
 
     let names: Vec<&str> = clones.iter().map(|clone| clone.name.as_str()).collect();
@@ -71,11 +75,23 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     })
 }
 
+/// Returns true for a removal that is set aside while its clone still gets requests. The load may
+/// have doubled since it was decided.
+fn is_outdated(clone: &Member, observation: &Observation) -> bool {
+    observation.load_balancer.is_some()
+        && clone.stage() == Stage::Leaving
+        && clone.attached
+        && clone.is_active()
+        && observation.is_set_aside(clone)
+}
+
 /// The droplets of a recovery, each with its work.
 #[derive(Default)]
 struct Unfinished<'a> {
     additions: Vec<(DropletWork<'a>, TaggedClone)>,
     removals: Vec<(DropletWork<'a>, Departure<'a>)>,
+    /// Removals that are cancelled, so that they can be decided again.
+    outdated: Vec<(DropletWork<'a>, TaggedClone)>,
     /// Droplets that were taken out for a command or a reboot.
     returns: Vec<(DropletWork<'a>, &'a Member)>,
 }
@@ -96,7 +112,7 @@ impl Run {
             }
         }
 
-        let Unfinished { additions, removals, returns } =
+        let Unfinished { additions, removals, outdated, returns } =
             self.work_on_unfinished(&planned, &observation);
         let added_ids: Vec<DropletId> = additions.iter().map(|(_, clone)| clone.id).collect();
         let (added, returned) =
@@ -104,7 +120,12 @@ impl Run {
                 .await;
         let verdict = self.judge_successors(&added_ids, &added, &observation).await;
 
-        let removed = self.remove_all(removals, RemovalOptions::RESUMED, Duration::MAX).await;
+        let mut removed = Vec::new();
+        for (work, clone) in &outdated {
+            let removal = Removal::new(work, clone, RemovalOptions::RESUMED);
+            removed.push(work.end(removal.abandon().boxed().await));
+        }
+        removed.extend(self.remove_all(removals, RemovalOptions::RESUMED, Duration::MAX).await);
         self.delete_leaving_tag(&clones).await;
         Ok(added.into_iter().chain(returned).chain(verdict).chain(removed).collect())
     }
@@ -123,6 +144,9 @@ impl Run {
             };
             match member.stage() {
                 Stage::Creating | Stage::Joining => unfinished.additions.push((work, clone)),
+                Stage::Leaving if is_outdated(member, observation) => {
+                    unfinished.outdated.push((work, clone));
+                }
                 Stage::Leaving | Stage::Abandoned => {
                     unfinished.removals.push((work, Departure::Resumed(clone)));
                 }
