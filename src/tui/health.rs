@@ -10,7 +10,7 @@ use super::status::stale_for;
 use super::view::Context;
 use crate::control::worker::ClusterState;
 use crate::model::cluster::FEW_ERRORS;
-use crate::model::cluster::{ReleaseState, elapsed};
+use crate::model::cluster::{ReleaseState, Work, elapsed};
 use crate::model::policy::Decision;
 use crate::model::release::{NextStep, Waiting, next_step};
 
@@ -54,7 +54,9 @@ pub fn is_need_met_by_release(decision: &Decision, context: &Context) -> bool {
 
 /// Returns true while autoscaling waits after a failed operation of any machine.
 pub fn is_backing_off(cluster: &ClusterState) -> bool {
-    cluster.observation.as_ref().is_some_and(|seen| seen.backoff(&cluster.spec.timing).is_some())
+    let Some(observation) = &cluster.observation else { return false };
+    // A removal waits for the failures of every kind.
+    observation.delay(Work::Removal, &cluster.spec.timing).is_some()
 }
 
 /// Returns the time from which the next refresh is late. An API that stops answering only causes an

@@ -286,13 +286,13 @@ fn check_limits(wanted: DropletCount, evaluation: &Evaluation) -> Result<(), Fai
     Ok(())
 }
 
-/// Says that the cluster has the wanted size, unless an operation is unfinished.
+/// Says that the cluster has the wanted size, unless an operation has yet to be resumed.
 fn report_no_change(
     wanted: usize,
     observation: &Observation,
     console: Console,
 ) -> Result<Exit, Failure> {
-    if has_unfinished(observation) {
+    if has_unfinished(observation) && !observation.is_only_stuck() {
         let droplets = observation.unfinished().map(|member| member.droplet.name.clone()).collect();
         return Err(Refusal::Unfinished { droplets }.into());
     }

@@ -1,5 +1,5 @@
-//! One round of autoscaling: unfinished operations come first, then more droplets, then a running
-//! release, then fewer droplets.
+//! One round of autoscaling: unfinished operations come first, then more droplets, then operations
+//! that are set aside, then a running release, then fewer droplets.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use super::finish::{self, ask_queue_workers, clones_to_drain, recovery};
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation, release};
 use crate::control::scaling::{Change, Operation, Plan, Selection};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{DropletId, Member, OperationTag, short_list};
+use crate::model::cluster::{DropletId, Member, OperationTag, Work, short_list};
 use crate::model::policy::{Decision, Explanation, Refusal, ScalingAction, ScalingMode};
 use crate::model::release::{Rollout, StepAction};
 
@@ -85,7 +85,7 @@ fn under_way(situation: Situation<'_>) -> Next {
     }
     // The answer names an operation, but the caller has found that none is due. A pause or a
     // backoff may be what holds it back.
-    match Refusal::of_pause_or_backoff(observation, spec).next() {
+    match Refusal::of_pause_or_backoff(Work::Recovery, observation, spec).next() {
         Some(refusal) => Next::Wait(Delay::Autoscaling(refusal)),
         None => Next::Done,
     }
@@ -111,8 +111,12 @@ pub(crate) fn due_operation(
     situation: Situation<'_>,
 ) -> Option<Operation> {
     let Situation { observation, spec, .. } = situation;
-    if let Some(operation) = recovery(observation, Some(decision)) {
-        let must_wait = Refusal::of_pause_or_backoff(observation, spec).next().is_some();
+    let grows_beside_stuck = observation.is_only_stuck()
+        && decision.action == ScalingAction::Up
+        && can_scale_up(situation);
+    if !grows_beside_stuck && let Some(operation) = recovery(observation, Some(decision)) {
+        let mut refusals = Refusal::of_pause_or_backoff(Work::Recovery, observation, spec);
+        let must_wait = refusals.next().is_some() || awaits_scale_up(decision, situation);
         return if must_wait { None } else { Some(operation) };
     }
 
@@ -126,6 +130,17 @@ pub(crate) fn due_operation(
         required_count: None,
         approved_snapshots: Vec::new(),
     })
+}
+
+/// Returns true if another attempt on stuck droplets could take the lock from a scale-up that only
+/// waits for the cooldown.
+fn awaits_scale_up(decision: &Decision, situation: Situation<'_>) -> bool {
+    situation.observation.is_only_stuck() && only_cools_down(decision) && can_scale_up(situation)
+}
+
+fn only_cools_down(decision: &Decision) -> bool {
+    decision.wanted == ScalingAction::Up
+        && decision.blocked_by.iter().all(|refusal| matches!(refusal, Refusal::Cooldown { .. }))
 }
 
 /// Prefers a possible scale-up to a step of a release, and that to any other change.
@@ -161,12 +176,9 @@ pub(crate) fn release_operation(
 /// Returns true if the old droplets of a release work, and a scale-up only waits for the cooldown.
 fn needs_old_droplets(decision: &Decision, situation: Situation<'_>) -> bool {
     let Situation { observation, spec, policy } = situation;
-    let needs_more = decision.wanted == ScalingAction::Up;
-    let only_cools_down =
-        decision.blocked_by.iter().all(|refusal| matches!(refusal, Refusal::Cooldown { .. }));
     let old_droplets_work =
         Rollout::running(observation, spec, policy).is_some_and(|rollout| rollout.is_judged());
-    needs_more && only_cools_down && old_droplets_work && can_scale_up(situation)
+    only_cools_down(decision) && old_droplets_work && can_scale_up(situation)
 }
 
 fn can_scale_up(situation: Situation<'_>) -> bool {

@@ -4,9 +4,7 @@
 use std::sync::Arc;
 
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation};
-use crate::control::scaling::{
-    Change, Operation, OperationState, has_unfinished, unfinished_clones,
-};
+use crate::control::scaling::{Change, Operation, OperationState, has_unfinished};
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Stage};
 use crate::model::findings::{Finding, FindingKind, findings};
 use crate::model::policy::{Decision, Refusal};
@@ -22,7 +20,7 @@ pub(super) fn recovery(
 
     let is_idle =
         |clone: &Member| clone.stage() == Stage::Leaving && clone.droplet.finishing().is_some();
-    let are_idle = observation.unfinished().all(is_idle);
+    let are_idle = observation.next_to_recover().into_iter().all(is_idle);
     let change = if are_idle { Change::RemoveIdle } else { Change::Recover };
     Some(Operation { decision: decision.cloned(), ..Operation::requested(change) })
 }
@@ -110,7 +108,7 @@ pub(super) fn repair(situation: Situation<'_>, attempts: &Attempts) -> Next {
     }
 
     let is_untried = |id: &DropletId| !operations.iter().any(|operation| has_tried(operation, *id));
-    if unfinished_clones(observation).iter().any(is_untried)
+    if ids(observation.next_to_recover()).iter().any(is_untried)
         && let Some(operation) = recovery(observation, None)
     {
         return Next::Do(operation.into());
@@ -130,7 +128,7 @@ pub(super) fn repair(situation: Situation<'_>, attempts: &Attempts) -> Next {
     next(&being_created, situation)
 }
 
-fn has_failed_at_start(operation: &OperationState) -> bool {
+pub(super) fn has_failed_at_start(operation: &OperationState) -> bool {
     operation.droplets().next().is_none() && !super::allows_next(operation)
 }
 

@@ -24,6 +24,7 @@ pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::awaited_clones;
 use jiff::Timestamp;
 pub use request::allows_next;
+pub(crate) use request::may_follow;
 pub(crate) use turn::{Obstacle, Overload, Purpose, SeriesStep, Turn, turn};
 
 use crate::control::scaling::{
@@ -111,7 +112,7 @@ impl Goal {
         let is_refused = matches!(state.outcome, Some(Outcome::Refused(_)));
         match self {
             Self::Autoscale(..) => true,
-            Self::Request(requested) => operation == requested || !allows_next(state),
+            Self::Request(requested) => operation == requested || !may_follow(requested, state),
             Self::Finish(_) => !is_done && !is_refused,
             Self::Roll(_) if is_done => !operation.kind().id().is_recovery(),
             Self::Roll(_) => !state.was_refused_at_start(),

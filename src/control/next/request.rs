@@ -1,4 +1,5 @@
-//! Runs operations that a person has asked for. What was interrupted is finished first.
+//! Runs operations that a person has asked for. What was interrupted is finished first, unless it is
+//! stuck.
 
 use jiff::Timestamp;
 
@@ -18,12 +19,26 @@ pub fn allows_next(recovery: &OperationState) -> bool {
     recovery.was_refused_at_start() || recovery.outcome.as_ref().is_some_and(Outcome::is_done)
 }
 
+/// Like [`allows_next`], but the operation also goes on beside droplets on which the recovery has
+/// failed. They are set aside now.
+pub(crate) fn may_follow(operation: &Operation, recovery: &OperationState) -> bool {
+    allows_next(recovery) || (!finish::has_failed_at_start(recovery) && !is_of_series(operation))
+}
+
+/// A series takes out one droplet after another, so it does not go on beside a failure.
+fn is_of_series(operation: &Operation) -> bool {
+    matches!(operation.change, Change::RebootInSeries(..) | Change::Roll(_))
+}
+
 pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &Attempts) -> Next {
     // Other limits, a pause and another version are the way out of a recovery that keeps failing.
     let is_way_out = matches!(operation.kind().id(), Kind::Limit | Kind::Deploy)
         || operation.kind().id().is_of_pause();
-    let recovers_first =
-        attempts.operations.is_empty() && !is_way_out && !operation.kind().id().is_recovery();
+    let goes_beside = situation.observation.is_only_stuck() && !is_of_series(operation);
+    let recovers_first = attempts.operations.is_empty()
+        && !is_way_out
+        && !goes_beside
+        && !operation.kind().id().is_recovery();
     if recovers_first && let Some(recovery) = recover_first(situation.observation) {
         return recovery;
     }
@@ -72,7 +87,9 @@ pub(super) fn discard(
     if let Some(wait) = situation.wait_for_lock() {
         return wait;
     }
-    if let Some(recovery) = recover_first(observation) {
+    if !observation.is_only_stuck()
+        && let Some(recovery) = recover_first(observation)
+    {
         return recovery;
     }
 

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::model::cluster::{
     ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, RecordedReason, Role, Scope,
-    Timing, elapsed,
+    Stage, Timing, Work, elapsed,
 };
 
 /// With the fast path, the load removes no droplet until the newest clone has this age.
@@ -167,7 +167,9 @@ fn limit(
     match wanted {
         ScalingAction::Up => {
             let (room, _) = policy.room_for_clones(observation, spec);
-            desired.min(current + room.min(step))
+            let beside_stuck = observation.limit_beside_stuck_additions().unwrap_or(usize::MAX);
+            // A limit of 0 is a refusal, and the decision still says that a droplet is wanted.
+            desired.min(current + room.min(step).min(beside_stuck.max(1)))
         }
         ScalingAction::Down => {
             let removable =
@@ -387,7 +389,13 @@ fn available_count(observation: &Observation) -> usize {
         |member: &Member| member.droplet.status == DropletStatus::Unknown && !member.is_draining();
     let is_present =
         if observation.is_check_suspect() { Member::is_in_rotation } else { Member::serves };
-    let counts = |member: &&Member| is_present(member) || member.is_pending() || is_unknown(member);
+    let is_coming = |member: &Member| member.is_pending() && !observation.is_stuck_addition(member);
+    let counts = |member: &&Member| {
+        is_present(member)
+            || is_coming(member)
+            || is_unknown(member)
+            || observation.serves_while_stuck(member)
+    };
     observation.members.iter().filter(counts).filter(|member| !observation.is_extra(member)).count()
 }
 
@@ -492,8 +500,13 @@ fn explain_custom_metrics(
     Some(Reason::Unknown { metrics, droplets: Vec::new() })
 }
 
-/// What prevents any automatic operation.
-fn refusals(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Refusal> {
+/// What prevents automatic work of this kind, whatever its reason.
+fn refusals(
+    work: Work,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Vec<Refusal> {
     let mut refusals = Vec::new();
     if let Err(problem) = observation.require_base(spec) {
         refusals.push(Refusal::from(problem));
@@ -505,9 +518,12 @@ fn refusals(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> V
         refusals.push(Refusal::AdviseOnly);
     }
 
+    // Growth goes on beside a stuck droplet, and a removal waits for the next attempt on it.
+    let is_beside_stuck = observation.is_only_stuck()
+        && (work == Work::Addition || observation.delay(Work::Recovery, &spec.timing).is_some());
     if let Some(lock) = observation.lock() {
         refusals.push(Refusal::in_flight(lock, observation.at));
-    } else {
+    } else if !is_beside_stuck {
         let droplets: Vec<String> =
             observation.unfinished().map(|member| member.droplet.name.clone()).collect();
         if !droplets.is_empty() {
@@ -518,7 +534,7 @@ fn refusals(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> V
     if let Some(remaining) = observation.cooldown(policy.scaling_interval) {
         refusals.push(Refusal::Cooldown { remaining });
     }
-    refusals.extend(Refusal::of_pause_or_backoff(observation, spec));
+    refusals.extend(Refusal::of_pause_or_backoff(work, observation, spec));
     refusals
 }
 
@@ -531,13 +547,11 @@ fn refusals_up(
     policy: &Policy,
 ) -> Vec<Refusal> {
     let mut found = Vec::new();
-    if let Reason::Busy { metrics } = reason {
-        let mut busy = rules.iter().filter(|rule| metrics.contains(&rule.metric));
-        if busy.all(|rule| will_be_relieved(rule, observation)) {
-            let droplets =
-                observation.being_created().map(|member| member.droplet.name.clone()).collect();
-            found.push(Refusal::BeingCreated { droplets });
-        }
+    let may_add_none = observation.limit_beside_stuck_additions() == Some(0);
+    if may_add_none || is_relief_coming(rules, reason, observation) {
+        let creating = observation.members.iter().filter(|it| it.stage() == Stage::Creating);
+        let droplets = creating.map(|member| member.droplet.name.clone()).collect();
+        found.push(Refusal::BeingCreated { droplets });
     }
     found.extend(trial.and_then(HealthTrial::refusal));
 
@@ -548,8 +562,15 @@ fn refusals_up(
     if let Err(problem) = observation.require_snapshot(spec) {
         found.push(Refusal::from(problem));
     }
-    found.extend(refusals(observation, spec, policy));
+    found.extend(refusals(Work::Addition, observation, spec, policy));
     found
+}
+
+/// Returns true if the clones that are being created will bring every threshold back.
+fn is_relief_coming(rules: &[Rule], reason: &Reason, observation: &Observation) -> bool {
+    let Reason::Busy { metrics } = reason else { return false };
+    let mut busy = rules.iter().filter(|rule| metrics.contains(&rule.metric));
+    busy.all(|rule| will_be_relieved(rule, observation))
 }
 
 pub(super) fn refusals_down(
@@ -584,7 +605,7 @@ pub(super) fn refusals_down(
             found.push(Refusal::WouldOverload { metrics });
         }
     }
-    let general = refusals(observation, spec, policy).into_iter();
+    let general = refusals(Work::Removal, observation, spec, policy).into_iter();
     if let Some(hold) = hold_instead_of_cooldown(reason, observation, spec, policy) {
         found.extend(general.filter(|refusal| !matches!(refusal, Refusal::Cooldown { .. })));
         found.push(Refusal::Cooldown { remaining: hold });

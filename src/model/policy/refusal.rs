@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
     ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Metric, Observation, Problem,
-    SERVING, elapsed, format_time_left, plural, seconds_left, short_list,
+    SERVING, Work, elapsed, format_time_left, plural, seconds_left, short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -368,8 +368,9 @@ impl Refusal {
         }
     }
 
-    /// Returns what holds back every automatic operation for a while.
+    /// Returns what holds back automatic work of this kind for a while.
     pub(crate) fn of_pause_or_backoff(
+        work: Work,
         observation: &Observation,
         spec: &ClusterSpec,
     ) -> impl Iterator<Item = Self> + use<> {
@@ -377,14 +378,17 @@ impl Refusal {
         if let Some(remaining) = observation.pause() {
             refusals.push(Self::Paused { remaining });
         }
-        if let Some((backoff, remaining)) = observation.backoff(&spec.timing) {
-            refusals.push(Self::BackingOff {
-                remaining,
-                failures: backoff.failures,
-                class: backoff.class,
-            });
-        }
+        refusals.extend(Self::of_backoff(work, observation, spec));
         refusals.into_iter()
+    }
+
+    pub(crate) fn of_backoff(
+        work: Work,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Option<Self> {
+        let (backoff, remaining) = observation.delay(work, &spec.timing)?;
+        Some(Self::BackingOff { remaining, failures: backoff.failures, class: backoff.class })
     }
 
     /// The refusal while another controller holds this lock.

@@ -11,7 +11,7 @@ use super::verdict::CheckResult;
 use super::{Blockage, Rollout, is_replaceable};
 use crate::model::cluster::{
     Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, Problem,
-    ReleaseFailure, UNPREPARED_TAG, Verdict, Version,
+    ReleaseFailure, UNPREPARED_TAG, Verdict, Version, Work,
 };
 use crate::model::policy::{NotReleased, Policy, Refusal};
 
@@ -168,8 +168,8 @@ impl Rollout<'_> {
             };
             return Some(NextStep::Wait(waiting));
         }
-        if let Some((backoff, remaining)) = self.observation.backoff(&self.spec.timing) {
-            return Some(NextStep::Blocked(backing_off(backoff, remaining).into()));
+        if let Some(refusal) = Refusal::of_backoff(Work::Recovery, self.observation, self.spec) {
+            return Some(NextStep::Blocked(refusal.into()));
         }
         Some(NextStep::Do(StepAction::Recover))
     }

@@ -8,13 +8,13 @@ use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 
 use super::{ClusterTask, resume_crash};
-use crate::control::next::{BlockReason, Goal, Next, allows_next};
+use crate::control::next::{BlockReason, Goal, Next, may_follow};
 use crate::control::scaling::{
     Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState,
     Outcome, Reporter,
 };
 use crate::control::worker::{ClusterState, Evaluation, EventKind, cancelled_by};
-use crate::model::cluster::Observation;
+use crate::model::cluster::{Observation, Work};
 use crate::model::policy::Refusal;
 
 /// How long a pause may continue after a stop, since no other machine would finish it. The terminal
@@ -206,7 +206,7 @@ impl ClusterTask<'_> {
 
         if let Some(last_operation) = &self.state.operation {
             let mut unfinished = Vec::new();
-            if observation.backoff(&self.state.spec.timing).is_none() {
+            if observation.delay(Work::Recovery, &self.state.spec.timing).is_none() {
                 let queue_workers = observation
                     .members
                     .iter()
@@ -340,7 +340,8 @@ impl ClusterTask<'_> {
         self.handle_progress(end.state.clone());
 
         if let Some(next) = self.take_queued() {
-            if may_follow(&next, &end.state) {
+            let is_allowed = next.kind().id().is_of_release() || may_follow(&next, &end.state);
+            if is_allowed && !self.shared.stopped.is_cancelled() {
                 self.start(next);
                 return;
             }
@@ -354,10 +355,6 @@ impl ClusterTask<'_> {
         }
         self.schedule();
     }
-}
-
-fn may_follow(next: &Operation, ended: &OperationState) -> bool {
-    next.kind().id().is_of_release() || allows_next(ended)
 }
 
 /// Marks an operation as failed if its task crashed before it could report the result.

@@ -4,7 +4,7 @@
 use std::mem;
 
 use super::ClusterTask;
-use crate::control::next::allows_next;
+use crate::control::next::may_follow;
 use crate::control::scaling::{
     Change, Operation, OperationEnd, OperationKind, Outdated, Resize, Selection, WaitingResize,
 };
@@ -113,7 +113,7 @@ impl ClusterTask<'_> {
         match mem::take(&mut self.inbox.resize.attempt) {
             Attempt::Nothing | Attempt::Recovered => {}
             _ if end.was_locked_out() => {}
-            Attempt::Recovering if allows_next(&end.state) => {
+            Attempt::Recovering if self.may_resize_after(end) => {
                 self.inbox.resize.attempt = Attempt::Recovered;
             }
             // Others have added the droplets, and the person still wants to keep those.
@@ -122,6 +122,11 @@ impl ClusterTask<'_> {
             }
             Attempt::Recovering | Attempt::Locking => self.drop_resize(),
         }
+    }
+
+    fn may_resize_after(&self, recovery: &OperationEnd) -> bool {
+        let waiting = self.inbox.resize.waiting.get();
+        waiting.is_some_and(|resize| may_follow(&resize.operation(), &recovery.state))
     }
 
     /// Writes the limits of a resize that has started, unless somebody has set others meanwhile.
