@@ -28,7 +28,9 @@ impl Diagnosis {
             NoticeKind::Diagnosis(_) if notice.droplet.is_some() => Topic::Droplet,
             NoticeKind::Diagnosis(_) | NoticeKind::Trial => Topic::LoadBalancer,
             NoticeKind::UntriedSnapshot => Topic::Snapshot,
-            NoticeKind::Overdue => Topic::Cluster,
+            NoticeKind::Overdue | NoticeKind::Failure(_) | NoticeKind::OverdueCreation => {
+                Topic::Cluster
+            }
             NoticeKind::PartialCounts => Topic::Targets,
             NoticeKind::WaitingBase => Topic::Droplet,
         };
@@ -106,7 +108,7 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
         // Controllers or people act at the same time.
         FindingKind::SeveralLocks { .. } | FindingKind::ScaledRepeatedly { .. } => true,
         FindingKind::Unhealthy | FindingKind::FailsCheck => {
-            facts.observation.mass_failure().is_some()
+            facts.findings.iter().any(|other| matches!(other.kind, FindingKind::MassFailure(_)))
         }
         FindingKind::ServerErrors { .. } => facts.observation.serving().next().is_none(),
         FindingKind::Detached | FindingKind::DetachedTogether => {

@@ -16,6 +16,13 @@ use crate::util::sort::Sort;
 /// Server errors are reported when this many samples in a row have too many.
 const LASTING_SAMPLES: usize = 3;
 
+/// On a quiet site, this many errors in a row are enough, within this time.
+const ERRORS_IN_A_ROW: f64 = 4.0;
+const QUIET_ERRORS_PERIOD: Duration = Duration::from_secs(3600);
+
+/// A reboot can spoil two samples of the health check, and the next one arrives a step later.
+const REBOOT_STEPS: u32 = 3;
+
 /// For this long, a release is the first suspect.
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
 
@@ -32,7 +39,7 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     findings.extend(check_presences(observation).into_iter().map(Finding::for_cluster));
     findings.extend(check_live(observation).map(Finding::for_cluster));
     findings.extend(check_load_balancer(observation, spec));
-    findings.extend(check_health(observation));
+    findings.extend(check_health(observation, spec));
     findings.extend(firewall_gaps(observation, spec));
     for member in &observation.members {
         findings.extend(check_droplet(member, observation, spec, policy));
@@ -151,9 +158,11 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     let recent = observation.recent_responses(&spec.timing)?;
     let limit = policy.warn_errors? / 100.0;
     let sum = Responses::sum(recent)?;
-    let is_lasting =
-        recent.len() == LASTING_SAMPLES && recent.iter().all(|step| step.error_share() > limit);
-    if !is_lasting || sum.server_errors < FEW_ERRORS {
+    if !recent.iter().all(|step| step.error_share() > limit) {
+        return None;
+    }
+    let are_many = recent.len() == LASTING_SAMPLES && sum.server_errors >= FEW_ERRORS;
+    if !are_many && !has_every_request_failed(observation) {
         return None;
     }
 
@@ -164,6 +173,18 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     let command = if released.is_some() { lasting_rollback_command(observation) } else { None };
     let kind = FindingKind::ServerErrors { percent: sum.error_share() * 100.0, released };
     Some(Finding { command, ..Finding::for_cluster(kind) })
+}
+
+/// Returns true if a quiet site has failed all of its last requests. It would take hours to collect
+/// the usual number of errors in three samples.
+fn has_every_request_failed(observation: &Observation) -> bool {
+    let newest_first = observation.responses.iter().flatten().rev();
+    let failed: Vec<&Responses> = newest_first
+        .take_while(|step| step.server_errors >= step.all)
+        .take_while(|step| elapsed(step.at, observation.at) <= QUIET_ERRORS_PERIOD)
+        .collect();
+    let errors: f64 = failed.iter().map(|step| step.server_errors).sum();
+    failed.len() >= LASTING_SAMPLES && errors.round() >= ERRORS_IN_A_ROW
 }
 
 /// Returns the version of a running or recent release, if it can be rolled back.
@@ -199,12 +220,25 @@ fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<
     })
 }
 
-fn check_health(observation: &Observation) -> Option<Finding> {
+fn check_health(observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
     let failure = observation.mass_failure()?;
-    let failing =
-        observation.members.iter().find(|member| member.is_in_rotation() && !member.serves())?;
-    let command = observation.health_check_command(&failing.droplet);
+    let mut failing =
+        observation.members.iter().filter(|member| member.is_in_rotation() && !member.serves());
+    let lasting = failing.find(|member| !may_be_rebooting(member, observation, spec))?;
+    let command = observation.health_check_command(&lasting.droplet);
     Some(Finding { command, ..Finding::for_cluster(FindingKind::MassFailure(failure)) })
+}
+
+/// Returns true for a droplet that has passed the check until a moment ago, and has a finding of its
+/// own. That is no reason to doubt the check.
+fn may_be_rebooting(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let is_brief = match member.failing_since {
+        Some(_) if spec.has_own_checks() => false,
+        Some(since) => elapsed(since, observation.at) < spec.timing.metrics_step * REBOOT_STEPS,
+        // A queue worker that cannot be reached only gets a time when that has lasted.
+        None => spec.has_own_checks(),
+    };
+    is_brief && check_serving(member, observation, spec).is_some()
 }
 
 /// Returns the firewalls that protect the base droplet, but not every clone for as long as it runs.
@@ -304,6 +338,47 @@ mod tests {
             .into_iter()
             .map(|finding| finding.text())
             .collect()
+    }
+
+    /// Each sample is a number of responses and of errors. The last one is the newest.
+    fn reports_errors(samples: &[(f64, f64)]) -> bool {
+        let mut responses = Vec::new();
+        for (age, &(all, server_errors)) in (0..).zip(samples.iter().rev()) {
+            let at = at(-120 * age);
+            responses.insert(0, Responses { at, all, server_errors, ..Responses::default() });
+        }
+        let observation = Observation { responses: Some(responses), ..Observation::empty(at(0)) };
+        let policy = Policy { warn_errors: Some(5.0), ..policy() };
+        check_errors(&observation, &spec(), &policy).is_some()
+    }
+
+    #[test]
+    fn a_quiet_site_is_reported_only_if_all_of_its_last_requests_fail() {
+        let (fine, failed) = ((1.0, 0.0), (1.0, 1.0));
+        assert!(reports_errors(&[fine, failed, failed, failed, failed]));
+
+        assert!(!reports_errors(&[fine, failed, failed, failed]), "too few");
+        assert!(!reports_errors(&[failed, failed, fine, failed, failed]));
+        assert!(!reports_errors(&[failed, failed, failed, failed, fine]), "it is over");
+        assert!(!reports_errors(&[fine, fine, (6.0, 6.0)]), "a scanner in one sample");
+        assert!(!reports_errors(&[(3.0, 1.0); 6]), "stray errors");
+    }
+
+    #[test]
+    fn the_check_is_only_doubted_when_its_failure_outlasts_a_reboot() {
+        let kinds = |failing_since_s| {
+            let old = Droplet { created_at: at(-86_400), ..droplet(&["web".to_owned()]) };
+            let member = Member {
+                health: Health::Unhealthy,
+                failing_since: Some(at(failing_since_s)),
+                ..Member::new(old, Role::Base, true)
+            };
+            let observation = Observation { members: vec![member], ..Observation::empty(at(0)) };
+            let found = findings(&observation, &spec(), &policy());
+            found.into_iter().map(|finding| finding.kind).collect::<Vec<_>>()
+        };
+        assert_eq!(kinds(-200), [FindingKind::Unhealthy]);
+        assert!(kinds(-400).iter().any(|kind| matches!(kind, FindingKind::MassFailure(_))));
     }
 
     #[test]

@@ -2,13 +2,14 @@
 //!
 //! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
 //! `release` has all three for releases, and `end` knows when a problem is over. These types are
-//! released and cannot grow, so newer findings are in `notice` and `certificate`. `list`
-//! merges all three for every output. `lasting` has the words for messages that are read later.
+//! released and cannot grow, so newer findings are in `notice`, `failure` and `certificate`.
+//! `list` merges them for every output. `lasting` has the words for messages that are read later.
 
 mod certificate;
 mod check;
 mod droplet;
 mod end;
+mod failure;
 mod finding;
 mod kind;
 mod lasting;
@@ -21,6 +22,7 @@ pub(crate) use certificate::CertificateProblem;
 pub use check::{findings, other_limits};
 pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
+pub(crate) use failure::STATUS_PAGE;
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
 pub(crate) use list::{ListedProblem, ProblemList};

@@ -2,7 +2,9 @@
 //! so every new kind of finding goes here.
 
 use super::Level;
-use crate::model::cluster::{DropletId, Metric, Observation, Problem, Role, Scope, short_list};
+use crate::model::cluster::{
+    DropletId, Metric, Observation, Problem, Role, Scope, Work, short_list,
+};
 use crate::model::policy::{Cause, Decision, Diagnosis, Policy, Report};
 use crate::model::release::{WaitingBase, deploy_command};
 use crate::util::text::capitalize;
@@ -21,6 +23,10 @@ pub(crate) enum NoticeKind {
     WaitingBase,
     /// Another machine claims to scale, but does not add the droplets that are needed.
     Overdue,
+    /// This work has failed, and is tried again after a delay.
+    Failure(Work),
+    /// DigitalOcean takes far longer than usual to create a clone.
+    OverdueCreation,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,7 +140,10 @@ impl Notice {
 
     pub fn text(&self) -> String {
         match self.kind {
-            NoticeKind::Diagnosis(_) | NoticeKind::Trial => {
+            NoticeKind::Diagnosis(_)
+            | NoticeKind::Trial
+            | NoticeKind::Failure(_)
+            | NoticeKind::OverdueCreation => {
                 format!("{}. {}", self.what, self.effect_and_advice())
             }
             _ => format!("{}: {}", self.what, self.solution),
