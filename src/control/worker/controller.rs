@@ -9,9 +9,9 @@ use tokio::sync::watch;
 
 use super::drains::Drains;
 use super::operation::OperationRunner;
-use super::overdue;
 use super::presence::{Autoscaling, announce};
 use super::upgrade::{Upgrade, adopt_former_clones};
+use super::{overdue, upkeep};
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::next::{Goal, Situation};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
@@ -25,8 +25,8 @@ use crate::model::findings::{
     CertificateProblem, Finding, Notice, ProblemList, findings, other_limits,
 };
 use crate::model::policy::{
-    Decision, Diagnosis, Explanation, ForecastMode, Past, Policy, ScalingAction, ScalingMode,
-    decide_after, diagnose,
+    Decision, Diagnosis, Explanation, ForecastMode, Past, Policy, Reason, ScalingAction,
+    ScalingMode, decide_after, diagnose,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -48,8 +48,9 @@ impl Evaluation {
         Situation { observation: &self.observation, spec, policy: &self.policy }
     }
 
-    pub(crate) fn notices(&self) -> Vec<Notice> {
-        let mut notices = Notice::of_load(&self.diagnosis, &self.decision);
+    pub(crate) fn notices(&self, spec: &ClusterSpec) -> Vec<Notice> {
+        let mut notices = Notice::of_failures(&self.observation, &self.decision, &spec.timing);
+        notices.extend(Notice::of_load(&self.diagnosis, &self.decision));
         notices.extend(Notice::of_setup(&self.observation, &self.policy));
         notices
     }
@@ -71,7 +72,7 @@ impl Evaluation {
     }
 
     pub(crate) fn notices_of_load(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
-        let mut notices = Vec::new();
+        let mut notices = Notice::of_failures(&self.observation, &self.decision, &spec.timing);
         if !scales_here {
             notices.extend(overdue::find(&self.decision, self.situation(spec), &self.findings));
         }
@@ -261,7 +262,20 @@ impl ClusterController {
             Box::pin(self.observer.count_other_droplets(observation)).await;
             decision = decide_after(&diagnosis, observation, &self.spec, policy);
         }
+        self.require_sources(&mut decision, observation);
         (diagnosis, decision)
+    }
+
+    /// Refuses a removal for low load, or of an unhealthy clone, while a source fails or is empty.
+    fn require_sources(&self, decision: &mut Decision, observation: &Observation) {
+        let follows_limit = matches!(decision.reason, Reason::AboveMaximum { .. });
+        if decision.action != ScalingAction::Down || follows_limit {
+            return;
+        }
+        if let Some(problem) = self.observer.missing_source(observation) {
+            decision.action = ScalingAction::NoChange;
+            decision.blocked_by.push(problem.into());
+        }
     }
 
     pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> Diagnosis {
@@ -335,7 +349,7 @@ impl ClusterController {
 
     /// Deletes expired tags from the base droplet, and once an hour unused tags from the account.
     pub async fn clean_up(&mut self, observation: &Observation) {
-        if observation.require_known_tags().is_err() {
+        if observation.require_known_tags().is_err() || upkeep::must_wait(observation, &self.spec) {
             return;
         }
 
@@ -347,11 +361,15 @@ impl ClusterController {
             // The base droplet may have lost the tag of the release a moment ago.
             tags.retain(|tag| parse_releasing(&self.spec.clone_prefix, tag).is_none());
         }
+        let unwritten = self.observer.unwritten.names();
+        tags.retain(|tag| !unwritten.contains(tag));
         if tags.is_empty() {
             return;
         }
 
-        match delete_each_tag(&*self.cloud, &tags).await {
+        let result = delete_each_tag(&*self.cloud, &tags).await;
+        upkeep::record(result.as_ref().copied(), &self.observer.unwritten, observation, &self.spec);
+        match result {
             Ok(()) => tracing::debug!(?tags, "deleted expired tags"),
             Err(error) => {
                 tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}");
@@ -430,7 +448,8 @@ impl ClusterController {
             return;
         }
 
-        announce(&*self.cloud, &self.spec, &self.policy, observation, autoscaling).await;
+        let unwritten = &self.observer.unwritten;
+        announce(&*self.cloud, unwritten, &self.spec, &self.policy, observation, autoscaling).await;
         if let Some(demand) = self.demand_preparation(observation) {
             demand.await;
         }

@@ -28,6 +28,7 @@ mod review;
 mod start;
 mod state;
 mod upgrade;
+mod upkeep;
 
 #[doc(hidden)]
 pub use account::{AccountSetup, AccountState};

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::upkeep;
+use crate::control::observe::UnwrittenTags;
 use crate::control::scaling::{delete_each_tag, host_name};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
@@ -20,33 +22,43 @@ pub(super) enum Autoscaling {
 }
 
 /// Writes this machine's tag if it has changed or has to be renewed, and deletes the ones before
-/// it. After an error, the next evaluation tries again.
+/// it. After an error, it is tried again with a growing delay.
 pub(super) async fn announce(
     cloud: &dyn DynCloud,
+    unwritten: &UnwrittenTags,
     spec: &ClusterSpec,
     policy: &Policy,
     observation: &Observation,
     autoscaling: Autoscaling,
 ) {
-    if let Err(error) = write(cloud, spec, policy, observation, autoscaling).await {
-        tracing::debug!(
-            cluster = spec.name,
-            "Cannot tell other machines whether this one scales: {error}"
-        );
+    if autoscaling != Autoscaling::Off && upkeep::must_wait(observation, spec) {
+        return;
+    }
+    match write(cloud, spec, policy, observation, autoscaling).await {
+        Ok(false) => {}
+        Ok(true) => upkeep::record(Ok(()), unwritten, observation, spec),
+        Err(error) => {
+            tracing::debug!(
+                cluster = spec.name,
+                "Cannot tell other machines whether this one scales: {error}"
+            );
+            upkeep::record(Err(&error), unwritten, observation, spec);
+        }
     }
 }
 
+/// Returns false if the announcement was up to date.
 async fn write(
     cloud: &dyn DynCloud,
     spec: &ClusterSpec,
     policy: &Policy,
     observation: &Observation,
     autoscaling: Autoscaling,
-) -> Result<(), CloudError> {
+) -> Result<bool, CloudError> {
     if observation.problems.iter().any(Problem::is_misconfiguration) {
-        return Ok(());
+        return Ok(false);
     }
-    let Some(base) = observation.base else { return Ok(()) };
+    let Some(base) = observation.base else { return Ok(false) };
 
     let is_on = autoscaling != Autoscaling::Off;
     let current = Presence::new(cloud.clock().now(), is_on, (policy.min, policy.max), &host_name());
@@ -75,5 +87,6 @@ async fn write(
         let replaced = earlier.into_iter().filter(|presence| **presence != current);
         outdated_tags.extend(replaced.map(|presence| presence.tag(prefix)));
     }
-    delete_each_tag(cloud, &outdated_tags).await
+    delete_each_tag(cloud, &outdated_tags).await?;
+    Ok(!is_announced)
 }

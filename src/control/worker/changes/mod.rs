@@ -99,7 +99,7 @@ impl Changes {
         let mut events = self.compare_droplets(observation, spec);
         let findings = self.without_single_failures(&evaluation.findings, observation.at);
         events.extend(self.compare_findings(&findings, situation));
-        events.extend(self.notices.compare(evaluation));
+        events.extend(self.notices.compare(evaluation, spec));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             events.push(recommendation);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::control::worker::{Evaluation, EventKind};
-use crate::model::cluster::{DropletId, elapsed};
+use crate::model::cluster::{ClusterSpec, DropletId, elapsed};
 use crate::model::findings::{Level, NoticeKind};
 use crate::model::policy::Cause;
 
@@ -28,10 +28,10 @@ struct Reported {
 }
 
 impl ReportedNotices {
-    pub fn compare(&mut self, evaluation: &Evaluation) -> Vec<EventKind> {
+    pub fn compare(&mut self, evaluation: &Evaluation, spec: &ClusterSpec) -> Vec<EventKind> {
         let now = evaluation.observation.at;
         let mut events = Vec::new();
-        for notice in evaluation.notices() {
+        for notice in evaluation.notices(spec) {
             // Such a hold only lasts until its cause is clear.
             if notice.kind == NoticeKind::Diagnosis(Cause::Unknown) {
                 continue;

@@ -300,10 +300,11 @@ impl<'a> ClusterTask<'a> {
         let cloud = Arc::clone(&self.shared.cloud);
         let spec = Arc::clone(&self.state.spec);
         let policy = Arc::clone(&self.inbox.policy);
+        let unwritten = self.runner.observer.unwritten.clone();
 
         async move {
             if may_scale && let Some(observation) = observation {
-                announce(&*cloud, &spec, &policy, &observation, autoscaling).await;
+                announce(&*cloud, &unwritten, &spec, &policy, &observation, autoscaling).await;
             }
         }
     }

@@ -5,13 +5,17 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::ClusterTask;
-use crate::model::cluster::Timing;
+use crate::model::cluster::{Timing, elapsed};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
 const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
 
 /// The shortest interval between refreshes during an operation.
 const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A phase of an operation is long after this many usual refreshes, and at least this time.
+const LONG_PHASE_POLLS: u32 = 2;
+const MIN_LONG_PHASE: Duration = Duration::from_secs(60);
 
 /// The server's clock and the local one drift apart by a few milliseconds between two readings.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(500);
@@ -42,7 +46,7 @@ impl ClusterTask<'_> {
     }
 
     /// An operation on many clones needs the requests itself, and so does a release, whose steps
-    /// follow each other for an hour.
+    /// follow each other for an hour. An operation that has long been waiting changes nothing.
     fn interval_during_operation(&self) -> Duration {
         let is_releasing = self
             .state
@@ -51,7 +55,7 @@ impl ClusterTask<'_> {
             .is_some_and(|observation| observation.releasing.is_some());
         let timing = &self.state.spec.timing;
 
-        let interval = if is_releasing {
+        let interval = if is_releasing || self.is_operation_waiting() {
             timing.poll
         } else {
             let clones = self.state.running().map_or(1, |operation| operation.clones.len());
@@ -59,6 +63,14 @@ impl ClusterTask<'_> {
             timing.step_poll.saturating_mul(slowdown).min(timing.poll)
         };
         interval.max(MIN_OPERATION_REFRESH_INTERVAL)
+    }
+
+    fn is_operation_waiting(&self) -> bool {
+        let Some(operation) = self.state.running() else { return false };
+        let phases = operation.clones.iter().filter_map(|clone| clone.phases.last());
+        let Some(last_change) = phases.map(|phase| phase.started_at).max() else { return false };
+        let limit = (self.state.spec.timing.poll * LONG_PHASE_POLLS).max(MIN_LONG_PHASE);
+        elapsed(last_change, self.shared.cloud.clock().now()) > limit
     }
 
     /// Sets the time of the next refresh.
