@@ -7,26 +7,41 @@ use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict};
+use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work};
 use crate::model::findings::{
-    Finding, FindingKey, FindingKind, ListedProblem, Notice, ProblemList,
+    Finding, FindingKey, FindingKind, ListedProblem, Notice, NoticeKind, ProblemList, STATUS_PAGE,
 };
 use crate::model::policy::{Decision, Reason, Refusal};
 use crate::model::release::{remark_on_share, remark_on_times};
 
+const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
+
+#[derive(Default)]
+pub(super) struct CurrentAlert {
+    pub text: String,
+    /// Whether its cause is known to have lasted, so that it is reported at once.
+    pub has_lasted: bool,
+}
+
+/// What earlier updates have shown.
+#[derive(Clone, Copy)]
+pub(super) struct Known {
+    /// The number of the last release, or 0 if there was none.
+    pub release: Option<u32>,
+    pub has_unread_lasted: bool,
+}
+
 #[derive(Default)]
 pub(super) struct CurrentAlerts {
-    texts: BTreeMap<AlertKey, String>,
+    alerts: BTreeMap<AlertKey, CurrentAlert>,
 }
 
 impl CurrentAlerts {
-    /// Returns the text of each event. `known_release` is the number of the last release as of the
-    /// previous call, or 0 if there was none.
     pub fn find(
         cluster: &ClusterState,
         problems: &ProblemList<'_>,
-        known_release: Option<u32>,
-    ) -> BTreeMap<AlertKey, String> {
+        known: Known,
+    ) -> BTreeMap<AlertKey, CurrentAlert> {
         let mut alerts = Self::default();
         match &cluster.connection {
             ConnectionState::Starting => {}
@@ -39,7 +54,7 @@ impl CurrentAlerts {
                     if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
                 alerts.add(event, None, error.clone());
             }
-            ConnectionState::Live => alerts.add_evaluation(cluster, problems, known_release),
+            ConnectionState::Live => alerts.add_evaluation(cluster, problems, known),
         }
 
         for problem in problems.iter() {
@@ -47,29 +62,25 @@ impl CurrentAlerts {
                 alerts.append(AlertEvent::CertificateExpiring, &certificate.text());
             }
         }
-        alerts.texts
+        alerts.alerts
     }
 
     /// The first text for an event and its subject takes precedence.
     fn add(&mut self, event: AlertEvent, subject: Option<u64>, text: String) {
-        self.texts.entry(AlertKey { event, subject }).or_insert(text);
+        let key = AlertKey { subject, ..AlertKey::of(event) };
+        self.alerts.entry(key).or_insert(CurrentAlert { text, has_lasted: false });
     }
 
     /// Adds one of several independent causes of an event.
     fn append(&mut self, event: AlertEvent, cause: &str) {
-        let text = self.texts.entry(AlertKey { event, subject: None }).or_default();
+        let text = &mut self.alerts.entry(AlertKey::of(event)).or_default().text;
         if !text.is_empty() {
             text.push_str("; ");
         }
         text.push_str(cause);
     }
 
-    fn add_evaluation(
-        &mut self,
-        cluster: &ClusterState,
-        problems: &ProblemList<'_>,
-        known_release: Option<u32>,
-    ) {
+    fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList<'_>, known: Known) {
         if let Some(evaluation) = cluster.evaluation() {
             self.add_diagnosis(&evaluation);
         }
@@ -81,10 +92,41 @@ impl CurrentAlerts {
             }
         }
         if let Some(observation) = &cluster.observation {
-            self.add_verdict(observation, known_release);
+            self.add_verdict(observation, known.release);
         }
+        for problem in problems.iter() {
+            if let ListedProblem::Notice(notice) = problem {
+                self.add_failure(notice, cluster);
+            }
+        }
+
         if let Some(decision) = &cluster.decision {
             self.add_decision(decision, cluster);
+        }
+        if known.has_unread_lasted
+            && let Some(text) = describe_unread(cluster)
+        {
+            let alert = self.alerts.entry(AlertKey::of(AlertEvent::CannotScale));
+            alert.or_insert(CurrentAlert { text, has_lasted: true });
+        }
+    }
+
+    /// Adds work that fails or hangs, also if no change is due.
+    fn add_failure(&mut self, notice: &Notice, cluster: &ClusterState) {
+        let key = AlertKey { notice: Some(notice.kind), ..AlertKey::of(AlertEvent::CannotScale) };
+        let text = notice.lasting_text();
+        if notice.kind == NoticeKind::OverdueCreation {
+            self.alerts.insert(key, CurrentAlert { text, has_lasted: false });
+            return;
+        }
+
+        let NoticeKind::Failure(work) = notice.kind else { return };
+        let Some(observation) = &cluster.observation else { return };
+        let Some(record) = observation.last_failure(work) else { return };
+        if record.refuses_token() {
+            self.add(AlertEvent::TokenRefused, None, text);
+        } else if record.has_lasted() {
+            self.alerts.insert(key, CurrentAlert { text, has_lasted: true });
         }
     }
 
@@ -177,7 +219,11 @@ impl CurrentAlerts {
 
     fn add_decision(&mut self, decision: &Decision, cluster: &ClusterState) {
         if matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing) {
-            self.add(AlertEvent::CannotScale, None, decision.why());
+            let text = match describe_unread(cluster) {
+                Some(cause) => format!("{}, because dropscale {cause}", decision.why()),
+                None => decision.why(),
+            };
+            self.add(AlertEvent::CannotScale, None, text);
         }
 
         for refusal in &decision.blocked_by {
@@ -185,7 +231,11 @@ impl CurrentAlerts {
                 Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
                     (AlertEvent::AtMaximum, describe_limit(refusal, decision, cluster))
                 }
-                Refusal::BackingOff { .. } => (AlertEvent::CannotScale, refusal.to_string()),
+                Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
+                    (AlertEvent::CannotScale, format!("{refusal}. {SEE_HISTORY}"))
+                }
+                // The outage is reported when it has lasted, whether or not it holds up a removal.
+                Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => continue,
                 _ if refusal.needs_attention() => {
                     (AlertEvent::CannotScale, cluster.explain(refusal))
                 }
@@ -201,6 +251,25 @@ impl CurrentAlerts {
             self.add(AlertEvent::CannotScale, None, cluster.explain(&refusal));
         }
     }
+}
+
+/// Returns true for the backoff of additions that have failed without a failing request, or on a
+/// version that records no cause. All other failures have a notice.
+fn do_clones_fail(refusal: &Refusal, cluster: &ClusterState) -> bool {
+    let Some(observation) = &cluster.observation else { return false };
+    let record = observation.current_failure(Work::Addition, &cluster.spec.timing);
+    let has_notice = record.is_some_and(|record| record.attempt.reply.is_some());
+    let backoff = Refusal::of_backoff(Work::Addition, observation, &cluster.spec);
+    !has_notice && backoff.as_ref() == Some(refusal)
+}
+
+pub(super) fn unread_metrics(cluster: &ClusterState) -> Option<&Problem> {
+    let mut problems = cluster.observation.as_ref()?.problems.iter();
+    problems.find(|problem| matches!(problem, Problem::MetricsUnread { .. }))
+}
+
+fn describe_unread(cluster: &ClusterState) -> Option<String> {
+    Some(format!("{}. Check {STATUS_PAGE}", unread_metrics(cluster)?))
 }
 
 pub(super) fn mistakes(problems: &ProblemList<'_>) -> HashSet<FindingKey> {

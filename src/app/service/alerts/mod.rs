@@ -9,23 +9,26 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use self::current::{CurrentAlerts, mistakes};
+use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes, unread_metrics};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::{DropletId, Member, Metric, elapsed, short_list};
-use crate::model::findings::{CertificateProblem, FindingKey, GONE, Level, RESOLVED};
+use crate::model::findings::{CertificateProblem, FindingKey, GONE, Level, NoticeKind, RESOLVED};
 use crate::util::text::clean;
 
 /// An event is over if it has not occurred for this long.
 const CALM: Duration = Duration::from_secs(300);
+
+/// Longer than [`CALM`], because the end of an outage only shows at the next attempt.
+const UNREAD_DELAY: Duration = Duration::from_secs(600);
 
 /// The shortest time between two notifications of the same event.
 const MIN_INTERVAL: Duration = Duration::from_secs(3600);
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-const CERTIFICATES: AlertKey = AlertKey { event: AlertEvent::CertificateExpiring, subject: None };
-const CANNOT_SCALE: AlertKey = AlertKey { event: AlertEvent::CannotScale, subject: None };
+const CERTIFICATES: AlertKey = AlertKey::of(AlertEvent::CertificateExpiring);
+const CANNOT_SCALE: AlertKey = AlertKey::of(AlertEvent::CannotScale);
 
 /// A message to a user.
 #[derive(Debug, Clone, PartialEq)]
@@ -87,12 +90,22 @@ struct AlertKey {
     event: AlertEvent,
     /// The ID of the droplet or the number of the release that the event is about.
     subject: Option<u64>,
+    /// Set for a failure, which another cause of the same event must not hide.
+    notice: Option<NoticeKind>,
+}
+
+impl AlertKey {
+    const fn of(event: AlertEvent) -> Self {
+        Self { event, subject: None, notice: None }
+    }
 }
 
 struct Alert {
     since: Timestamp,
     last_seen: Timestamp,
     text: String,
+    /// Whether its cause is known to have lasted, however long it has been seen here.
+    has_lasted: bool,
     notified_at: Option<Timestamp>,
     /// Whether its end has to be reported.
     is_open: bool,
@@ -110,6 +123,8 @@ pub struct Alerts {
     reported_mistakes: HashSet<FindingKey>,
     /// The highest number of a release so far, or 0. `None` until the cluster has been read.
     known_release: Option<u32>,
+    /// Since when some metrics could not be read at any refresh.
+    unread_since: Option<Timestamp>,
 }
 
 impl Alerts {
@@ -152,12 +167,14 @@ impl Alerts {
         self.prolong_undecided(cluster, now);
         self.reopen_for_reminder(now);
 
+        let has_unread_lasted = self.follow_unread_metrics(cluster, now);
+        let known = Known { release: self.known_release, has_unread_lasted };
         let problems = cluster.problems(&self.certificates);
-        let current = CurrentAlerts::find(cluster, &problems, self.known_release);
+        let current = CurrentAlerts::find(cluster, &problems, known);
         let current_mistakes = mistakes(&problems);
         self.reopen_for_new_mistake(current_mistakes);
-        for (key, text) in current {
-            self.mark_seen(key, text, now);
+        for (key, alert) in current {
+            self.mark_seen(key, alert, now);
         }
         if cluster.connection == ConnectionState::Live
             && let Some(observation) = &cluster.observation
@@ -174,6 +191,15 @@ impl Alerts {
         notifications
     }
 
+    /// Returns true once metrics have been missing for long enough to report that.
+    fn follow_unread_metrics(&mut self, cluster: &ClusterState, now: Timestamp) -> bool {
+        if unread_metrics(cluster).is_none() {
+            self.unread_since = None;
+            return false;
+        }
+        elapsed(*self.unread_since.get_or_insert(now), now) >= UNREAD_DELAY
+    }
+
     /// Keeps the events of the last update going, as long as it is not known whether they are over.
     fn prolong_undecided(&mut self, cluster: &ClusterState, now: Timestamp) {
         for (key, alert) in &mut self.known {
@@ -184,13 +210,14 @@ impl Alerts {
         self.updated_at = now;
     }
 
-    fn mark_seen(&mut self, key: AlertKey, text: String, now: Timestamp) {
+    fn mark_seen(&mut self, key: AlertKey, current: CurrentAlert, now: Timestamp) {
         let alert = self.known.entry(key).or_insert_with(|| Alert::new(now));
         if alert.is_over(now) {
             alert.since = now;
         }
         alert.last_seen = now;
-        alert.text = text;
+        alert.text = current.text;
+        alert.has_lasted = current.has_lasted;
     }
 
     /// Opens the alerts that are due. Returns one notification for each kind of event.
@@ -292,7 +319,14 @@ impl EndedProblems {
 
 impl Alert {
     fn new(now: Timestamp) -> Self {
-        Self { since: now, last_seen: now, text: String::new(), notified_at: None, is_open: false }
+        Self {
+            since: now,
+            last_seen: now,
+            text: String::new(),
+            has_lasted: false,
+            notified_at: None,
+            is_open: false,
+        }
     }
 
     fn is_over(&self, now: Timestamp) -> bool {
@@ -310,7 +344,7 @@ impl Alert {
             // These often pass: the API is unavailable for a moment now and then, and new droplets
             // have no metrics yet.
             AlertEvent::CannotScale | AlertEvent::ReleaseProblem => {
-                elapsed(self.since, now) >= CALM
+                self.has_lasted || elapsed(self.since, now) >= CALM
             }
             _ => true,
         }
