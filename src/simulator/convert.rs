@@ -62,7 +62,7 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
             State::Active | State::ShuttingDown { .. } => DropletStatus::Active,
             State::Off | State::PoweringOn { .. } => DropletStatus::Off,
         },
-        locked: droplet.is_locked(),
+        locked: world.shows_as_locked(droplet),
         created_at: timestamp(droplet.created_at_ms),
         size: to_size(droplet.size),
         region: droplet.region.clone(),

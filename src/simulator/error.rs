@@ -54,6 +54,11 @@ impl ApiError {
         }
     }
 
+    /// Like [`Self::missing_scope`], with the scope that the real client reports.
+    pub(super) fn missing_named_scope(scope: &'static str) -> Self {
+        Self { kind: CloudErrorKind::MissingScope { scope }, ..Self::missing_scope() }
+    }
+
     /// The load balancer still applies the last change.
     pub fn balancer_busy() -> Self {
         let message = "Load Balancer can't be updated while it processes previous actions";

@@ -21,6 +21,7 @@ mod live;
 mod logs;
 mod machine;
 mod recording;
+mod request_kind;
 mod scenario;
 mod scenario_file;
 mod shared;
@@ -38,15 +39,17 @@ pub use error::ApiError;
 pub use fault::{ApiFault, Call, FaultConfig};
 #[doc(hidden)]
 pub use first_minute::{FirstMinute, ServerLog, SshServers};
+#[doc(hidden)]
+pub use request_kind::RequestKind;
 pub use scenario::Scenario;
 pub use scenario_file::ScenarioError;
 pub(crate) use scenario_file::ServedScenario;
 pub use shared::SharedWorld;
 pub use size::Size;
 pub use telemetry::LabelledSamples;
-#[doc(hidden)]
-pub use world::BaseImage;
 pub use world::{Action, Flaw, Image, World};
+#[doc(hidden)]
+pub use world::{BaseImage, LastingFault};
 
 /// The UUID of the account's team.
 const TEAM_ID: &str = "5df3e3004a17e242b7c20ca6c9fc25b701a47ece";

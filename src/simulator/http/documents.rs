@@ -111,7 +111,7 @@ pub fn droplet(droplet: &Droplet, world: &World) -> Value {
         "vcpus": droplet.size.vcpus,
         "disk": droplet.size.disk_gib,
         "disk_info": disk(droplet.size),
-        "locked": droplet.is_locked(),
+        "locked": world.shows_as_locked(droplet),
         "status": droplet.status(),
         "kernel": null,
         "created_at": time(droplet.created_at_ms),

@@ -11,4 +11,5 @@ mod routes;
 mod scopes;
 mod server;
 
+pub(super) use scopes::required_scopes;
 pub use server::serve;

@@ -3,6 +3,16 @@
 use serde_json::Value;
 
 use super::request::Request;
+use crate::simulator::Call;
+
+/// Like [`required`], for a call, whose body is unknown. The scope of the operation comes first.
+pub fn required_scopes(call: &Call) -> Vec<&'static str> {
+    let (path, query) = call.path.split_once('?').unwrap_or((&call.path, ""));
+    match Request::parse(call.method, path, query, &[], String::new()) {
+        Ok(request) => required(&request),
+        Err(_) => Vec::new(),
+    }
+}
 
 /// Returns the scopes that a request needs, including those for the resources it refers to.
 pub fn required(request: &Request) -> Vec<&'static str> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::invoice::FormerDroplet;
+use super::lasting::ENDLESS_MS;
 use super::{Action, Flaw, POOL_TAG, World, ms};
 use crate::io::cloud::{ActionStatus, NewDroplet, RebootMethod};
 use crate::model::cluster::{
@@ -169,7 +170,10 @@ impl World {
         let unhealthy = happens(boot.sick);
         let silent = happens(self.scenario.metrics.silent);
 
-        let boot_ms = if is_stuck { None } else { Some(varied_boot_ms) };
+        let mut boot_ms = if is_stuck { None } else { Some(varied_boot_ms) };
+        if self.lasting.catch_creation(id) {
+            boot_ms = Some(ENDLESS_MS);
+        }
         let active_at_ms = boot_ms.map(|boot_ms| self.now_ms + boot_ms);
         if let Some(droplet) = self.droplets.get_mut(&id) {
             let flaw =
@@ -267,7 +271,7 @@ impl World {
     }
 
     /// Returns the error for a busy droplet. Its two wordings alternate from call to call.
-    fn pending_event(&self) -> ApiError {
+    pub(super) fn pending_event(&self) -> ApiError {
         ApiError::pending_event(self.calls.is_multiple_of(2))
     }
 
@@ -296,7 +300,8 @@ impl World {
             return Ok(self.add_action(id, "shutdown", Some(ms(SHUTDOWN_WITHOUT_EFFECT))));
         }
 
-        let shutdown_ms = ms(self.scenario.boot.shutdown);
+        let hangs = self.lasting.catch_shutdown(id);
+        let shutdown_ms = if hangs { ENDLESS_MS } else { ms(self.scenario.boot.shutdown) };
         let off_at_ms = self.now_ms + shutdown_ms;
         let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
         droplet.state = State::ShuttingDown { off_at_ms };

@@ -8,6 +8,7 @@ mod droplets;
 mod images;
 mod invoice;
 mod lag;
+mod lasting;
 mod manual;
 mod past;
 mod start;
@@ -20,6 +21,7 @@ use std::time::Duration;
 pub use certificates::{Certificate, DNS_ZONE, TlsSettings};
 pub use images::{BaseImage, Flaw, Image, SNAPSHOT_GB};
 pub use invoice::{Charge, PastInvoice};
+pub use lasting::LastingFault;
 
 use super::balancer::Balancer;
 use super::droplet::Droplet;
@@ -120,6 +122,7 @@ pub struct World {
     workload: Workload,
     load_factor: f64,
     has_outage: bool,
+    lasting: lasting::LastingFaults,
     is_database_stalled: bool,
     seed: u64,
     totals: Totals,
@@ -245,6 +248,9 @@ impl World {
         }
         if self.has_outage {
             return ApiFault::Error(ApiError::new(503, "Service Unavailable"));
+        }
+        if let Some(error) = self.lasting_error(call) {
+            return ApiFault::Error(error);
         }
 
         let since_start =

@@ -9,6 +9,7 @@ use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::Droplet;
 use crate::simulator::machine::Machine;
+use crate::simulator::request_kind::RequestKind;
 use crate::simulator::telemetry::{BalancerSample, DropletSample, LabelledSamples, Range};
 
 const ONE_DAY: Duration = Duration::from_secs(86_400);
@@ -58,6 +59,9 @@ impl World {
         start: i64,
         end: i64,
     ) -> Vec<LabelledSamples> {
+        if self.lasting.is_empty_metric(RequestKind::DropletMetric(series)) {
+            return Vec::new();
+        }
         self.telemetry.droplet(
             id,
             series,
@@ -77,6 +81,9 @@ impl World {
         let is_network =
             self.balancers.iter().any(|balancer| balancer.id == id && balancer.is_network);
         if is_network && series != LoadBalancerSeries::HealthChecks {
+            return Vec::new();
+        }
+        if self.lasting.is_empty_metric(RequestKind::BalancerMetric(series)) {
             return Vec::new();
         }
         self.telemetry.balancer(

@@ -69,6 +69,7 @@ impl World {
             workload,
             load_factor: 1.0,
             has_outage: false,
+            lasting: super::lasting::LastingFaults::default(),
             is_database_stalled: false,
             seed,
             totals: super::Totals::default(),
