@@ -51,6 +51,8 @@ pub mod tui;
 mod util;
 
 #[doc(hidden)]
+pub use app::service::NotificationFeed;
+#[doc(hidden)]
 pub use compat::commands as cli;
 pub use compat::{commands, observe, policy, scaling, setup, worker};
 #[doc(hidden)]

@@ -1,0 +1,18 @@
+//! The notifications of the service, for tests in virtual time.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::alerts::{Alerts, Notification};
+use crate::control::worker::ClusterState;
+
+/// Follows one cluster as the service does, but sends nothing.
+#[derive(Default)]
+pub struct NotificationFeed(Alerts);
+
+impl NotificationFeed {
+    /// Returns what a webhook would get now. Call it every few seconds.
+    pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Value> {
+        self.0.update(cluster, now).iter().map(Notification::to_json).collect()
+    }
+}
