@@ -29,6 +29,7 @@ mod seeds;
 mod sentences;
 mod setup;
 mod simulator;
+mod stuck;
 mod torture;
 mod trace;
 mod tui;

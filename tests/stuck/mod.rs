@@ -1,0 +1,14 @@
+//! Faults that last: a monitoring outage, a locked droplet, a token without a scope. While one
+//! lasts, the traffic falls and rises. The cluster must grow if it can, and someone must be told.
+//!
+//! `fault` and `plan` say what happens, `run` lives through it, `guard` watches each request,
+//! `outcome` keeps the simulator's truth, and `checker` judges that.
+
+mod cases;
+mod checker;
+mod fault;
+mod guard;
+mod outcome;
+mod plan;
+mod random;
+mod run;

@@ -1,0 +1,262 @@
+//! Lives through a plan in virtual time.
+
+use std::future::pending;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use dropscale::NotificationFeed;
+use dropscale::scaling::{Deployment, Nonces};
+use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::worker::{ClusterSetup, ClusterState, Controller, Setup, start};
+use jiff::Timestamp;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::fault::{Fault, newest};
+use super::guard::{AUTOSCALING, Guard, PERSON};
+use super::outcome::{EPOCH_S, Notification, Outcome, Tick};
+use super::plan::{Driver, Form, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
+use crate::torture::run::queue_workers::{Queue, Workers};
+
+pub const TICK_S: u64 = 10;
+const JOB_TIME: Duration = Duration::from_secs(90);
+
+struct Stage<'a> {
+    plan: &'a Plan,
+    world: SharedWorld,
+    setup: ClusterSetup,
+    workers: Workers,
+    guard: Arc<Mutex<Guard>>,
+    started_at: Instant,
+}
+
+pub fn run(plan: &Plan) -> Outcome {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let stage = Stage::new(plan);
+        tokio::select! {
+            biased;
+            () = stage.watch() => {}
+            () = Box::pin(stage.scale()) => {}
+            () = Box::pin(stage.release()) => {}
+        }
+
+        let mut outcome = std::mem::take(&mut stage.guard().outcome);
+        for request in &stage.queue().killed {
+            outcome.breaches.push(format!("{request} interrupts a job"));
+        }
+        outcome
+    })
+}
+
+impl<'a> Stage<'a> {
+    fn new(plan: &'a Plan) -> Self {
+        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
+        let world = SharedWorld::new(&plan.scenario(), plan.seed, clock).unwrap();
+        world.with(World::add_past_creations);
+
+        let stage = Self {
+            plan,
+            workers: Workers::new(&world, Queue { job_time: JOB_TIME, ..Queue::default() }),
+            world,
+            setup: plan.setup(),
+            guard: Arc::new(Mutex::new(Guard::new(plan))),
+            started_at: Instant::now(),
+        };
+        stage.watch_requests();
+        stage
+    }
+
+    fn watch_requests(&self) {
+        let has_workers = self.plan.form == Form::QueueWorkers;
+        let queue = Arc::clone(&self.workers.queue);
+        let before = Arc::clone(&self.guard);
+        let after = Arc::clone(&self.guard);
+
+        self.world.with(|world| {
+            world.before_each_call(move |call, world| {
+                before.lock().unwrap().before_call(call, world);
+                if has_workers {
+                    queue.lock().unwrap().before_call(call, world);
+                }
+            });
+            world.after_each_call(move |call, world| after.lock().unwrap().after_call(call, world));
+        });
+    }
+
+    fn guard(&self) -> MutexGuard<'_, Guard> {
+        self.guard.lock().unwrap()
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.workers.queue.lock().unwrap()
+    }
+
+    fn second(&self) -> u64 {
+        self.started_at.elapsed().as_secs()
+    }
+
+    fn say(&self, text: &str) {
+        self.guard().outcome.said.push((self.second(), text.to_owned()));
+    }
+
+    fn cloud(&self, caller: u32) -> Arc<SimulatedCloud> {
+        let cloud = SimulatedCloud::new(self.world.clone(), Arc::clone(self.world.clock()));
+        Arc::new(cloud.with_caller(caller).with_hooks(Arc::new(self.workers.clone())))
+    }
+
+    fn nonces(&self, caller: u32) -> Nonces {
+        let guard = Arc::clone(&self.guard);
+        Arc::new(move || guard.lock().unwrap().draw_nonce(caller))
+    }
+
+    fn controller(&self, caller: u32) -> Controller<SimulatedCloud> {
+        let ClusterSetup { spec, policy, .. } = self.setup.clone();
+        Controller::new(self.cloud(caller), spec, policy, &[], Duration::ZERO, self.nonces(caller))
+    }
+
+    /// Changes the traffic, starts and ends the fault, and records the truth.
+    async fn watch(&self) {
+        let mut has_fault = false;
+        while self.second() < self.plan.end_s() {
+            self.set_traffic();
+
+            let should_have_fault = self.plan.has_fault_at(self.second());
+            if should_have_fault && !has_fault {
+                has_fault = self.start_fault();
+            } else if has_fault && !should_have_fault {
+                self.end_fault();
+                has_fault = false;
+            }
+            if has_fault && self.plan.fault == Fault::BacklogFails {
+                self.guard().outcome.encounters.push(self.second());
+            }
+
+            let tick = self.world.with(|world| Tick::of(world, self.plan.form));
+            self.guard().outcome.ticks.push(tick);
+            sleep(Duration::from_secs(TICK_S)).await;
+        }
+    }
+
+    fn set_traffic(&self) {
+        let factor = self.plan.factor_at(self.second());
+        self.world.with(|world| world.set_load_factor(factor));
+
+        let jobs = self.plan.rate * factor / RATE_PER_DROPLET * JOBS_PER_DROPLET;
+        self.queue().backlog = format!("{jobs:.0}");
+    }
+
+    fn start_fault(&self) -> bool {
+        let fault = self.plan.fault;
+        if !self.world.with(|world| fault.start(world)) {
+            return false;
+        }
+
+        if fault == Fault::BacklogFails {
+            self.queue().broken = vec!["count"];
+        }
+        if fault == Fault::Locked {
+            let locked = self.world.with(|world| newest(world).map(|droplet| droplet.id));
+            self.guard().locked = locked;
+        }
+        self.say("[the fault starts]");
+        true
+    }
+
+    fn end_fault(&self) {
+        self.world.with(|world| self.plan.fault.end(world));
+        self.queue().broken.clear();
+        self.guard().locked = None;
+        self.say("[the fault ends]");
+    }
+
+    async fn scale(&self) {
+        match self.plan.driver {
+            Driver::Service => self.run_service().await,
+            Driver::Timer { every_s } => self.run_timer(Duration::from_secs(every_s)).await,
+        }
+    }
+
+    async fn run_service(&self) {
+        let setup = Setup::new(vec![self.setup.clone()], self.nonces(AUTOSCALING));
+        let setup = Setup { focus: None, range: Duration::ZERO, ..setup };
+        let handle = start(self.cloud(AUTOSCALING), setup);
+
+        let mut feed = NotificationFeed::default();
+        let mut last_result = None;
+        loop {
+            sleep(Duration::from_secs(TICK_S)).await;
+            let state = Arc::clone(&handle.state.borrow());
+            self.collect_notifications(&mut feed, &state.clusters[0]);
+
+            let operation = state.clusters[0].operation.as_ref();
+            let result = operation.and_then(|it| Some((it.nonce.clone(), it.outcome.clone()?)));
+            if let Some((_, outcome)) = &result
+                && result != last_result
+            {
+                self.say(&format!("{outcome:?}"));
+                last_result = result;
+            }
+        }
+    }
+
+    fn collect_notifications(&self, feed: &mut NotificationFeed, cluster: &ClusterState) {
+        for body in feed.update(cluster, self.world.clock().now()) {
+            let text = |key: &str| body[key].as_str().map(str::to_owned);
+            let notification = Notification {
+                second: self.second(),
+                event: text("event").unwrap(),
+                resolved: text("resolved"),
+                message: text("message").unwrap(),
+            };
+            self.guard().outcome.notifications.push(notification);
+        }
+    }
+
+    /// Like a timer of systemd, this starts no run while the previous one goes on.
+    async fn run_timer(&self, interval: Duration) {
+        loop {
+            let next_run_at = Instant::now() + interval;
+            let mut controller = self.controller(AUTOSCALING);
+            match controller.evaluate().await {
+                Ok(evaluation) => {
+                    let operation = controller.act(&evaluation, Arc::new(|_| {}), pending()).await;
+                    if let Some(outcome) = operation.and_then(|operation| operation.outcome) {
+                        self.say(&format!("{outcome:?}"));
+                    }
+                }
+                Err(error) => self.say(&error.to_string()),
+            }
+            sleep_until(next_run_at).await;
+        }
+    }
+
+    /// A person runs `deploy` once. If it gives up, the rest is left to autoscaling.
+    async fn release(&self) {
+        if let Some(at_s) = self.plan.release_at_s {
+            let image = self.world.with(|world| world.add_built_image("v2", Flaw::None));
+            sleep(Duration::from_secs(at_s)).await;
+            let result = Box::pin(self.deploy(image)).await;
+            self.say(&format!("deploy: {result}"));
+        }
+        pending().await
+    }
+
+    async fn deploy(&self, image: u64) -> String {
+        let mut controller = self.controller(PERSON);
+        let seen = match controller.read_for_release().await {
+            Ok(seen) => seen,
+            Err(error) => return error.to_string(),
+        };
+        let Some(image) = seen.snapshots.iter().find(|snapshot| snapshot.id == image) else {
+            return "the snapshot is not listed".to_owned();
+        };
+
+        let deployment = Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
+        let end = controller.release(&deployment, &|_| {}, Arc::new(|_| {}), pending()).await;
+        format!("{:?}", end.result)
+    }
+}
