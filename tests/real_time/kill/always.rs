@@ -86,6 +86,8 @@ pub struct Checks {
     droplets: BTreeMap<u64, Seen>,
     /// Whether no run is killed, so that every operation holds the lock.
     pub has_no_crashes: bool,
+    /// Whether a clone is stuck. Its operation then goes on beside others, and changes its tags.
+    pub has_stuck_clone: bool,
     /// What did not hold, each once.
     violations: BTreeSet<String>,
 }
@@ -98,7 +100,15 @@ impl Checks {
             .filter(|(_, seen)| seen.tags.contains(OWNERSHIP))
             .map(|(id, _)| *id)
             .collect();
-        Self { min, max, clones, droplets, has_no_crashes: false, violations: BTreeSet::new() }
+        Self {
+            min,
+            max,
+            clones,
+            droplets,
+            has_no_crashes: false,
+            has_stuck_clone: false,
+            violations: BTreeSet::new(),
+        }
     }
 
     pub fn clones(&self) -> BTreeSet<u64> {
@@ -191,7 +201,7 @@ impl Checks {
             .flat_map(|d| &d.tags)
             .filter_map(|tag| OperationTag::parse_pending(tag));
         let pending: BTreeSet<String> = pending.map(|operation| id(&operation.nonce)).collect();
-        if pending.len() > 1 {
+        if pending.len() > 1 && !self.has_stuck_clone {
             found.push(format!("two operations create droplets: {pending:?}"));
         }
         for violation in found {
@@ -225,6 +235,9 @@ impl Checks {
         let is_in_operation = old.is_in_operation();
         if was_moved && !is_in_operation {
             return Some("was attached or detached without an operation");
+        }
+        if self.has_stuck_clone {
+            return None;
         }
         let is_check = |tag: &String| {
             tag.starts_with("dropscale-check:") && (is_in_operation || old.tags.contains(tag))

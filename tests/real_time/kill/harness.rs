@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use dropscale::cloud::Clock;
-use dropscale::simulator::{ApiFault, Call, SharedWorld, World};
+use dropscale::simulator::{ApiFault, Call, LastingFault, SharedWorld, World};
 use tempfile::TempDir;
 
 use super::always::{self, Checks};
@@ -220,6 +220,24 @@ impl<'a> Harness<'a> {
             }
         }
         self.check()
+    }
+
+    /// Lets `auto` alone finish what is left, and checks the result.
+    pub fn finish(&self) -> Result<(), String> {
+        for _ in 0..CLEANUP_RUNS * 2 {
+            self.expire();
+            self.run(&["auto"]);
+            if self.unsettled().is_empty() && self.has_expected_clones() {
+                break;
+            }
+        }
+        self.check()
+    }
+
+    /// Starts a fault that keeps a clone stuck.
+    pub fn start_fault(&self, fault: LastingFault) {
+        self.checks.lock().unwrap().has_stuck_clone = true;
+        self.by_hand(|world| world.start_lasting_fault(fault));
     }
 
     /// Does something by hand, without the program.

@@ -1,6 +1,6 @@
 //! The real program against the simulated cloud over HTTP. It is killed at every single request,
-//! every request that changes something gets a wrong answer, two of it work on one cluster, and
-//! people change droplets by hand.
+//! every request that changes something gets a wrong answer, two of it work on one cluster, people
+//! change droplets by hand, and a droplet is stuck.
 //!
 //! `setup` describes the commands and their clusters, `harness` runs the program, and `cases` runs
 //! many cases in parallel. `always` checks the cluster at every request, `settled` in the end.
@@ -13,4 +13,5 @@ mod kills;
 mod people;
 mod settled;
 mod setup;
+mod stuck;
 mod watchers;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use dropscale::cluster::PROTECT_TAG;
 use dropscale::simulator::World;
 
 use super::always::{OWNERSHIP, REBOOT_TAGS, TAG};
@@ -35,7 +36,9 @@ pub fn unsettled_droplets(world: &World, clones: &BTreeSet<u64>) -> Vec<String> 
 /// The tags of operations that are over.
 pub fn leftover_tags(world: &World) -> Vec<String> {
     let is_left = |tag: &str| {
-        tag.starts_with("dropscale:") && tag != OWNERSHIP && !tag.starts_with("dropscale:backoff:")
+        tag.starts_with("dropscale:")
+            && ![OWNERSHIP, PROTECT_TAG].contains(&tag)
+            && !tag.starts_with("dropscale:backoff:")
     };
     let tags = world.tags().into_iter().filter(|(tag, _)| is_left(tag));
     tags.map(|(tag, _)| format!("the tag {tag} is left")).collect()

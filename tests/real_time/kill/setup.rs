@@ -25,6 +25,8 @@ pub struct Setup {
     pub max: usize,
     /// The lines of the configuration that say when to scale.
     pub thresholds: &'static str,
+    /// More lines for the table `timing`.
+    pub timing: &'static str,
     /// More settings of the scenario.
     pub settings: &'static str,
     /// What happened before the start.
@@ -49,6 +51,7 @@ pub const UP: Setup = Setup {
     min: 3,
     max: 4,
     thresholds: NO_CHANGE,
+    timing: "",
     settings: "",
     prepare: |_| {},
     expected: &[&["web001", "web002"]],
@@ -204,8 +207,8 @@ impl Setup {
              = {}\nscaling_interval = \"10s\"\n{}\n[clusters.web.timing]\nlock_settle = \
              \"10ms\"\nstep_poll = \"50ms\"\nmetrics_step = \"1s\"\nmetrics_window = \
              \"4s\"\ncreate = \"1s\"\nattach = \"90s\"\ndrain = 0\nshutdown = \"5s\"\ndelete = \
-             \"20s\"\nbackoff = \"1s\"\nbackoff_max = \"1s\"\n",
-            self.min, self.max, self.thresholds
+             \"20s\"\nbackoff = \"1s\"\nbackoff_max = \"1s\"\n{}\n",
+            self.min, self.max, self.thresholds, self.timing
         );
         std::fs::write(path, text).unwrap();
     }
