@@ -167,27 +167,31 @@ fn refusal(kind: RequestKind) -> ApiError {
 }
 
 fn words_for(kind: RequestKind) -> &'static [&'static str] {
+    const BALANCER_METRICS: &str = "metrics of the load balancer";
+
     match kind {
-        HEALTH => &["health"],
+        HEALTH => &["health", BALANCER_METRICS],
         CPU => &["cpu"],
         LOAD => &["load"],
-        REQUESTS => &["requests", "request count", "request metric"],
-        RESPONSES => &["response", "errors"],
-        RESPONSE_TIME => &["response"],
+        REQUESTS => &["requests", "reqs/", BALANCER_METRICS],
+        RESPONSES => &["response", "errors", BALANCER_METRICS],
+        RESPONSE_TIME => &["response", BALANCER_METRICS],
         RequestKind::DropletMetric(_) => &["metric"],
         RequestKind::ListDroplets => &["read", "list", "refresh"],
         RequestKind::ReadDroplet => &["read", "add", "boot", "creat", "remov", "delet", "drain"],
         RequestKind::CreateDroplet => &["creat", "add"],
         RequestKind::DeleteDroplet => &["delet", "remov"],
-        RequestKind::StartAction | RequestKind::ReadActions => &["action", "shut", "power"],
+        RequestKind::StartAction => &["action", "shut", "power"],
+        RequestKind::ReadActions => &["action", "resume"],
         RequestKind::ReadSnapshots => &["snapshot", "read"],
         RequestKind::ReadBalancer => &["load balancer", "web-lb", "read"],
-        RequestKind::Attach | RequestKind::Detach => &["load balancer", "web-lb", "tach"],
+        RequestKind::Attach => &["load balancer", "web-lb", "attach"],
+        RequestKind::Detach => &["load balancer", "web-lb", "detach", "out of service"],
+        RequestKind::Untag => &["tag", "out of service"],
         RequestKind::ReadTags
         | RequestKind::CreateTag
         | RequestKind::DeleteTag
-        | RequestKind::Tag
-        | RequestKind::Untag => &["tag", "lock"],
+        | RequestKind::Tag => &["tag", "lock"],
         RequestKind::ReadAccount => &["account"],
     }
 }
