@@ -56,6 +56,7 @@ fn is_base_tag(tag: &str) -> bool {
     Lock::parse("web", tag).is_some()
         || Marker::parse("web", tag).is_some()
         || Backoff::parse("web", tag).is_some()
+        || tag.starts_with("dropscale-failed:web:")
 }
 
 /// All droplets of the account.
