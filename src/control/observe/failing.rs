@@ -173,7 +173,7 @@ mod tests {
             fail(&mut sources, job, CloudErrorKind::Temporary, START);
         }
         let text = sources.problem(&observation).unwrap().to_string();
-        let names = "cannot read metrics of droplet 7, droplet 8 … the load balancer: ";
+        let names = "cannot read metrics of droplet 7, droplet 8 … the load balancer (requests): ";
         assert!(text.starts_with(names) && text.contains("busy"), "{text}");
     }
 

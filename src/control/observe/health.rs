@@ -116,10 +116,6 @@ impl HealthChecks {
         latest
     }
 
-    pub fn last_result_at(&self) -> Option<Timestamp> {
-        self.results.values().filter_map(|results| Some(results.last()?.at)).max()
-    }
-
     /// Returns the number of healthy droplets at each time.
     pub fn count_healthy(&self) -> BTreeMap<Timestamp, usize> {
         let mut counts = BTreeMap::new();

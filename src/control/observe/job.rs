@@ -107,7 +107,11 @@ impl Job {
             Self::Droplet { id, .. } => observation
                 .droplet(*id)
                 .map_or_else(|| format!("droplet {id}"), |droplet| droplet.name.clone()),
-            Self::LoadBalancer { .. } | Self::Health { .. } => "the load balancer".to_owned(),
+            Self::LoadBalancer { metric: Metric::Requests, .. } => {
+                "the load balancer (requests)".to_owned()
+            }
+            Self::LoadBalancer { .. } => "the load balancer (responses)".to_owned(),
+            Self::Health { .. } => "the load balancer (health checks)".to_owned(),
         }
     }
 

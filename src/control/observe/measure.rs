@@ -15,14 +15,11 @@ use super::{
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     Droplet, Health, LoadSample, Metric, Observation, Problem, Reading, Responses, Sample, Scope,
-    elapsed,
+    Stage, elapsed,
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
 use crate::util::sort::Sort;
-
-/// Health checks have stopped if this many later samples have requests.
-const SILENT_STEPS: usize = 2;
 
 struct FinishedJob {
     position: usize,
@@ -54,7 +51,7 @@ impl ClusterObserver {
             self.update_health(&observation);
         }
         observation.problems.extend(self.failing.problem(&observation));
-        observation.problems.extend(self.silent_health(&observation));
+        observation.problems.extend(self.empty_source(&observation));
         observation.problems.extend(self.no_http_metrics(&observation));
         observation.problems.extend(self.unknown_health(&observation));
 
@@ -62,7 +59,7 @@ impl ClusterObserver {
         self.fill_in(&mut observation);
 
         let needs_creation_time = self.selection.has_forecast
-            || observation.being_created().next().is_some()
+            || observation.members.iter().any(|member| member.stage() == Stage::Creating)
             || creation::matters(&observation, &self.spec);
         if needs_creation_time {
             observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
@@ -161,24 +158,7 @@ impl ClusterObserver {
 
     /// Returns the source without which autoscaling removes no droplet, if one fails or is empty.
     pub(crate) fn missing_source(&self, observation: &Observation) -> Option<Problem> {
-        self.failing.problem_for_removals(observation).or_else(|| self.silent_health(observation))
-    }
-
-    /// Reports health checks that have stopped. An idle load balancer has no results either, and
-    /// some never have any.
-    fn silent_health(&self, observation: &Observation) -> Option<Problem> {
-        observation.load_balancer.as_ref()?;
-        if !self.health.is_empty() || self.is_health_unknown || self.failing.has_health() {
-            return None;
-        }
-        let last_result_at = self.samples.checks.last_result_at()?;
-
-        let requests = self.samples.balancer(Metric::Requests)?.after(last_result_at);
-        let has_traffic = requests.iter().filter(|it| it.value > 0.0).count() >= SILENT_STEPS;
-        has_traffic.then(|| Problem::MetricsUnread {
-            sources: vec!["the load balancer".to_owned()],
-            error: "it gets requests, but has stopped reporting its health checks".to_owned(),
-        })
+        self.failing.problem_for_removals(observation).or_else(|| self.empty_source(observation))
     }
 
     fn http_coverage(&self, observation: &Observation) -> HttpCoverage {

@@ -4,7 +4,8 @@
 //!
 //! `read` gets the resources, and `measure` their metrics.
 //! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them,
-//! `failing` delays those that fail, `convert` turns the API's series into metrics, and `samples` keeps them. `health` reads the
+//! `failing` delays those that fail, and `empty` finds those without samples.
+//! `convert` turns the API's series into metrics, and `samples` keeps them. `health` reads the
 //! health checks, `load` calculates the past load. `own` reads the metrics of other sources, and
 //! `own_check` the health of droplets without a load balancer. `resolve` finds the resources that
 //! the configuration names, and `budget` limits how often detail pages are updated. `snapshots`
@@ -23,6 +24,7 @@ mod cached;
 mod certificates;
 mod convert;
 mod creation;
+mod empty;
 mod failing;
 pub(crate) mod health;
 mod imbalance;

@@ -143,6 +143,10 @@ impl FetchSchedule {
         self.fetched_at.insert(FetchKey::recent(id, metric), at);
     }
 
+    pub fn has_health(&self) -> bool {
+        self.fetched_at.contains_key(&FetchKey::Health(Span::Recent))
+    }
+
     /// Records that a job succeeded.
     pub fn done(&mut self, job: &Job, now: Timestamp) {
         let key = match job {
