@@ -3,6 +3,7 @@
 
 use jiff::Timestamp;
 
+use super::droplet::leave::FINISHING;
 use super::result::{Done, DropletResult, HOW_TO_FINISH, OperationError};
 use super::run::{BackoffScope, FailedWork, Run, StepResult, lock};
 use super::{Change, Phase};
@@ -117,6 +118,8 @@ impl<T> Effect<T> {
 
 struct Ending {
     release: Effect<FailureClass>,
+    /// The request that has failed a step of the release, unless its droplet is set aside.
+    release_cause: Option<FailedAttempt>,
     addition: Effect<FailedAttempt>,
     removal: Effect<FailedAttempt>,
     recovery: Effect<FailedAttempt>,
@@ -129,11 +132,19 @@ impl Ending {
         failures: &[FailedWork],
         stuck: Option<FailedAttempt>,
     ) -> Self {
-        let is_resolved = stuck.is_none() && has_tried_stuck_droplets(run).await;
+        let waits_for_jobs = results.iter().flatten().any(|done| done.is(FINISHING));
+        let is_resolved = stuck.is_none() && !waits_for_jobs && has_tried_stuck_droplets(run).await;
         let recovery = Effect::of(stuck.clone(), is_resolved);
+        let is_set_aside = |failure: &FailedWork| {
+            let Some(stuck) = &stuck else { return false };
+            failure.attempt.droplets.iter().all(|id| stuck.droplets.contains(id))
+        };
+
         if let Some(release) = effect_on_release(run, results) {
+            let cause = failures.iter().find(|it| it.attempt.reply.is_some() && !is_set_aside(it));
             return Self {
                 release,
+                release_cause: cause.map(|it| it.attempt.clone()),
                 addition: Effect::Unchanged,
                 removal: Effect::Unchanged,
                 recovery,
@@ -141,10 +152,6 @@ impl Ending {
         }
 
         let is_recovery = run.operation.kind().id().is_recovery();
-        let is_set_aside = |failure: &FailedWork| {
-            let Some(stuck) = &stuck else { return false };
-            failure.attempt.droplets.iter().all(|id| stuck.droplets.contains(id))
-        };
         let failed_addition =
             failures.iter().find(|it| it.is_addition && !(is_recovery && is_set_aside(it)));
         let failed_removal = failures.iter().find(|it| !it.is_addition && !is_set_aside(it));
@@ -153,6 +160,7 @@ impl Ending {
         let has_removed = has_succeeded && matches!(run.operation.change, Change::Down(_));
         Self {
             release: Effect::Unchanged,
+            release_cause: None,
             addition: Effect::of(failed_addition.map(|it| it.attempt.clone()), has_succeeded),
             removal: Effect::of(failed_removal.map(|it| it.attempt.clone()), has_removed),
             recovery,
@@ -174,7 +182,7 @@ async fn has_tried_stuck_droplets(run: &Run) -> bool {
     let has_recovered = run.operation.kind().id().is_recovery() && !worked_on.is_empty();
     has_recovered
         && observation.last_failure(Work::Recovery).is_some()
-        && observation.set_aside().iter().all(|member| worked_on.contains(&member.droplet.id))
+        && observation.still_stuck().iter().all(|member| worked_on.contains(&member.droplet.id))
 }
 
 /// Returns `None` unless the operation has worked for a release.
@@ -220,8 +228,16 @@ impl<'a> BaseTags<'a> {
         let spec = &self.run.spec;
         match ending.release {
             Effect::Unchanged => {}
-            Effect::Ends => self.delete_backoffs(&spec.release_prefix()).await,
-            Effect::Grows(class) => drop(self.extend_backoff(&spec.release_prefix(), class).await),
+            Effect::Ends => {
+                self.delete_backoffs(&spec.release_prefix()).await;
+                self.delete_records(Work::Release).await;
+            }
+            Effect::Grows(class) => {
+                let backoff = self.extend_backoff(&spec.release_prefix(), class).await;
+                if let Some(attempt) = ending.release_cause {
+                    self.explain_backoff(backoff, Work::Release, attempt).await;
+                }
+            }
         }
 
         match ending.addition {
@@ -230,7 +246,10 @@ impl<'a> BaseTags<'a> {
                 self.delete_backoffs(&spec.clone_prefix).await;
                 self.delete_records(Work::Addition).await;
             }
-            Effect::Grows(attempt) => self.delay_additions(attempt).await,
+            Effect::Grows(attempt) => {
+                let backoff = self.extend_backoff(&spec.clone_prefix, attempt.class).await;
+                self.explain_backoff(backoff, Work::Addition, attempt).await;
+            }
         }
 
         match ending.removal {
@@ -250,14 +269,12 @@ impl<'a> BaseTags<'a> {
     }
 
     /// Earlier versions only know the backoff, so that stays the brake, and the record explains it.
-    async fn delay_additions(&self, attempt: FailedAttempt) {
-        let backoff = self.extend_backoff(&self.run.spec.clone_prefix, attempt.class).await;
-        let previous = self.recent_record(Work::Addition).filter(|_| backoff.failures > 1);
-        let record = FailureRecord {
-            until: backoff.until,
-            failures: backoff.failures,
-            ..self.record(Work::Addition, attempt, previous.as_ref())
-        };
+    async fn explain_backoff(&self, backoff: Backoff, work: Work, attempt: FailedAttempt) {
+        let Backoff { until, failures, class } = backoff;
+        let previous = self.recent_record(work).filter(|_| failures > 1);
+        let attempt = FailedAttempt { class, ..attempt };
+        let record =
+            FailureRecord { until, failures, ..self.record(work, attempt, previous.as_ref()) };
         self.write_record(&record).await;
     }
 
@@ -266,7 +283,7 @@ impl<'a> BaseTags<'a> {
         let observation = self.run.last_observation().await;
         let stuck_before: Vec<DropletId> = observation
             .iter()
-            .flat_map(|observation| observation.set_aside())
+            .flat_map(|observation| observation.still_stuck())
             .map(|member| member.droplet.id)
             .collect();
 

@@ -26,6 +26,17 @@ impl Observation {
         self.unfinished().filter(|member| failure.covers(member.droplet.id)).collect()
     }
 
+    /// Like [`Self::set_aside`], with the queue workers that have to be reported idle again before
+    /// the next attempt to delete them.
+    pub(crate) fn still_stuck(&self) -> Vec<&Member> {
+        let mut stuck = self.set_aside();
+        if let Some(failure) = self.last_failure(Work::Recovery) {
+            let has_failed = |clone: &&Member| failure.attempt.droplets.contains(&clone.droplet.id);
+            stuck.extend(self.finishing().filter(has_failed));
+        }
+        stuck
+    }
+
     pub(crate) fn is_set_aside(&self, member: &Member) -> bool {
         self.has_unfinished_operation(member)
             && self.last_failure(Work::Recovery).is_some_and(|it| it.covers(member.droplet.id))
@@ -54,8 +65,12 @@ impl Observation {
         let is_current = match work {
             // Earlier versions only delete the backoff after a success.
             Work::Addition => is_recent && self.backoffs.last() == Some(&record.backoff()),
+            Work::Release => {
+                let backoff = self.release_backoffs.last();
+                is_recent && self.releasing.is_some() && backoff == Some(&record.backoff())
+            }
             Work::Removal | Work::Upkeep => is_recent,
-            Work::Recovery => !self.set_aside().is_empty(),
+            Work::Recovery => !self.still_stuck().is_empty(),
         };
         is_current.then_some(record)
     }
@@ -78,7 +93,7 @@ impl Observation {
                 let delays = [of_additions, own(Work::Removal), own(Work::Recovery)];
                 delays.into_iter().flatten().max_by_key(|(_, remaining)| *remaining)
             }
-            Work::Upkeep => own(Work::Upkeep),
+            Work::Release | Work::Upkeep => own(work),
         }
     }
 

@@ -49,12 +49,8 @@ impl Notice {
     }
 
     fn of_overdue_creations(observation: &Observation) -> Option<Self> {
-        // After an hour, the notice of the failed deletion takes over.
-        let overdue: Vec<&Member> = observation
-            .members
-            .iter()
-            .filter(|member| observation.is_overdue(member) && !observation.is_set_aside(member))
-            .collect();
+        let overdue: Vec<&Member> =
+            observation.members.iter().filter(|member| observation.is_overdue(member)).collect();
         let usual = match observation.usual_creation_time(overdue.first()?) {
             Some(time) => format!("the last creation took {}", format_duration(time)),
             None => "even a large snapshot takes only half an hour".to_owned(),
@@ -88,7 +84,7 @@ fn is_worth_a_notice(
     match record.work {
         Work::Addition => has_reply && is_still_tried(ScalingAction::Up),
         Work::Removal => is_still_tried(ScalingAction::Down),
-        Work::Recovery => true,
+        Work::Recovery | Work::Release => true,
         Work::Upkeep => record.has_lasted() || record.refuses_token(),
     }
 }
@@ -98,9 +94,10 @@ fn failed_droplets<'a>(record: &FailureRecord, observation: &'a Observation) -> 
     let mut droplets: Vec<&Member> =
         record.attempt.droplets.iter().filter_map(|id| observation.member(*id)).collect();
     if record.work == Work::Recovery {
-        droplets.retain(|member| observation.is_set_aside(member));
+        let stuck = observation.still_stuck();
+        droplets.retain(|member| stuck.contains(member));
         if droplets.is_empty() {
-            return observation.set_aside();
+            return stuck;
         }
     }
     droplets
@@ -125,6 +122,7 @@ fn describe_step(record: &FailureRecord, droplets: &[&Member]) -> String {
         (FailedStep::Start, Work::Addition) => "cannot lock the cluster to add a clone".to_owned(),
         (FailedStep::Start, Work::Removal) => "cannot start to remove a clone".to_owned(),
         (FailedStep::Start, Work::Recovery) => format!("cannot resume the operation on {names}"),
+        (FailedStep::Start, Work::Release) => "cannot start the release's next step".to_owned(),
         (FailedStep::Create, _) => format!("cannot create {names}"),
         (FailedStep::Boot, _) => format!("cannot start {names}"),
         (FailedStep::Attach, _) => format!("cannot add {names} to the load balancer"),
@@ -151,6 +149,7 @@ fn describe_consequence(work: Work) -> &'static str {
         Work::Addition => "The cluster cannot grow.",
         Work::Removal => "The cluster cannot shrink.",
         Work::Recovery => "Until that works, autoscaling only adds clones.",
+        Work::Release => "The release waits.",
         Work::Upkeep => "Scaling needs them for its lock.",
     }
 }
@@ -172,7 +171,7 @@ fn advise(record: &FailureRecord) -> String {
         Work::Recovery => format!(
             "{remedy}. Autoscaling keeps trying, and `dropscale doctor --fix` tries again at once"
         ),
-        Work::Addition | Work::Removal | Work::Upkeep => {
+        Work::Addition | Work::Removal | Work::Release | Work::Upkeep => {
             format!("{remedy}. Autoscaling keeps trying")
         }
     }

@@ -141,7 +141,7 @@ impl Run {
         let is_retry = match work {
             Work::Removal => observation.current_failure(work, &self.spec.timing).is_some(),
             Work::Recovery => observation.is_only_stuck(),
-            Work::Addition | Work::Upkeep => false,
+            Work::Addition | Work::Release | Work::Upkeep => false,
         };
         self.is_retry.store(is_retry, Ordering::Relaxed);
         Ok(())

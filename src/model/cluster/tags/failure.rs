@@ -29,18 +29,22 @@ pub(crate) enum Work {
     Removal,
     /// The rest of operations that have left a droplet unfinished.
     Recovery,
+    /// A step of a release that a request has failed.
+    Release,
     /// The tags that autoscaling writes and deletes between operations.
     Upkeep,
 }
 
 impl Work {
-    pub const ALL: [Self; 4] = [Self::Addition, Self::Removal, Self::Recovery, Self::Upkeep];
+    pub const ALL: [Self; 5] =
+        [Self::Addition, Self::Removal, Self::Recovery, Self::Release, Self::Upkeep];
 
     fn word(self) -> &'static str {
         match self {
             Self::Addition => "add",
             Self::Removal => "remove",
             Self::Recovery => "finish",
+            Self::Release => "release",
             Self::Upkeep => "upkeep",
         }
     }

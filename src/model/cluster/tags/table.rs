@@ -459,11 +459,11 @@ const AUTOSCALING: &[TagKind] = &[
     TagKind {
         start: failure::START,
         scope: TagScope::Prefix,
-        fields: "<add|remove|finish>:<since>:<time>:<until>:<failures>:<class>:<step>:<droplets>:<answer>",
+        fields: "<work>:<since>:<time>:<until>:<failures>:<class>:<step>:<droplets>:<answer>",
         read: |fields| Some(TagValue::Failure(Box::new(FailureRecord::from_fields(fields)?))),
         carrier: Carrier::Base,
-        meaning: "This work has failed, and waits until `<until>`. The answer is DigitalOcean's, \
-                  if a request was the cause",
+        meaning: "Says why `add`, `remove`, `finish` or `release` has failed, and until when that \
+                  waits. The answer is DigitalOcean's",
         end: "when the work succeeds, or is no longer needed",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
