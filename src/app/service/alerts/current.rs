@@ -9,7 +9,8 @@ use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work};
 use crate::model::findings::{
-    Finding, FindingKey, FindingKind, ListedProblem, Notice, NoticeKind, ProblemList, STATUS_PAGE,
+    Finding, FindingKey, FindingKind, ListedProblem, Notice, NoticeKind, ProblemList,
+    ReleaseFinding, STATUS_PAGE,
 };
 use crate::model::policy::{Decision, Reason, Refusal};
 use crate::model::release::{remark_on_share, remark_on_times};
@@ -52,7 +53,7 @@ impl CurrentAlerts {
                 );
                 let event =
                     if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
-                alerts.add(event, None, error.clone());
+                alerts.add(event, None, format!("cannot read the cluster. {error}"));
             }
             ConnectionState::Live => alerts.add_evaluation(cluster, problems, known),
         }
@@ -87,7 +88,7 @@ impl CurrentAlerts {
         for finding in problems.findings() {
             if is_mistake(finding) {
                 self.append(AlertEvent::CannotScale, &finding.lasting_text());
-            } else {
+            } else if !may_pass(finding, cluster) {
                 self.add_finding(finding);
             }
         }
@@ -113,10 +114,9 @@ impl CurrentAlerts {
 
     /// Adds work that fails or hangs, also if no change is due.
     fn add_failure(&mut self, notice: &Notice, cluster: &ClusterState) {
-        let key = AlertKey { notice: Some(notice.kind), ..AlertKey::of(AlertEvent::CannotScale) };
         let text = notice.lasting_text();
         if notice.kind == NoticeKind::OverdueCreation {
-            self.alerts.insert(key, CurrentAlert { text, has_lasted: false });
+            self.add_notice(notice.kind, text, false);
             return;
         }
 
@@ -125,9 +125,17 @@ impl CurrentAlerts {
         let Some(record) = observation.last_failure(work) else { return };
         if record.refuses_token() {
             self.add(AlertEvent::TokenRefused, None, text);
-        } else if record.has_lasted() {
+        } else if record.has_lasted() && work == Work::Release {
+            let key = AlertKey::of(AlertEvent::ReleaseProblem);
             self.alerts.insert(key, CurrentAlert { text, has_lasted: true });
+        } else if record.has_lasted() {
+            self.add_notice(notice.kind, text, true);
         }
+    }
+
+    fn add_notice(&mut self, kind: NoticeKind, text: String, has_lasted: bool) {
+        let key = AlertKey { notice: Some(kind), ..AlertKey::of(AlertEvent::CannotScale) };
+        self.alerts.insert(key, CurrentAlert { text, has_lasted });
     }
 
     /// A diagnosis is sent as the event that it explains. It says more than the finding would.
@@ -232,7 +240,9 @@ impl CurrentAlerts {
                     (AlertEvent::AtMaximum, describe_limit(refusal, decision, cluster))
                 }
                 Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
-                    (AlertEvent::CannotScale, format!("{refusal}. {SEE_HISTORY}"))
+                    let text = format!("{refusal}. {SEE_HISTORY}");
+                    self.add_notice(NoticeKind::Failure(Work::Addition), text, false);
+                    continue;
                 }
                 // The outage is reported when it has lasted, whether or not it holds up a removal.
                 Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => continue,
@@ -261,6 +271,21 @@ fn do_clones_fail(refusal: &Refusal, cluster: &ClusterState) -> bool {
     let has_notice = record.is_some_and(|record| record.attempt.reply.is_some());
     let backoff = Refusal::of_backoff(Work::Addition, observation, &cluster.spec);
     !has_notice && backoff.as_ref() == Some(refusal)
+}
+
+/// Returns true if a release only waits after requests that have not been failing for long. Its
+/// backoff can outlast the fault.
+fn may_pass(finding: &Finding, cluster: &ClusterState) -> bool {
+    let FindingKind::Release(ReleaseFinding::Blocked(blockage)) = &finding.kind else {
+        return false;
+    };
+    let Some(observation) = &cluster.observation else { return false };
+    let mut records = [Work::Release, Work::Recovery]
+        .into_iter()
+        .filter_map(|work| observation.current_failure(work, &cluster.spec.timing));
+
+    matches!(blockage.refusal, Refusal::BackingOff { .. })
+        && records.any(|record| record.attempt.reply.is_some() && !record.has_lasted())
 }
 
 pub(super) fn unread_metrics(cluster: &ClusterState) -> Option<&Problem> {

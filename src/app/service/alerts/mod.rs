@@ -203,7 +203,9 @@ impl Alerts {
     /// Keeps the events of the last update going, as long as it is not known whether they are over.
     fn prolong_undecided(&mut self, cluster: &ClusterState, now: Timestamp) {
         for (key, alert) in &mut self.known {
-            if alert.last_seen == self.updated_at && may_continue(*key, cluster) {
+            // An operation that follows a short outage must not make that look like a long one.
+            let needs_proof = *key == CANNOT_SCALE && !alert.is_open;
+            if alert.last_seen == self.updated_at && !needs_proof && may_continue(*key, cluster) {
                 alert.last_seen = now;
             }
         }
