@@ -17,6 +17,8 @@ const BRIEF_S: u64 = 5 * MINUTE_S;
 /// How long it takes to notice that a cluster is too small, or that an operation is late.
 const NOTICE_S: u64 = 5 * MINUTE_S;
 
+const LARGE_SNAPSHOT_S: u64 = 30 * MINUTE_S;
+
 /// The events that can say that something is stuck. The first two wait until a problem has lasted.
 const PROBLEMS: [&str; 4] = ["cannot_scale", "release_problem", "token_refused", "droplet_failing"];
 
@@ -82,7 +84,10 @@ impl Checker<'_> {
     fn first_stuck_s(&self) -> Option<u64> {
         let mut ticks = self.outcome.between(self.plan.from_s, self.plan.until_s);
         if self.plan.fault.is_of_creation() {
-            return ticks.find(|tick| !tick.hanging.is_empty()).map(|tick| tick.second);
+            let first = ticks.find(|tick| !tick.hanging.is_empty())?;
+            // No earlier creation shows how long the snapshot of a release takes.
+            let allowed_s = if first.hanging_successors > 0 { LARGE_SNAPSHOT_S } else { 0 };
+            return Some(first.second + allowed_s);
         }
 
         let is_stuck_from = |second: u64| {
