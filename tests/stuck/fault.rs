@@ -115,6 +115,15 @@ impl Fault {
         matches!(self, Self::OneCreationHangs | Self::CreationsHang)
     }
 
+    /// Returns true if the load balancer refuses new clones. After three of them, a release waits
+    /// for a person.
+    pub fn refuses_clones(self) -> bool {
+        matches!(
+            self,
+            Self::Refused(RequestKind::Attach) | Self::MissingScope("load_balancer:update")
+        )
+    }
+
     pub fn is_of_token(self) -> bool {
         matches!(self, Self::MissingScope(_) | Self::ReadOnlyToken)
     }

@@ -234,13 +234,20 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// A person runs `deploy` once. If it gives up, the rest is left to autoscaling.
+    /// A person runs `deploy`. If it gives up, autoscaling does the rest, unless that needs a person.
     async fn release(&self) {
         if let Some(at_s) = self.plan.release_at_s {
             let image = self.world.with(|world| world.add_built_image("v2", Flaw::None));
             sleep(Duration::from_secs(at_s)).await;
             let result = Box::pin(self.deploy(image)).await;
             self.say(&format!("deploy: {result}"));
+
+            if self.plan.fault.refuses_clones() {
+                sleep_until(self.started_at + Duration::from_secs(self.plan.until_s + TICK_S))
+                    .await;
+                let result = Box::pin(self.deploy(image)).await;
+                self.say(&format!("deploy again: {result}"));
+            }
         }
         pending().await
     }
