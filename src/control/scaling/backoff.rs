@@ -390,9 +390,13 @@ impl<'a> BaseTags<'a> {
     }
 }
 
+/// Takes the tags from the list of droplets, or else from the operation's last observation.
 async fn last_known_tags(run: &Run, base: DropletId) -> Vec<String> {
-    let Some(observation) = run.last_observation().await else { return Vec::new() };
-    observation.droplet(base).map(|droplet| droplet.tags.clone()).unwrap_or_default()
+    let droplet = match run.cloud.droplets(&run.spec.tag).await {
+        Ok(droplets) => droplets.into_iter().find(|droplet| droplet.id == base),
+        Err(_) => run.last_observation().await.and_then(|seen| seen.droplet(base).cloned()),
+    };
+    droplet.map(|droplet| droplet.tags).unwrap_or_default()
 }
 
 impl Phase {

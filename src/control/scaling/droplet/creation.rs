@@ -60,7 +60,8 @@ async fn find_created(
         let text = format!(
             "{error}. No droplet was found. If it appears later, dropscale will finish or remove it"
         );
-        return Err(OperationError::failed(FailureClass::Api, text));
+        let cause = Some(Box::new(error.clone()));
+        return Err(OperationError::Failed { class: FailureClass::Api, text, cause });
     };
     work.run.cloud.remember(&droplet);
     Ok(droplet.id)

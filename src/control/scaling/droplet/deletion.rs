@@ -1,12 +1,12 @@
 //! The steps that cannot be undone: the shutdown and the deletion of a clone.
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 use super::leave::Removal;
 use super::{Form, TaggedClone, balancer};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, RetryPause};
 use crate::io::cloud::{CloudError, DropletAction, DynCloud};
 use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, format_duration};
 
@@ -86,6 +86,7 @@ pub async fn delete(
     work.enter(Phase::Delete);
     let timeout = work.run.spec.timing.delete;
     let deadline = Instant::now() + work.run.patience(timeout);
+    let mut retry = RetryPause::new(&work.run.spec.timing);
     loop {
         if let Some(balancer) = balancer::find_reattached(work, balancer, clone).await? {
             balancer::detach(work, &balancer, clone.id).await?;
@@ -102,7 +103,7 @@ pub async fn delete(
             }
             Err(error) => return Err(error.into()),
         }
-        sleep(work.run.spec.timing.step_poll).await;
+        sleep_until(deadline.min(Instant::now() + retry.after_failure())).await;
     }
 
     let is_gone = work.wait_until_gone(timeout, || work.run.cloud.droplet(clone.id)).await?;

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::deletion;
 use super::leave::Removal;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{Reads, lock};
+use crate::control::scaling::run::{Reads, RetryPause, lock};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletStatus, FailureClass, Health, Member, Membership, Observation,
     Problem, elapsed,
@@ -46,12 +46,13 @@ impl Removal<'_> {
         }
 
         let deadline = Instant::now() + run.patience(run.spec.timing.attach);
+        let mut retry = RetryPause::new(&run.spec.timing);
         let is_unread = |problem: &&Problem| matches!(problem, Problem::MetricsUnread { .. });
         while let Some(problem) = observation.problems.iter().find(is_unread) {
             if Instant::now() >= deadline {
                 return Err(OperationError::failed(FailureClass::Api, problem.what()));
             }
-            self.work.wait(run.spec.timing.step_poll * 2).await?;
+            self.work.wait(retry.after_failure()).await?;
             observation = self.work.read_cluster().await?;
         }
         Ok(observation)

@@ -10,8 +10,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::RetryPause;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Refusal};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
@@ -75,11 +76,12 @@ impl Lease {
     }
 
     async fn write_with_retries(&self, lock: &Lock, deadline: Instant) -> Result<(), CloudError> {
+        let mut retry = RetryPause::new(&self.spec.timing);
         while let Err(error) = self.write(lock).await {
             if !error.is_transient() || Instant::now() >= deadline {
                 return Err(error);
             }
-            sleep(self.spec.timing.step_poll).await;
+            sleep_until(deadline.min(Instant::now() + retry.after_failure())).await;
         }
         Ok(())
     }

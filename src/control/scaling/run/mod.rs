@@ -1,12 +1,13 @@
 //! A running operation, whatever its kind.
 //!
 //! [`Run`] is what the work on its droplets shares, and `options` what it heeds. `start` takes the
-//! lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet, and
-//! `batch` keeps many of them within the request limits.
+//! lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet.
+//! `retry` spaces those requests out, and `batch` keeps many droplets within the request limits.
 
 pub mod batch;
 pub mod lease;
 mod options;
+mod retry;
 mod start;
 mod work;
 
@@ -20,6 +21,7 @@ use tokio::time::{Instant, timeout};
 
 use self::lease::{Lease, RETRY_AFTER, host_name};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
+pub use self::retry::RetryPause;
 pub use self::work::DropletWork;
 use super::result::{DropletResult, OperationError};
 use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, WaitingResize};

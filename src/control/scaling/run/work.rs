@@ -5,9 +5,9 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{FailedWork, LastRead, Leftover, Reads, Run, lock};
+use super::{FailedWork, LastRead, Leftover, Reads, RetryPause, Run, lock};
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::result::{DropletResult, OperationError, summarize};
 use crate::control::scaling::{Change, CloneProgress, Phase};
@@ -156,24 +156,27 @@ impl DropletWork<'_> {
     ) -> Result<Option<R>, OperationError> {
         let deadline = Instant::now() + timeout;
         let mut pause = self.run.spec.timing.step_poll;
+        let mut retry = RetryPause::new(&self.run.spec.timing);
         loop {
             self.check_lock().await?;
             let is_last = Instant::now() >= deadline;
+            let mut wait = pause.max(self.min_interval());
             match check(self.noting_delay(request()).await) {
                 Ok(Some(accepted)) => return Ok(Some(accepted)),
                 Ok(None) if is_last => return Ok(None),
-                Ok(None) => {}
+                Ok(None) => retry = RetryPause::new(&self.run.spec.timing),
                 Err(error) if error.is_transient() => {
                     self.note(error.to_string());
                     if is_last {
                         return Err(error.into());
                     }
+                    wait = wait.max(retry.after_failure());
                 }
                 Err(error) => return Err(error.into()),
             }
 
             let left = deadline.saturating_duration_since(Instant::now());
-            sleep(left.min(pause.max(self.min_interval()))).await;
+            sleep(left.min(wait)).await;
             pause = (pause * 2).min(interval);
         }
     }
@@ -275,6 +278,7 @@ impl DropletWork<'_> {
             return Ok(Arc::clone(&last.observation));
         }
 
+        let mut retry = RetryPause::new(&self.run.spec.timing);
         loop {
             self.check_lock().await?;
             let started_at = Instant::now();
@@ -287,7 +291,7 @@ impl DropletWork<'_> {
                 }
                 Err(error) if error.is_transient() && Instant::now() < deadline => {
                     self.note(error.to_string());
-                    sleep(self.run.spec.timing.step_poll).await;
+                    sleep_until(deadline.min(Instant::now() + retry.after_failure())).await;
                 }
                 Err(error) => return Err(error.into()),
             }
