@@ -16,8 +16,11 @@ const EARLIEST_OVERDUE: Duration = Duration::from_secs(5 * 60);
 /// Restoring a large snapshot takes up to half an hour.
 const LATEST_OVERDUE: Duration = Duration::from_secs(35 * 60);
 
-/// A droplet cannot be deleted while it is being created, so few are risked on a second try.
-const MAX_EXTRA_CREATIONS: usize = 2;
+/// Stuck additions are billed and cannot serve, so few more are risked beside them.
+const MAX_EXTRA_ADDITIONS: usize = 2;
+
+/// The clones of one scale-up are requested within this time.
+const BATCH_TIME: Duration = Duration::from_secs(60);
 
 impl Observation {
     /// Returns the unfinished droplets on which the last attempt has failed.
@@ -144,9 +147,7 @@ impl Observation {
             Health::Healthy => true,
             Health::Unhealthy => false,
             // A new clone is only deleted after it has failed.
-            Health::Unknown => self
-                .last_failure(Work::Recovery)
-                .is_some_and(|failure| failure.attempt.step != FailedStep::Delete),
+            Health::Unknown => !self.is_deletion_stuck(),
         }
     }
 
@@ -161,7 +162,7 @@ impl Observation {
         }
 
         let is_trying = self.being_created().any(|clone| !self.is_overdue(clone));
-        if is_trying || self.count_extra_creations(&stuck) >= MAX_EXTRA_CREATIONS {
+        if is_trying || self.count_extra_additions(&stuck) >= MAX_EXTRA_ADDITIONS {
             return Some(0);
         }
         Some(1)
@@ -173,14 +174,22 @@ impl Observation {
         working.any(|member| member.role == Role::Clone && member.droplet.created_at > time)
     }
 
-    /// Counts the overdue clones that were requested when the first one was overdue already.
-    fn count_extra_creations(&self, stuck: &[&Member]) -> usize {
-        let mut overdue = stuck.iter().filter(|clone| self.is_overdue(clone));
-        let Some(first) = overdue.next() else { return 0 };
-        let limit = self.creation_limit(first);
-        overdue
-            .filter(|it| elapsed(first.droplet.created_at, it.droplet.created_at) >= limit)
-            .count()
+    /// Counts the stuck additions that were requested when the first one was stuck already. Clones
+    /// that only cannot be deleted say nothing about the next addition.
+    fn count_extra_additions(&self, stuck: &[&Member]) -> usize {
+        let mut hanging =
+            stuck.iter().filter(|clone| self.is_overdue(clone) || !self.is_deletion_stuck());
+        let Some(first) = hanging.next() else { return 0 };
+
+        let stuck_after =
+            if self.is_overdue(first) { self.creation_limit(first) } else { BATCH_TIME };
+        let first_at = first.droplet.created_at;
+        hanging.filter(|clone| elapsed(first_at, clone.droplet.created_at) >= stuck_after).count()
+    }
+
+    fn is_deletion_stuck(&self) -> bool {
+        let failure = self.last_failure(Work::Recovery);
+        failure.is_some_and(|failure| failure.attempt.step == FailedStep::Delete)
     }
 }
 

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::model::cluster::{
     ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, RecordedReason, Role, Scope,
-    Stage, Timing, Work, elapsed,
+    Timing, Work, elapsed,
 };
 
 /// With the fast path, the load removes no droplet until the newest clone has this age.
@@ -547,11 +547,12 @@ fn refusals_up(
     policy: &Policy,
 ) -> Vec<Refusal> {
     let mut found = Vec::new();
-    let may_add_none = observation.limit_beside_stuck_additions() == Some(0);
-    if may_add_none || is_relief_coming(rules, reason, observation) {
-        let creating = observation.members.iter().filter(|it| it.stage() == Stage::Creating);
-        let droplets = creating.map(|member| member.droplet.name.clone()).collect();
+    if is_relief_coming(rules, reason, observation) {
+        let droplets =
+            observation.being_created().map(|member| member.droplet.name.clone()).collect();
         found.push(Refusal::BeingCreated { droplets });
+    } else {
+        found.extend(Refusal::of_stuck_additions(observation));
     }
     found.extend(trial.and_then(HealthTrial::refusal));
 

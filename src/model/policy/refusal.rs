@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
-    ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Metric, Observation, Problem,
-    SERVING, Work, elapsed, format_time_left, plural, seconds_left, short_list,
+    ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Member, Metric, Observation,
+    Problem, SERVING, Work, elapsed, format_time_left, plural, seconds_left, short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -366,6 +366,22 @@ impl Refusal {
         } else {
             Some(Self::DrainStuck { droplets })
         }
+    }
+
+    /// Returns why autoscaling risks no further clone beside additions that are stuck.
+    pub(crate) fn of_stuck_additions(observation: &Observation) -> Option<Self> {
+        if observation.limit_beside_stuck_additions() != Some(0) {
+            return None;
+        }
+
+        let pending = observation.members.iter().filter(|member| member.is_pending());
+        let (creating, joining): (Vec<&Member>, _) = pending.partition(|it| !it.is_active());
+        let names =
+            |clones: Vec<&Member>| clones.iter().map(|it| it.droplet.name.clone()).collect();
+        if creating.is_empty() {
+            return Some(Self::Unfinished { droplets: names(joining) });
+        }
+        Some(Self::BeingCreated { droplets: names(creating) })
     }
 
     /// Returns what holds back automatic work of this kind for a while.
