@@ -18,6 +18,9 @@ const MAX_UNAUTHORIZED_DELAY: Duration = Duration::from_secs(60);
 /// Shorter outages are not reported, because single requests fail now and then.
 const MIN_REPORTED: Duration = Duration::from_secs(60);
 
+/// The service notifies of an outage after five minutes.
+const LAST_TRY_BEFORE_ALERT: Duration = Duration::from_secs(295);
+
 /// Failed refreshes in a row.
 #[derive(Debug, Default)]
 pub struct Outage {
@@ -53,7 +56,7 @@ impl Outage {
 
         let delay = match rate_limit_delay(error, now, usage) {
             Some(delay) => delay,
-            None => self.backoff(error, interval),
+            None => before_alert(self.backoff(error, interval), elapsed(since, now)),
         };
         self.failures = self.failures.saturating_add(1);
 
@@ -82,6 +85,14 @@ impl Outage {
         let since = ended.since?;
         ended.reported.is_some().then(|| elapsed(since, now))
     }
+}
+
+/// Shortens a delay, so that an outage that has passed is not notified while the next attempt waits.
+fn before_alert(delay: Duration, outage: Duration) -> Duration {
+    if outage.is_zero() || outage >= LAST_TRY_BEFORE_ALERT {
+        return delay;
+    }
+    delay.min(LAST_TRY_BEFORE_ALERT.saturating_sub(outage))
 }
 
 /// Returns how long the server has asked to wait, if the error is a rate limit.

@@ -86,7 +86,10 @@ async fn write(
         cloud.add_tag(&current.tag(prefix), base).await?;
         let replaced = earlier.into_iter().filter(|presence| **presence != current);
         outdated_tags.extend(replaced.map(|presence| presence.tag(prefix)));
+    } else if upkeep::has_failed(observation, spec) {
+        // The last attempt may have written its tag, and failed to delete the earlier ones.
+        outdated_tags.extend(earlier.iter().rev().skip(1).map(|presence| presence.tag(prefix)));
     }
     delete_each_tag(cloud, &outdated_tags).await?;
-    Ok(!is_announced)
+    Ok(!is_announced || !outdated_tags.is_empty())
 }

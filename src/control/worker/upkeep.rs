@@ -11,6 +11,10 @@ pub(super) fn must_wait(observation: &Observation, spec: &ClusterSpec) -> bool {
     observation.delay(Work::Upkeep, &spec.timing).is_some()
 }
 
+pub(super) fn has_failed(observation: &Observation, spec: &ClusterSpec) -> bool {
+    observation.current_failure(Work::Upkeep, &spec.timing).is_some()
+}
+
 /// Remembers the result of a change. No other machine has to wait for it, so it stays in memory.
 pub(super) fn record(
     result: Result<(), &CloudError>,

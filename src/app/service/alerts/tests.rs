@@ -197,7 +197,10 @@ fn text_has_no_control_characters() {
     let mut state = failing(CloudErrorKind::InvalidToken);
     let ConnectionState::Failing { error, .. } = &mut state.connection else { unreachable!() };
     *error = "web\u{1b}[2J\u{202e}\nis off".to_owned();
-    assert_eq!(Alerts::default().update(&state, now())[0].text, "web[2J is off");
+    assert_eq!(
+        Alerts::default().update(&state, now())[0].text,
+        "cannot read the cluster. web[2J is off"
+    );
 }
 
 #[test]
