@@ -148,7 +148,7 @@ fn describe_consequence(work: Work) -> &'static str {
     match work {
         Work::Addition => "The cluster cannot grow.",
         Work::Removal => "The cluster cannot shrink.",
-        Work::Recovery => "Until that works, autoscaling only adds clones.",
+        Work::Recovery => "Until that works, autoscaling removes no other clone.",
         Work::Release => "The release waits.",
         Work::Upkeep => "Scaling needs them for its lock.",
     }
@@ -162,17 +162,13 @@ fn advise(record: &FailureRecord) -> String {
         Some(Reply::Error { status: 401, .. }) => "create a new token".to_owned(),
         Some(Reply::Error { status: 429 | 500.., .. }) => format!("check {STATUS_PAGE}"),
         Some(Reply::NoResponse) => format!("check the network and {STATUS_PAGE}"),
-        Some(Reply::Error { .. }) => {
-            "resolve what the answer names, or ask DigitalOcean's support".to_owned()
-        }
+        Some(Reply::Error { .. }) => "remove the cause, or ask DigitalOcean's support".to_owned(),
         None => "look at the droplet in DigitalOcean's control panel".to_owned(),
     };
     match record.work {
-        Work::Recovery => format!(
-            "{remedy}. Autoscaling keeps trying, and `dropscale doctor --fix` tries again at once"
-        ),
-        Work::Addition | Work::Removal | Work::Release | Work::Upkeep => {
-            format!("{remedy}. Autoscaling keeps trying")
+        Work::Recovery => {
+            format!("{remedy}. Then run `dropscale doctor --fix`, or let autoscaling try again")
         }
+        Work::Addition | Work::Removal | Work::Release | Work::Upkeep => remedy,
     }
 }

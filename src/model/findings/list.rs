@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 
-use super::{CertificateProblem, Finding, FindingGroup, Level, Notice, group_findings};
+use super::{CertificateProblem, Finding, FindingGroup, Level, Notice, NoticeKind, group_findings};
 use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
@@ -24,7 +24,12 @@ impl<'a> ProblemList<'a> {
         certificates: &'a [CertificateProblem],
         notices: Vec<Notice>,
     ) -> Self {
+        // A failure says why a droplet is unfinished, so it comes before that finding.
+        let (failures, notices): (Vec<Notice>, Vec<Notice>) =
+            notices.into_iter().partition(|notice| matches!(notice.kind, NoticeKind::Failure(_)));
+
         let mut problems = Vec::new();
+        problems.extend(failures.into_iter().map(ListedProblem::Notice));
         problems.extend(group_findings(findings).into_iter().map(ListedProblem::Findings));
         problems.extend(certificates.iter().map(ListedProblem::Certificate));
         problems.extend(notices.into_iter().map(ListedProblem::Notice));
