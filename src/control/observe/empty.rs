@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::ClusterObserver;
-use crate::model::cluster::{Metric, Observation, Problem, Sample, elapsed};
+use crate::model::cluster::{Member, Metric, Observation, Problem, Sample, elapsed};
 
 /// The period that is compared, in steps of the metrics.
 const RECENT_STEPS: u32 = 4;
@@ -27,9 +27,7 @@ impl ClusterObserver {
             return None;
         }
 
-        // Health checks that fail or name other droplets are reported as that.
-        let has_other_cause = self.failing.has_health() || self.is_health_unknown;
-        let name = if self.health.is_empty() && self.schedule.has_health() && !has_other_cause {
+        let name = if self.lacks_health(observation) {
             "health checks"
         } else if requests.is_some_and(|samples| samples.is_empty()) {
             "requests"
@@ -42,6 +40,20 @@ impl ClusterObserver {
             sources: vec![format!("the load balancer ({name})")],
             error: "DigitalOcean returns no samples, although there is traffic".to_owned(),
         })
+    }
+
+    fn lacks_health(&self, observation: &Observation) -> bool {
+        // Health checks that fail or name other droplets are reported as that.
+        if !self.schedule.has_health() || self.failing.has_health() || self.is_health_unknown {
+            return false;
+        }
+
+        let period = self.spec.timing.metrics_step * RECENT_STEPS;
+        let should_have_results = |member: &Member| {
+            member.is_in_rotation()
+                && elapsed(observation.booted_at(member), observation.at) > period
+        };
+        self.health.is_empty() && observation.members.iter().any(should_have_results)
     }
 
     /// Returns what the API has answered for the last steps, or `None` if it was not asked.
