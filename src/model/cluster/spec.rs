@@ -213,6 +213,12 @@ impl Timing {
         self.health + self.metrics_step * 2
     }
 
+    /// The longest time for which a short reboot looks like a failing health check. It can spoil two
+    /// samples, and the next one arrives a step later.
+    pub(crate) fn longest_reboot_trace(&self) -> Duration {
+        self.metrics_step * 3
+    }
+
     /// The longest time by which a read may be late. The rest of `attach` is left for the change
     /// itself.
     pub(crate) fn longest_lag(&self) -> Duration {

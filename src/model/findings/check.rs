@@ -20,9 +20,6 @@ const LASTING_SAMPLES: usize = 3;
 const ERRORS_IN_A_ROW: f64 = 4.0;
 const QUIET_ERRORS_PERIOD: Duration = Duration::from_secs(3600);
 
-/// A reboot can spoil two samples of the health check, and the next one arrives a step later.
-const REBOOT_STEPS: u32 = 3;
-
 /// For this long, a release is the first suspect.
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
 
@@ -232,13 +229,12 @@ fn check_health(observation: &Observation, spec: &ClusterSpec) -> Option<Finding
 /// Returns true for a droplet that has passed the check until a moment ago, and has a finding of its
 /// own. That is no reason to doubt the check.
 fn may_be_rebooting(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
-    let is_brief = match member.failing_since {
-        Some(_) if spec.has_own_checks() => false,
-        Some(since) => elapsed(since, observation.at) < spec.timing.metrics_step * REBOOT_STEPS,
-        // A queue worker that cannot be reached only gets a time when that has lasted.
-        None => spec.has_own_checks(),
+    // A single command cannot tell for how long a queue worker has been failing.
+    let Some(since) = member.failing_since.filter(|_| spec.has_load_balancer()) else {
+        return false;
     };
-    is_brief && check_serving(member, observation, spec).is_some()
+    elapsed(since, observation.at) < spec.timing.longest_reboot_trace()
+        && check_serving(member, observation, spec).is_some()
 }
 
 /// Returns the firewalls that protect the base droplet, but not every clone for as long as it runs.

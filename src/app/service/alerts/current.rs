@@ -7,7 +7,9 @@ use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work};
+use crate::model::cluster::{
+    Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
+};
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, ListedProblem, Notice, NoticeKind, ProblemList,
     ReleaseFinding, STATUS_PAGE,
@@ -88,7 +90,7 @@ impl CurrentAlerts {
         for finding in problems.findings() {
             if is_mistake(finding) {
                 self.append(AlertEvent::CannotScale, &finding.lasting_text());
-            } else if !may_pass(finding, cluster) {
+            } else if !may_pass(finding, cluster) && !may_be_reboot(finding, cluster) {
                 self.add_finding(finding);
             }
         }
@@ -286,6 +288,20 @@ fn may_pass(finding: &Finding, cluster: &ClusterState) -> bool {
 
     matches!(blockage.refusal, Refusal::BackingOff { .. })
         && records.any(|record| record.attempt.reply.is_some() && !record.has_lasted())
+}
+
+/// Returns true for a doubt about `clone.check` while the queue workers have only just started to
+/// fail it. Each of them is reported anyway.
+fn may_be_reboot(finding: &Finding, cluster: &ClusterState) -> bool {
+    let Some(observation) = &cluster.observation else { return false };
+    if !matches!(finding.kind, FindingKind::MassFailure(_)) || !cluster.spec.has_own_checks() {
+        return false;
+    }
+
+    let is_reported = cluster.findings.iter().any(|other| other.kind == FindingKind::FailsCheck);
+    let first_failure = observation.members.iter().filter_map(|it| it.failing_since).min();
+    let failing_for = elapsed(first_failure.unwrap_or(observation.at), observation.at);
+    is_reported && failing_for < cluster.spec.timing.longest_reboot_trace()
 }
 
 pub(super) fn unread_metrics(cluster: &ClusterState) -> Option<&Problem> {

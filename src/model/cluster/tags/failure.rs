@@ -36,8 +36,9 @@ pub(crate) enum Work {
 }
 
 impl Work {
+    /// In the order in which their failures are reported: what prevents growth comes first.
     pub const ALL: [Self; 5] =
-        [Self::Addition, Self::Removal, Self::Recovery, Self::Release, Self::Upkeep];
+        [Self::Addition, Self::Upkeep, Self::Recovery, Self::Release, Self::Removal];
 
     fn word(self) -> &'static str {
         match self {
