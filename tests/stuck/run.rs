@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fault::{Fault, newest};
 use super::guard::{AUTOSCALING, Guard, PERSON};
-use super::outcome::{EPOCH_S, Notification, Outcome, Tick};
+use super::outcome::{EPOCH_S, Notification, Outcome, Tick, count_serving};
 use super::plan::{Driver, Form, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
 use crate::torture::run::queue_workers::{Queue, Workers};
 
@@ -50,6 +50,14 @@ pub fn run(plan: &Plan) -> Outcome {
         }
         outcome
     })
+}
+
+/// The simulator also gives work to queue workers that take no more jobs. Returns how much more
+/// work it needs, so that the others get all of the real work.
+fn loaded_per_serving(world: &World, form: Form) -> f64 {
+    let loaded = count_serving(world, Form::BalancerByTag);
+    let serving = count_serving(world, form);
+    if serving == 0 { 1.0 } else { loaded as f64 / serving as f64 }
 }
 
 impl<'a> Stage<'a> {
@@ -143,7 +151,9 @@ impl<'a> Stage<'a> {
 
     fn set_traffic(&self) {
         let factor = self.plan.factor_at(self.second());
-        self.world.with(|world| world.set_load_factor(factor));
+        self.world.with(|world| {
+            world.set_load_factor(factor * loaded_per_serving(world, self.plan.form));
+        });
 
         let jobs = self.plan.rate * factor / RATE_PER_DROPLET * JOBS_PER_DROPLET;
         self.queue().backlog = format!("{jobs:.0}");
