@@ -10,6 +10,8 @@ use crate::model::policy::{Decision, ScalingAction};
 
 pub(crate) const STATUS_PAGE: &str = "https://status.digitalocean.com";
 
+const CANNOT_START: &str = "cannot lock or read the cluster";
+
 impl Notice {
     /// Finds the work that fails, and the creations that are overdue.
     pub fn of_failures(
@@ -119,10 +121,10 @@ fn describe_step(record: &FailureRecord, droplets: &[&Member]) -> String {
     let names = names(droplets);
     match (record.attempt.step, record.work) {
         (_, Work::Upkeep) => "cannot change the cluster's tags".to_owned(),
-        (FailedStep::Start, Work::Addition) => "cannot lock the cluster to add a clone".to_owned(),
-        (FailedStep::Start, Work::Removal) => "cannot start to remove a clone".to_owned(),
-        (FailedStep::Start, Work::Recovery) => format!("cannot resume the operation on {names}"),
-        (FailedStep::Start, Work::Release) => "cannot start the release's next step".to_owned(),
+        (FailedStep::Start, Work::Addition) => format!("{CANNOT_START} to add a clone"),
+        (FailedStep::Start, Work::Removal) => format!("{CANNOT_START} to remove a clone"),
+        (FailedStep::Start, Work::Recovery) => format!("{CANNOT_START} to resume work on {names}"),
+        (FailedStep::Start, Work::Release) => format!("{CANNOT_START} for the release"),
         (FailedStep::Create, _) => format!("cannot create {names}"),
         (FailedStep::Boot, _) => format!("cannot start {names}"),
         (FailedStep::Attach, _) => format!("cannot add {names} to the load balancer"),
