@@ -5,7 +5,7 @@ use std::ops::Range;
 use dropscale::simulator::RequestKind;
 
 use super::Checker;
-use crate::stuck::fault::Fault;
+use crate::stuck::fault::{Fault, REQUESTS};
 use crate::stuck::outcome::{Outcome, Tick, clock_time};
 use crate::stuck::plan::{MINUTE_S, Rule};
 
@@ -140,10 +140,24 @@ impl Checker<'_> {
         // Samples of a full cluster only show that it is too small, so it can overshoot by one.
         let during_fault = self.outcome.between(plan.from_s, plan.until_s);
         let most = during_fault.map(|tick| tick.droplets).max()?;
-        if most > plan.most_needed() + 1 && most > self.without_fault().most_droplets() + 1 {
+        if most > plan.most_needed() + 1
+            && most > self.most_for_full_processors()
+            && most > self.without_fault().most_droplets() + 1
+        {
             return Some(format!("{most} droplets, where {} suffice", plan.most_needed()));
         }
         None
+    }
+
+    /// Returns what the CPU alone asks for, if the rise fills the first droplets. They then count one
+    /// and a half times, and only a target for requests could answer before that sample.
+    fn most_for_full_processors(&self) -> usize {
+        let plan = self.plan;
+        let factor = plan.rise.map_or(1.0, |rise| rise.factor);
+        let are_full = plan.rate * factor >= plan.droplets as f64 * 100.0;
+        let lacks_target =
+            plan.fault.kind() == Some(REQUESTS) && plan.targets().contains(&REQUESTS);
+        if are_full && lacks_target { (plan.droplets * 150).div_ceil(60) } else { 0 }
     }
 
     pub(super) fn check_source_removes_nothing(&self) -> Option<String> {
