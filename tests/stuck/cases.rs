@@ -53,11 +53,13 @@ fn a_failing_health_metric_stops_no_addition() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_empty_health_metric_causes_no_addition() {
     assert_grows(&Plan::new(3, Fault::Empty(HEALTH)).rising(2.0));
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_empty_health_metric_prevents_removals() {
     assert_grows(&Plan::new(3, Fault::Empty(HEALTH)).falling_and_rising());
 }
@@ -75,6 +77,7 @@ fn a_timer_scales_up_beside_a_clone_whose_deletion_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn queue_workers_are_added_beside_one_whose_deletion_is_refused() {
     let plan = Plan::new(3, Fault::DeletionRefused).falling_and_rising();
     let plan = Plan { form: Form::QueueWorkers, rule: Rule::Backlog, ..plan };
@@ -82,6 +85,7 @@ fn queue_workers_are_added_beside_one_whose_deletion_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_cluster_grows_while_a_release_cannot_delete_a_clone() {
     let plan = Plan::new(3, Fault::DeletionRefused).rising(2.0);
     let plan = Plan { release_at_s: Some(MINUTE_S), ..plan };
@@ -89,18 +93,21 @@ fn the_cluster_grows_while_a_release_cannot_delete_a_clone() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_cluster_grows_beside_a_clone_that_is_locked_while_it_leaves() {
     let plan = Plan::new(3, Fault::LockedWhileLeaving).falling_and_rising();
     assert_sends(&assert_grows(&plan), "recovered");
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_scale_down_does_not_pick_a_locked_clone() {
     let outcome = assert_grows(&Plan::new(4, Fault::Locked).falling_and_rising());
     assert!(!outcome.removals.is_empty(), "{outcome}");
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_cluster_grows_beside_a_clone_that_shuts_down_for_ever() {
     let plan = Plan::new(3, Fault::EndlessShutdown).falling_and_rising();
     assert_sends(&assert_grows(&plan), "recovered");
@@ -108,12 +115,14 @@ fn the_cluster_grows_beside_a_clone_that_shuts_down_for_ever() {
 
 /// After an hour the clone is given up, but cannot be deleted.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_cluster_grows_beside_a_clone_that_stays_new() {
     let plan = Plan { until_s: 120 * MINUTE_S, ..Plan::new(2, Fault::OneCreationHangs) };
     assert_sends(&assert_grows(&plan.rising(1.6)), "recovered");
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_cluster_grows_while_tags_cannot_be_deleted() {
     let plan = Plan::new(3, Fault::Fails(RequestKind::DeleteTag)).rising_twice();
     assert_sends(&assert_grows(&plan), "cannot_scale");
@@ -126,12 +135,14 @@ fn retries_wait_although_no_tag_can_be_written() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_read_only_token_is_reported_at_steady_load() {
     assert_sends(&run_and_check(&Plan::new(2, Fault::ReadOnlyToken)), "token_refused");
 }
 
 /// The fault is there from the start, so that the forecast never gets its history.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_forecast_waits_before_it_asks_for_a_failing_metric_again() {
     run_and_check(&Plan {
         rule: Rule::Forecast,
@@ -141,6 +152,7 @@ fn the_forecast_waits_before_it_asks_for_a_failing_metric_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn failed_scale_downs_do_not_delay_a_scale_up() {
     let plan = Plan::new(3, Fault::Refused(RequestKind::Detach)).falling_and_rising();
     // The fifth attempt has just failed, and the backoff has reached its maximum.
@@ -150,12 +162,14 @@ fn failed_scale_downs_do_not_delay_a_scale_up() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_refused_creation_is_reported_with_its_step_and_reason() {
     let plan = Plan::new(2, Fault::Refused(RequestKind::CreateDroplet)).rising(2.0);
     assert_sends(&run_and_check(&plan), "cannot_scale");
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_missing_scope_for_a_change_is_reported_as_token_refused() {
     let plan = Plan::new(2, Fault::MissingScope("droplet:create")).rising(2.0);
     assert_sends(&run_and_check(&plan), "token_refused");
@@ -163,6 +177,7 @@ fn a_missing_scope_for_a_change_is_reported_as_token_refused() {
 
 /// The ten errors that the event needs take twenty minutes.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_quiet_site_that_fails_every_request_is_reported() {
     let plan = Plan { rate: 1.0 / 120.0, ..Plan::new(1, Fault::ServerErrors) };
     let outcome = run(&plan);
@@ -171,6 +186,7 @@ fn a_quiet_site_that_fails_every_request_is_reported() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_reboot_does_not_put_the_health_check_in_doubt() {
     // A sample is taken at eight minutes.
     let from_s = 8 * MINUTE_S - 20;
@@ -190,6 +206,7 @@ fn overdue_creations_are_reported_and_followed_by_two_more_at_most() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_large_snapshot_may_take_its_half_hour() {
     // Only the base droplet exists, so no clone shows how long a creation takes.
     let first = Plan { creation_s: 25 * MINUTE_S, ..Plan::new(1, Fault::None).rising(2.0) };
