@@ -1,7 +1,8 @@
 //! The effect of requests on a droplet: load, CPU time, memory, traffic and response times. A
 //! request takes [`CPU_SECONDS`] of one vCPU. Work beyond the capacity waits in a queue, and fails
-//! if the queue is full.
+//! if the queue is full. The `application` may limit the requests before that.
 
+use super::application::Application;
 use super::trouble::Conditions;
 
 /// The CPU time of a request.
@@ -75,6 +76,7 @@ pub struct Machine {
     /// When a program started that takes a vCPU as far as requests leave it, in seconds since 1970.
     pub(super) runaway_since_s: Option<i64>,
     pub(super) conditions: Conditions,
+    pub(super) application: Application,
     /// The vCPUs that its requests and jobs need, apart from what only lasts for a moment.
     demanded_vcpus: f64,
     metrics: Snapshot,
@@ -106,6 +108,7 @@ impl Machine {
             own_vcpus: None,
             runaway_since_s: None,
             conditions: Conditions::default(),
+            application: Application::default(),
             demanded_vcpus: 0.0,
             metrics: Snapshot {
                 memory_total,
@@ -125,12 +128,18 @@ impl Machine {
             return;
         }
 
-        let Conditions { job_share, warm_up_share, slowness, work_factor, .. } = self.conditions;
+        let Conditions { job_share, warm_up_share, slowness, work_factor, workers, .. } =
+            self.conditions;
+        let processor_rate = self.vcpus / CPU_SECONDS / self.variation / slowness.max(0.01);
+        let intake =
+            self.application.take_in(workers, seconds, requests_per_second, processor_rate);
+
+        let started_vcpus = intake.started_per_second * CPU_SECONDS * slowness;
         let requested_vcpus = requests_per_second * CPU_SECONDS * slowness;
         let own_vcpus = self.own_vcpus.unwrap_or(0.0);
         let other_vcpus = job_share * self.vcpus + IDLE_VCPUS;
         self.demanded_vcpus = (requested_vcpus + own_vcpus) * self.variation + other_vcpus;
-        let needed_vcpus = (requested_vcpus * work_factor + own_vcpus) * self.variation
+        let needed_vcpus = (started_vcpus * work_factor + own_vcpus) * self.variation
             + other_vcpus
             + warm_up_share * self.vcpus;
 
@@ -148,10 +157,13 @@ impl Machine {
         self.update_memory(seconds);
 
         let dropped_requests = dropped / CPU_SECONDS / self.variation / slowness.max(0.01);
-        let failures_per_second = dropped_requests / seconds;
+        let failures_per_second = dropped_requests / seconds + intake.timeouts_per_second;
+        self.application.update_health(seconds, failures_per_second > 0.0, self.conditions.rest_s);
+
         let handled = requests_per_second - failures_per_second.min(requests_per_second);
         let responses = handled * (1.0 - self.conditions.failing_share);
-        let p95_s = self.p95_s(working_vcpus) + self.conditions.delay_s;
+        let busy_share = (working_vcpus / self.vcpus).max(intake.all_busy_share);
+        let p95_s = self.p95_s(busy_share) + intake.wait_s + self.conditions.delay_s;
         self.response = Response { per_second: responses, p95_s };
         self.update_bandwidth(responses);
     }
@@ -170,8 +182,8 @@ impl Machine {
     }
 
     /// As in a single queue, responses take longer near saturation. Queued work adds to that.
-    fn p95_s(&self, working_vcpus: f64) -> f64 {
-        let utilisation = (working_vcpus / self.vcpus).min(0.97);
+    fn p95_s(&self, busy_share: f64) -> f64 {
+        let utilisation = busy_share.min(0.97);
         let average_s = CPU_SECONDS * 3.0 / (1.0 - utilisation) + self.queue / self.vcpus;
         average_s * 2.4
     }
@@ -214,6 +226,7 @@ impl Machine {
         self.busy_vcpus = 0.0;
         self.runaway_since_s = None;
         self.conditions = Conditions::default();
+        self.application = Application::default();
         let Snapshot { memory_total, disk_free, disk_size, .. } = self.metrics;
         self.metrics = Snapshot { memory_total, disk_free, disk_size, ..Snapshot::default() };
         self.response = Response::default();
@@ -232,6 +245,12 @@ impl Machine {
         self.demanded_vcpus / self.vcpus
     }
 
+    /// Returns true if it drops requests that it has no room for, or fails its check for that.
+    #[doc(hidden)]
+    pub fn is_overloaded(&self) -> bool {
+        self.application.is_overloaded()
+    }
+
     pub fn response(&self) -> Response {
         self.response
     }
@@ -240,6 +259,7 @@ impl Machine {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::simulator::application::Workers;
 
     fn machine(vcpus: u32) -> Machine {
         Machine::new(vcpus, 1024 * u64::from(vcpus), 25, 7, 60.0)
@@ -267,6 +287,16 @@ mod tests {
         let overloaded = after(140.0);
         assert!(overloaded.snapshot().load > 1.5);
         assert!(overloaded.response().per_second < 120.0 && calm.response().per_second > 39.9);
+    }
+
+    #[test]
+    fn a_limit_of_workers_fails_requests_while_the_processors_are_free() {
+        let mut machine = machine(1);
+        machine.conditions.workers = Some(Workers { count: 8, cpu_share: 0.3, timeout_s: 5.0 });
+        (0..600).for_each(|_| machine.advance(1.0, 60.0));
+        assert!((0.31..0.33).contains(&machine.busy_vcpus));
+        assert!((28.0..32.0).contains(&machine.response().per_second));
+        assert!(machine.response().p95_s > 5.0 && machine.is_overloaded());
     }
 
     #[test]

@@ -2,12 +2,15 @@
 //! `dropscale demo` runs on it, and so do the tests.
 //!
 //! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload`,
-//! `trouble` and `machine` produce its load, `telemetry` records its metrics, and `logs` and `live`
-//! derive logs and programs from them. `first_minute` has the droplets' SSH servers.
+//! `clients`, `trouble`, `application` and `machine` produce its load, `telemetry` records its
+//! metrics, and `logs` and `live` derive logs and programs from them. `first_minute` has the
+//! droplets' SSH servers.
 //! [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares no code with
 //! the real client, so that each checks the other.
 
+mod application;
 mod balancer;
+mod clients;
 mod clock;
 mod cloud;
 mod convert;

@@ -6,8 +6,15 @@ use std::time::Duration;
 use jiff::fmt::serde::unsigned_duration::{optional, required};
 use serde::Deserialize;
 
+use super::application::Workers;
+use super::clients::Habits;
+
 /// The share of the requests that a droplet gets while connections stay on the others.
 const STICKY_WEIGHT: f64 = 0.01;
+
+/// Rests differ by up to this share. Otherwise droplets would fail in step, and every sample could
+/// show the same moment of their cycle.
+const REST_VARIATION: f64 = 0.4;
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 pub struct Trouble {
@@ -56,6 +63,29 @@ pub enum TroubleKind {
     },
     /// The application is down, and fails its health check.
     Crash {},
+    /// Like a crash, but only on the droplets that exist at its start.
+    Exit {},
+    /// The application has `count` workers, which are all busy once the requests use the share
+    /// `cpu`. Further requests wait, and fail after `timeout`. Of several limits, the lowest counts.
+    Workers {
+        count: u16,
+        cpu: f64,
+        #[serde(deserialize_with = "required::deserialize")]
+        timeout: Duration,
+    },
+    /// The health check waits in the same queue as the requests. An overloaded droplet fails it for
+    /// about the time `rest`.
+    QueuedCheck {
+        #[serde(deserialize_with = "required::deserialize")]
+        rest: Duration,
+    },
+    /// Clients repeat a failed request up to this many times.
+    Retries { times: u16 },
+    /// A visit has this many requests, but ends at the first one that fails.
+    GiveUp { clicks: u16 },
+    /// Bots send `rate` requests a second to an address that always fails. Each takes the share
+    /// `work` of a visitor's request.
+    Bots { rate: f64, work: f64 },
 }
 
 /// The effect of all troubles on one droplet.
@@ -73,6 +103,9 @@ pub struct Conditions {
     /// Its share of the requests, compared with the other droplets.
     pub weight: f64,
     pub is_down: bool,
+    pub workers: Option<Workers>,
+    /// How long overload makes it fail the health check, if it does so at all.
+    pub rest_s: Option<f64>,
 }
 
 impl Default for Conditions {
@@ -88,6 +121,8 @@ impl Default for Conditions {
             delay_s: 0.0,
             weight: 1.0,
             is_down: false,
+            workers: None,
+            rest_s: None,
         }
     }
 }
@@ -101,6 +136,17 @@ pub struct Subject<'a> {
     pub ready_at_s: f64,
     /// Differs for each droplet and each sample.
     pub noise_seed: u64,
+}
+
+impl Subject<'_> {
+    /// Returns a random number from -1 to 1.
+    fn chance(&self) -> f64 {
+        2.0 * fastrand::Rng::with_seed(self.noise_seed).f64() - 1.0
+    }
+
+    fn is_newer_than(&self, trouble: &Trouble) -> bool {
+        self.created_at_s > trouble.from.unwrap_or_default().as_secs_f64()
+    }
 }
 
 impl Conditions {
@@ -121,12 +167,9 @@ impl Conditions {
                 let progress = (subject.now_s - subject.ready_at_s) / time.as_secs_f64().max(1.0);
                 self.warm_up_share += cpu * (1.0 - progress).clamp(0.0, 1.0);
             }
-            TroubleKind::Noise { share } => {
-                let chance = fastrand::Rng::with_seed(subject.noise_seed).f64();
-                self.work_factor *= 1.0 + share * (2.0 * chance - 1.0);
-            }
+            TroubleKind::Noise { share } => self.work_factor *= 1.0 + share * subject.chance(),
             TroubleKind::Sticky {} => {
-                if subject.created_at_s > trouble.from.unwrap_or_default().as_secs_f64() {
+                if subject.is_newer_than(trouble) {
                     self.weight = STICKY_WEIGHT;
                 }
             }
@@ -137,8 +180,41 @@ impl Conditions {
                 self.delay_s += delay.as_secs_f64();
             }
             TroubleKind::Crash {} => self.is_down = true,
+            TroubleKind::Exit {} => {
+                if !subject.is_newer_than(trouble) {
+                    self.is_down = true;
+                }
+            }
+            TroubleKind::Workers { count, cpu, timeout } => {
+                if self.workers.is_none_or(|workers| cpu < workers.cpu_share) {
+                    let timeout_s = timeout.as_secs_f64();
+                    self.workers = Some(Workers { count, cpu_share: cpu, timeout_s });
+                }
+            }
+            TroubleKind::QueuedCheck { rest } => {
+                self.rest_s = Some(rest.as_secs_f64() * (1.0 + REST_VARIATION * subject.chance()));
+            }
+            TroubleKind::Retries { .. } | TroubleKind::GiveUp { .. } | TroubleKind::Bots { .. } => {
+            }
         }
     }
+}
+
+/// Returns how the clients behave, this many seconds after the start of the scenario.
+pub fn habits_at(now_s: f64, troubles: &[Trouble]) -> Habits {
+    let mut habits = Habits::default();
+    for trouble in troubles.iter().filter(|trouble| trouble.is_active(now_s)) {
+        match trouble.kind {
+            TroubleKind::Retries { times } => habits.retries = times,
+            TroubleKind::GiveUp { clicks } => habits.clicks = Some(clicks),
+            TroubleKind::Bots { rate, work } => {
+                habits.bot_requests_per_second += rate;
+                habits.bot_work_per_second += rate * work;
+            }
+            _ => {}
+        }
+    }
+    habits
 }
 
 impl Trouble {
@@ -150,32 +226,64 @@ impl Trouble {
         until: None,
     };
 
+    fn is_active(&self, now_s: f64) -> bool {
+        self.from.is_none_or(|from| now_s >= from.as_secs_f64())
+            && self.until.is_none_or(|until| now_s < until.as_secs_f64())
+    }
+
     fn affects(&self, subject: Subject<'_>) -> bool {
-        self.from.is_none_or(|from| subject.now_s >= from.as_secs_f64())
-            && self.until.is_none_or(|until| subject.now_s < until.as_secs_f64())
+        self.is_active(subject.now_s)
             && self.droplet.as_ref().is_none_or(|name| name == subject.name)
     }
 
     pub fn check(&self) -> Result<(), String> {
-        let numbers = match self.kind {
-            TroubleKind::Job { cpu } | TroubleKind::WarmUp { cpu, .. } => vec![("cpu", cpu, 1.0)],
-            TroubleKind::Slow { factor } => vec![("factor", factor, 100.0)],
-            TroubleKind::Noise { share } => vec![("share", share, 1.0)],
-            TroubleKind::Hang { programs } => vec![("programs", programs, 100_000.0)],
-            TroubleKind::Database { failing, work, .. } => {
-                vec![("failing", failing, 1.0), ("work", work, 1.0)]
-            }
-            TroubleKind::Backup {} | TroubleKind::Sticky {} | TroubleKind::Crash {} => Vec::new(),
-        };
-        for (name, value, most) in numbers {
-            if !(0.0..=most).contains(&value) {
-                return Err(format!(
-                    "workload.troubles.{name} is {value}, but must be from 0 to {most}"
-                ));
-            }
+        let is_of_clients = matches!(
+            self.kind,
+            TroubleKind::Retries { .. } | TroubleKind::GiveUp { .. } | TroubleKind::Bots { .. }
+        );
+        if is_of_clients && self.droplet.is_some() {
+            return Err("workload.troubles.droplet is set, but retries, give_up and bots always \
+                        affect the whole cluster"
+                .to_owned());
         }
-        Ok(())
+
+        match self.kind {
+            TroubleKind::Job { cpu } | TroubleKind::WarmUp { cpu, .. } => {
+                check_range("cpu", cpu, 0.0, 1.0)
+            }
+            TroubleKind::Slow { factor } => check_range("factor", factor, 0.0, 100.0),
+            TroubleKind::Noise { share } => check_range("share", share, 0.0, 1.0),
+            TroubleKind::Hang { programs } => check_range("programs", programs, 0.0, 100_000.0),
+            TroubleKind::Database { failing, work, .. } => {
+                check_range("failing", failing, 0.0, 1.0)?;
+                check_range("work", work, 0.0, 1.0)
+            }
+            TroubleKind::Workers { count, cpu, .. } => {
+                check_range("count", f64::from(count), 1.0, 10_000.0)?;
+                check_range("cpu", cpu, 0.01, 1.0)
+            }
+            TroubleKind::Retries { times } => check_range("times", f64::from(times), 0.0, 100.0),
+            TroubleKind::GiveUp { clicks } => check_range("clicks", f64::from(clicks), 1.0, 100.0),
+            TroubleKind::Bots { rate, work } => {
+                check_range("rate", rate, 0.0, 1_000_000.0)?;
+                check_range("work", work, 0.0, 1.0)
+            }
+            TroubleKind::Backup {}
+            | TroubleKind::Sticky {}
+            | TroubleKind::Crash {}
+            | TroubleKind::Exit {}
+            | TroubleKind::QueuedCheck { .. } => Ok(()),
+        }
     }
+}
+
+fn check_range(name: &str, value: f64, least: f64, most: f64) -> Result<(), String> {
+    if !(least..=most).contains(&value) {
+        return Err(format!(
+            "workload.troubles.{name} is {value}, but must be from {least} to {most}"
+        ));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -202,5 +310,9 @@ mod tests {
         assert!(typo.to_string().contains("untill"), "{typo}");
         let too_much: Trouble = toml::from_str("kind = 'job'\ncpu = 30").unwrap();
         assert!(too_much.check().unwrap_err().contains("cpu is 30"));
+        let no_visit: Trouble = toml::from_str("kind = 'give_up'\nclicks = 0").unwrap();
+        assert!(no_visit.check().unwrap_err().contains("clicks is 0"));
+        let aimed: Trouble = toml::from_str("kind = 'retries'\ntimes = 1\ndroplet = 'a'").unwrap();
+        assert!(aimed.check().unwrap_err().contains("whole cluster"));
     }
 }

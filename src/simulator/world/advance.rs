@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use super::{World, ms};
 use crate::simulator::balancer::Traffic;
-use crate::simulator::droplet::State;
+use crate::simulator::droplet::{Droplet, State};
 use crate::simulator::telemetry::{BalancerSample, DropletSample};
-use crate::simulator::trouble::{Conditions, Subject, Trouble};
+use crate::simulator::trouble::{Conditions, Subject, Trouble, habits_at};
 
 /// Load averages would not be smooth with larger steps.
 const MAX_STEP_MS: i64 = 15_000;
@@ -128,9 +128,10 @@ impl World {
             }
 
             let is_right_port = balancer.health_port == SERVER_PORT;
-            let is_ready = |id| {
-                is_right_port && droplets.get(&id).is_some_and(|droplet| droplet.is_ready(now))
+            let answers_in_time = |droplet: &Droplet| {
+                droplet.is_ready(now) && !droplet.machine.application.is_resting()
             };
+            let is_ready = |id| is_right_port && droplets.get(&id).is_some_and(answers_in_time);
             balancer.check_health(now, healthy_after, is_ready);
         }
     }
@@ -139,7 +140,11 @@ impl World {
     /// load balancer, users reach the droplets directly.
     fn distribute_requests(&mut self, seconds: f64) {
         let since_start = (self.now_ms - self.scenario_start_ms) as f64 / 1000.0;
-        let total = self.workload.requests_per_second(since_start) * self.load_factor;
+        let habits = habits_at(since_start, &self.scenario.workload.troubles);
+        let wanted = self.workload.requests_per_second(since_start) * self.load_factor;
+        let of_visitors = wanted * self.clients.request_factor(habits);
+        let total = of_visitors + habits.bot_work_per_second;
+
         let serving = self.serving_droplets();
         let of_serving = serving.iter().filter_map(|id| self.droplets.get(id));
         let weights: f64 = of_serving.map(|droplet| droplet.machine.conditions.weight).sum();
@@ -154,9 +159,16 @@ impl World {
             }
         }
 
-        let traffic = Traffic::new(total, responses);
-        self.totals.requests += total * seconds;
-        self.totals.failed_requests += (total - traffic.responses_per_second).max(0.0) * seconds;
+        let mut traffic = Traffic::new(of_visitors + habits.bot_requests_per_second, responses);
+        if habits.bot_work_per_second > 0.0 {
+            // The droplets have worked for the bots too, but only visitors get a good response.
+            traffic.responses_per_second *= of_visitors / total;
+        }
+        let failed = (of_visitors - traffic.responses_per_second).max(0.0);
+        self.clients.experience(seconds, if failed > 0.0 { failed / of_visitors } else { 0.0 });
+
+        self.totals.requests += of_visitors * seconds;
+        self.totals.failed_requests += failed * seconds;
         self.totals.droplet_hours += self.droplets.len() as f64 * seconds / 3600.0;
         if let Some(balancer) = self.balancers.last_mut() {
             balancer.traffic = traffic;

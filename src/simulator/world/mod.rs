@@ -24,6 +24,7 @@ pub use invoice::{Charge, PastInvoice};
 pub use lasting::LastingFault;
 
 use super::balancer::Balancer;
+use super::clients::Clients;
 use super::droplet::Droplet;
 use super::fault::{ApiFault, Call};
 use super::limits::{LimitHeaders, Limits};
@@ -69,7 +70,7 @@ pub struct Admission {
     pub headers: LimitHeaders,
 }
 
-/// What has happened since the simulation started.
+/// What has happened since the simulation started. The requests of bots do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Totals {
     pub requests: f64,
@@ -120,6 +121,7 @@ pub struct World {
     replicas: VecDeque<lag::Replica>,
     last_id: u64,
     workload: Workload,
+    clients: Clients,
     load_factor: f64,
     has_outage: bool,
     lasting: lasting::LastingFaults,

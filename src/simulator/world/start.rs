@@ -8,6 +8,7 @@ use super::droplets::DEFAULT_VPC;
 use super::{FIRST_IMAGE_ID, Flaw, Image, POOL_TAG, World, ms};
 use crate::model::cluster::ownership_tag;
 use crate::simulator::balancer::{Balancer, Traffic};
+use crate::simulator::clients::Clients;
 use crate::simulator::droplet::{Blueprint, State};
 use crate::simulator::limits::Limits;
 use crate::simulator::scenario::{BalancerConfig, DropletsConfig, SnapshotConfig};
@@ -67,6 +68,7 @@ impl World {
             replicas: VecDeque::new(),
             last_id: 3_164_000,
             workload,
+            clients: Clients::default(),
             load_factor: 1.0,
             has_outage: false,
             lasting: super::lasting::LastingFaults::default(),
