@@ -116,6 +116,17 @@ fn each_page_that_the_code_or_a_released_version_names_exists() {
     }
 }
 
+/// Released versions of the manual link to these sections, whose text is now on another page.
+#[test]
+fn a_section_that_has_moved_keeps_its_heading() {
+    let rules = fs::read_to_string(project("docs/autoscaling-rules.md")).unwrap();
+    let anchors: Vec<String> =
+        rules.lines().filter(|line| line.starts_with('#')).map(anchor).collect();
+    for released in ["backtest", "traffic-from-a-file"] {
+        assert!(anchors.iter().any(|anchor| anchor == released), "{released}");
+    }
+}
+
 #[test]
 fn the_index_lists_each_page() {
     let index = fs::read_to_string(project("docs/README.md")).unwrap();
