@@ -1,15 +1,7 @@
 //! Days on which the mean of the CPU usage misleads, and the harmless neighbour of each hold.
 
 use super::day::{Day, Driver, Kind, Rule, Trouble};
-use super::run::{Outcome, run};
-use crate::sample::sample;
-
-const DRIVERS: [Driver; 2] = [Driver::Service, Driver::Timer];
-
-/// Runs a day with the service. All cases also run it from a timer.
-fn outcomes(day: &Day) -> impl Iterator<Item = (Driver, Outcome)> {
-    sample(2, DRIVERS).map(|driver| (driver, run(&day.clone().by(day.rule, driver))))
-}
+use super::run::{outcomes, run};
 
 #[track_caller]
 fn assert_counts(day: &Day, counts: &[usize], words: &str) {

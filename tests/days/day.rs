@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use dropscale::simulator::Scenario;
 use dropscale::worker::ClusterSetup;
+use fastrand::Rng;
 
 pub const MAX_DROPLETS: usize = 14;
 
@@ -11,6 +12,7 @@ pub const MAX_DROPLETS: usize = 14;
 pub enum Rule {
     /// What `init` writes.
     Forecast,
+    ForecastAndResponseTime,
     Cpu,
     Load,
     ResponseTime,
@@ -22,6 +24,9 @@ impl Rule {
     fn settings(self) -> &'static str {
         match self {
             Self::Forecast => "target.cpu = 60\nforecast = 'full'",
+            Self::ForecastAndResponseTime => {
+                "target = { cpu = 60, response_time = 800 }\nforecast = 'full'"
+            }
             Self::Cpu => "target.cpu = 60",
             Self::Load => "target.load = 0.6",
             Self::ResponseTime => "target = { cpu = 60, response_time = 800 }",
@@ -52,10 +57,53 @@ pub enum Kind {
     /// A share of the requests always fails.
     UsualErrors(f64),
     Crash,
+    /// The application is down on the droplets that exist at its start.
+    Exit,
+    Workers(Workers),
+    /// Overloaded droplets fail the health check, rest and return.
+    QueuedCheck,
+    /// Clients repeat a failed request up to this many times.
+    Retries(u16),
+    /// A visit has this many requests, but ends at the first one that fails.
+    GiveUp(u16),
+    /// Requests per second for an address that always fails. They are cheap to answer.
+    Bots(f64),
+}
+
+/// What limits an application before its processors do.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Workers {
+    pub count: u16,
+    /// The share of the processors at which they are all busy.
+    pub full_at: f64,
+    pub timeout_s: u32,
+}
+
+impl Workers {
+    pub fn full_at(share: f64) -> Self {
+        Self { count: 8, full_at: share, timeout_s: 5 }
+    }
+
+    pub fn draw(rng: &mut Rng) -> Self {
+        Self {
+            count: rng.choice([1, 4, 16]).unwrap(),
+            full_at: rng.choice([0.3, 0.5, 0.7]).unwrap(),
+            timeout_s: rng.choice([1, 5, 30]).unwrap(),
+        }
+    }
 }
 
 impl Kind {
-    fn settings(self) -> String {
+    /// Returns true if more droplets cannot end the harm that it does.
+    pub fn is_beyond_scaling(self) -> bool {
+        matches!(
+            self,
+            Self::Sticky | Self::Crash | Self::Exit | Self::FailingDatabase(_) | Self::SlowDatabase
+        )
+    }
+
+    /// Returns the fields of its entry in a scenario's `troubles`.
+    pub fn settings(self) -> String {
         match self {
             Self::Job(cpu) => format!("kind = 'job'\ncpu = {cpu:?}"),
             Self::Backup => "kind = 'backup'".to_owned(),
@@ -74,6 +122,16 @@ impl Kind {
                 format!("kind = 'database'\nfailing = {share:?}\nwork = 1.0")
             }
             Self::Crash => "kind = 'crash'".to_owned(),
+            Self::Exit => "kind = 'exit'".to_owned(),
+            Self::Workers(Workers { count, full_at, timeout_s }) => {
+                format!(
+                    "kind = 'workers'\ncount = {count}\ncpu = {full_at:?}\ntimeout = '{timeout_s}s'"
+                )
+            }
+            Self::QueuedCheck => "kind = 'queued_check'\nrest = '25s'".to_owned(),
+            Self::Retries(times) => format!("kind = 'retries'\ntimes = {times}"),
+            Self::GiveUp(clicks) => format!("kind = 'give_up'\nclicks = {clicks}"),
+            Self::Bots(rate) => format!("kind = 'bots'\nrate = {rate:?}\nwork = 0.01"),
         }
     }
 }
@@ -90,6 +148,10 @@ pub struct Trouble {
 impl Trouble {
     pub fn always(kind: Kind) -> Self {
         Self { kind, droplet: None, from: 0, until: None }
+    }
+
+    pub fn since(kind: Kind, from: u32) -> Self {
+        Self { from, ..Self::always(kind) }
     }
 
     pub fn between(kind: Kind, from: u32, until: u32) -> Self {
@@ -110,6 +172,8 @@ impl Trouble {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Step {
     pub at: u32,
+    /// How long it takes.
+    pub minutes: u32,
     pub add: f64,
 }
 
@@ -120,7 +184,10 @@ pub struct Day {
     pub rule: Rule,
     pub driver: Driver,
     pub droplets: u32,
-    /// Requests per second. A hundred keep one droplet fully busy.
+    pub min: usize,
+    pub max: usize,
+    pub size: &'static str,
+    /// Requests per second. A hundred keep one vCPU fully busy.
     pub rate: f64,
     /// How much lower the traffic is at night.
     pub night: f64,
@@ -128,6 +195,8 @@ pub struct Day {
     pub troubles: Vec<Trouble>,
     /// The hours of calm traffic that the metrics have before the day.
     pub past_hours: u32,
+    /// How long the troubles without a start have been there before the day.
+    pub history_minutes: u32,
 }
 
 impl Day {
@@ -139,12 +208,27 @@ impl Day {
             rule: Rule::Forecast,
             driver: Driver::Service,
             droplets,
+            min: 1,
+            max: MAX_DROPLETS,
+            size: "s-1vcpu-2gb",
             rate: f64::from(droplets) * (cpu_percent - 2.0),
             night: 0.0,
             steps: Vec::new(),
             troubles: Vec::new(),
             past_hours: 30,
+            history_minutes: 14,
         }
+    }
+
+    /// A whole day without trouble. It starts at noon, and at night the traffic is 60% lower.
+    pub fn good() -> Self {
+        Self { night: 0.6, past_hours: 14 * 24, ..Self::new(7, 70.0, 24 * 60) }
+    }
+
+    /// The good day, for an application that can only use one of its two vCPUs.
+    pub fn with_one_thread() -> Self {
+        let thread = Workers { count: 1, ..Workers::full_at(0.5) };
+        Self { size: "s-2vcpu-2gb", ..Self::good() }.with(Trouble::always(Kind::Workers(thread)))
     }
 
     pub fn with(mut self, trouble: Trouble) -> Self {
@@ -152,8 +236,12 @@ impl Day {
         self
     }
 
-    pub fn with_step(mut self, at: u32, add: f64) -> Self {
-        self.steps.push(Step { at, add });
+    pub fn with_step(self, at: u32, add: f64) -> Self {
+        self.with_ramp(at, 0, add)
+    }
+
+    pub fn with_ramp(mut self, at: u32, minutes: u32, add: f64) -> Self {
+        self.steps.push(Step { at, minutes, add });
         self
     }
 
@@ -164,7 +252,8 @@ impl Day {
     /// Returns the last start or end of anything, up to this minute.
     pub fn last_change(&self, minute: u32) -> u32 {
         let of_troubles = self.troubles.iter().flat_map(|it| [Some(it.from), it.until]).flatten();
-        let all = of_troubles.chain(self.steps.iter().map(|step| step.at));
+        let of_steps = self.steps.iter().flat_map(|step| step.at..=step.at + step.minutes);
+        let all = of_troubles.chain(of_steps);
         all.filter(|at| *at <= minute).max().unwrap_or(0)
     }
 
@@ -172,20 +261,32 @@ impl Day {
         self.troubles.iter().any(|trouble| is_kind(trouble.kind) && trouble.touches(from, until))
     }
 
+    /// Returns the share of the processors at which the workers are all busy, if they are limited.
+    pub fn full_at(&self, minute: u32) -> Option<f64> {
+        let present = self.troubles.iter().filter(|trouble| trouble.touches(minute, minute));
+        let limits = present.filter_map(|trouble| match trouble.kind {
+            Kind::Workers(workers) => Some(workers.full_at),
+            _ => None,
+        });
+        limits.reduce(f64::min)
+    }
+
     pub fn scenario(&self) -> Scenario {
-        let Self { rate, night, past_hours, .. } = self;
+        let Self { size, rate, night, past_hours, history_minutes, .. } = self;
         let mut text = format!(
             "description = 'a day'\n\
-             history = '14m'\n\
-             cluster = {{ size = 's-1vcpu-2gb', clones = {} }}\n\
+             history = '{history_minutes}m'\n\
+             account.droplet_limit = 100\n\
+             cluster = {{ size = '{size}', clones = {} }}\n\
              load_balancer = {{ name = 'web-lb', tag = 'web' }}\n\
              boot = {{ time = '50s', ready_after = '20s' }}\n\
              metrics = {{ lag = '45s', past = '{past_hours}h' }}\n\
              [workload]\nbase = {rate:?}\nnight = {night:?}\nnoise = 0.02\n",
             self.droplets - 1
         );
-        for Step { at, add } in &self.steps {
-            writeln!(text, "[[workload.ramps]]\nat = '{at}m'\nover = '0s'\nadd = {add:?}").unwrap();
+        for Step { at, minutes, add } in &self.steps {
+            let ramp = format!("at = '{at}m'\nover = '{minutes}m'\nadd = {add:?}");
+            writeln!(text, "[[workload.ramps]]\n{ramp}").unwrap();
         }
         for Trouble { kind, droplet, from, until } in &self.troubles {
             writeln!(text, "[[workload.troubles]]\n{}", kind.settings()).unwrap();
@@ -203,9 +304,10 @@ impl Day {
     }
 
     pub fn setup(&self) -> ClusterSetup {
+        let Self { min, max, .. } = self;
         let text = format!(
             "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\n\
-             clone_prefix = 'web'\nload_balancer = 'web-lb'\nmax = {MAX_DROPLETS}\n\
+             clone_prefix = 'web'\nload_balancer = 'web-lb'\nmin = {min}\nmax = {max}\n\
              timing = {{ poll = '60s', step_poll = '15s' }}\n{}",
             self.rule.settings()
         );

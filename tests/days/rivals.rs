@@ -104,9 +104,8 @@ fn cell(outcome: &Outcome) -> String {
 /// Prints the table of `docs/measurements.md`.
 #[test]
 #[ignore = "takes minutes"]
-fn a_good_day_and_four_bad_ones() {
-    // The day starts at noon. At night, the traffic is 60% lower.
-    let good = Day { night: 0.6, past_hours: 14 * 24, ..Day::new(7, 70.0, 24 * 60) };
+fn a_good_day_and_five_bad_ones() {
+    let good = Day::good();
     let with = |trouble| good.clone().with(trouble);
     let days = [
         ("good", good.clone()),
@@ -123,6 +122,7 @@ fn a_good_day_and_four_bad_ones() {
             with(Trouble::between(Kind::Backup, 660, 840).on("web-base")),
         ),
         ("connections stay from night to noon", with(Trouble::between(Kind::Sticky, 780, 1440))),
+        ("full at 50% CPU", Day::with_one_thread()),
     ];
 
     println!("| day | dropscale | without the forecast | Autoscale Pools | Kubernetes |");

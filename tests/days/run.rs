@@ -15,9 +15,13 @@ use jiff::Timestamp;
 use tokio::time::sleep;
 
 use super::day::{Day, Driver};
+use crate::sample::sample;
 
 const EPOCH_S: i64 = 1_780_000_020;
 pub const MINUTE: Duration = Duration::from_secs(60);
+
+/// A minute has failing requests if more than this share of the visitors' requests fail.
+pub const FAILING_SHARE: f64 = 0.01;
 
 /// The truth at the end of a minute.
 #[derive(Debug, Clone, Copy)]
@@ -27,6 +31,14 @@ pub struct Minute {
     /// The shares of their processors that the serving droplets need while the database works.
     pub busiest: f64,
     pub total: f64,
+    /// The share of the visitors' requests that failed during the minute.
+    pub failed_share: f64,
+}
+
+impl Minute {
+    pub fn is_failing(&self) -> bool {
+        self.failed_share > FAILING_SHARE
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -74,6 +86,14 @@ impl Outcome {
         [first].into_iter().chain(self.scalings.iter().map(|scaling| scaling.to)).collect()
     }
 
+    pub fn most_droplets(&self) -> usize {
+        self.minutes.iter().map(|minute| minute.droplets).max().unwrap()
+    }
+
+    pub fn failing_minutes(&self) -> usize {
+        self.minutes.iter().filter(|minute| minute.is_failing()).count()
+    }
+
     pub fn says(&self, text: &str) -> bool {
         self.statements.iter().any(|statement| statement.text.contains(text))
     }
@@ -87,6 +107,14 @@ impl fmt::Display for Outcome {
                 f,
                 "{minute:4}m {from} → {to}: {reason} (truth: {total:.2}, busiest {busiest:.2})"
             )?;
+        }
+        let mut start = 0;
+        for period in self.minutes.chunk_by(|left, right| left.is_failing() == right.is_failing()) {
+            if period[0].is_failing() {
+                let worst = period.iter().map(|it| it.failed_share * 100.0).fold(0.0, f64::max);
+                writeln!(f, "{start:4}m up to {worst:.0}% fail for {}m", period.len())?;
+            }
+            start += period.len();
         }
         for Statement { minute, level, text } in &self.statements {
             writeln!(f, "{minute:4}m {level:?}: {text}")?;
@@ -152,6 +180,12 @@ pub fn run(day: &Day) -> Outcome {
     }
 }
 
+/// Runs a day with the service. All cases also run it from a timer.
+pub fn outcomes(day: &Day) -> impl Iterator<Item = (Driver, Outcome)> {
+    let drivers = sample(2, [Driver::Service, Driver::Timer]);
+    drivers.map(|driver| (driver, run(&day.clone().by(day.rule, driver))))
+}
+
 /// Lets `scale` work on the cluster until the day has ended.
 pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -189,13 +223,19 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
 async fn watch(world: &SharedWorld, length: u32) -> Vec<Minute> {
     let mut minutes = Vec::new();
     for _ in 0..length {
+        let before = world.with(|world| world.totals());
         sleep(MINUTE).await;
-        minutes.push(world.with(|world| truth(world)));
+        let after = world.with(|world| world.totals());
+
+        let requests = after.requests - before.requests;
+        let failed = after.failed_requests - before.failed_requests;
+        let failed_share = if requests > 0.0 { failed / requests } else { 0.0 };
+        minutes.push(world.with(|world| truth(world, failed_share)));
     }
     minutes
 }
 
-fn truth(world: &World) -> Minute {
+fn truth(world: &World, failed_share: f64) -> Minute {
     let members = &world.balancers().last().unwrap().members;
     let serving = world.droplets().filter(|it| members.get(&it.id).is_some_and(|it| it.healthy));
     let demands: Vec<f64> = serving.map(|droplet| droplet.machine.demand()).collect();
@@ -204,6 +244,7 @@ fn truth(world: &World) -> Minute {
         serving: demands.len(),
         busiest: demands.iter().copied().fold(0.0, f64::max),
         total: demands.iter().sum(),
+        failed_share,
     }
 }
 
