@@ -1,11 +1,15 @@
 //! Whole days on a simulated cluster, with DigitalOcean's pace and the product's own control loop.
 //!
-//! `day` describes one and `run` lives through it. `bad` has known bad days, and `random` draws them
-//! from a seed for `checker`, which knows the simulator's truth. `rivals` compares other rules.
+//! `day` describes one and `run` lives through it. `bad` has known bad days, `full` has applications
+//! that are full before their processors are, and `false_alarms` has failures that more droplets do
+//! not end. `random` draws days from a seed for `checker`, which knows the simulator's truth.
+//! `rivals` compares other rules.
 
 mod bad;
 mod checker;
 mod day;
+mod false_alarms;
+mod full;
 mod random;
 mod rivals;
 mod run;

@@ -1,0 +1,98 @@
+//! Days on which visitors suffer although the processors have room. The cluster has the settings of
+//! `init` and at most ten droplets.
+
+use super::day::{Day, Kind, Rule, Trouble, Workers};
+use super::run::outcomes;
+
+fn day(droplets: u32, cpu_percent: f64, minutes: u32) -> Day {
+    Day { max: 10, ..Day::new(droplets, cpu_percent, minutes) }
+}
+
+/// Three droplets whose workers are 90% busy. Their CPU usage would allow a removal, so `min` keeps
+/// them until the traffic rises.
+fn nearly_full(workers: Workers, minutes: u32) -> Day {
+    let day = Day { min: 3, ..day(3, workers.full_at * 90.0 + 2.0, minutes) };
+    day.with(Trouble::always(Kind::Workers(workers)))
+}
+
+#[track_caller]
+fn assert_fails_at_most(minutes: usize, day: &Day) {
+    for (driver, outcome) in outcomes(day) {
+        let failing = outcome.failing_minutes();
+        assert!(failing > 0, "this day has no trouble\n{outcome}");
+        assert!(failing <= minutes, "{driver:?}: requests fail for {failing} minutes\n{outcome}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn tripled_traffic_is_answered_although_droplets_fail_the_check_and_rest() {
+    for (droplets, cpu_percent) in [(2, 70.0), (3, 60.0), (3, 75.0)] {
+        let calm = day(droplets, cpu_percent, 70).with(Trouble::always(Kind::QueuedCheck));
+        let added = calm.rate * 2.0;
+        assert_fails_at_most(22, &calm.with_step(10, added));
+    }
+}
+
+/// With three droplets, 30% of the requests fail, and with four, 5%.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn busy_workers_get_droplets_until_responses_are_fast() {
+    let day = nearly_full(Workers::full_at(0.3), 130).with_step(10, 46.0);
+    assert_fails_at_most(12, &Day { rule: Rule::ForecastAndResponseTime, ..day });
+}
+
+#[test]
+fn busy_workers_get_droplets_if_the_check_waits_in_their_queue() {
+    let day = nearly_full(Workers::full_at(0.3), 70).with(Trouble::always(Kind::QueuedCheck));
+    assert_fails_at_most(12, &day.with_step(10, 46.0));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_removal_that_fills_the_only_thread_is_taken_back_for_the_day() {
+    for (driver, outcome) in outcomes(&Day { max: 10, ..Day::with_one_thread() }) {
+        let failing = outcome.failing_minutes();
+        assert!(failing <= 30, "{driver:?}: requests fail for {failing} minutes\n{outcome}");
+        let hours = outcome.droplet_hours;
+        assert!(hours <= 140.0, "{driver:?}: {hours:.0} droplet-hours\n{outcome}");
+    }
+}
+
+#[test]
+fn a_deploy_that_halves_the_workers_gets_more_droplets() {
+    let day = day(3, 70.0, 100)
+        .with(Trouble::always(Kind::Workers(Workers { count: 16, ..Workers::full_at(1.0) })))
+        .with(Trouble::since(Kind::Workers(Workers::full_at(0.5)), 10));
+    assert_fails_at_most(25, &day);
+}
+
+/// Visitors want 70% more, but the requests only rise by a fifth.
+#[test]
+fn visitors_who_give_up_get_more_droplets() {
+    let day = nearly_full(Workers::full_at(0.5), 100).with(Trouble::always(Kind::GiveUp(20)));
+    assert_fails_at_most(25, &day.with_step(10, 95.0));
+}
+
+/// Nobody clicks on, so the requests fall to 40%.
+#[test]
+fn a_stall_that_lowers_the_requests_keeps_the_droplets() {
+    let day = day(6, 70.0, 55)
+        .with(Trouble::between(Kind::FailingDatabase(0.4), 4, 40))
+        .with(Trouble::always(Kind::GiveUp(6)));
+    for (driver, outcome) in outcomes(&day) {
+        assert!(outcome.counts().iter().all(|count| *count >= 6), "{driver:?}\n{outcome}");
+        assert!(outcome.minutes[41..].iter().all(|it| !it.is_failing()), "{driver:?}\n{outcome}");
+    }
+}
+
+#[test]
+fn a_trial_clone_that_has_served_outlasts_a_failed_check() {
+    let day = Day { max: 2, ..day(1, 30.0, 70) }
+        .with(Trouble::since(Kind::Crash, 2).on("web-base"))
+        .with(Trouble::between(Kind::Crash, 54, 56).on("web001"));
+    for (driver, outcome) in outcomes(&day) {
+        assert_eq!(outcome.counts(), [1, 2], "{driver:?}\n{outcome}");
+        assert!(outcome.minutes[57..].iter().all(|it| it.serving == 1), "{driver:?}\n{outcome}");
+    }
+}
