@@ -1,9 +1,12 @@
 //! Judges a day by the simulator's truth.
 
+use std::ops::Range;
+
 use dropscale::findings::Level;
 
-use super::day::{Day, Kind, MAX_DROPLETS, Rule};
-use super::run::{Outcome, Scaling, Statement};
+use super::day::{Day, Kind, Rule};
+use super::overload;
+use super::run::{Minute, Outcome, Scaling, Statement};
 
 const REST_MINUTES: u32 = 60;
 /// The rule keeps a reserve for an hour after any jump, in case it is an hourly job. The patience
@@ -15,25 +18,46 @@ const RECOVERY_MINUTES: u32 = 120;
 /// The requests vary a little, so a droplet that is planned for 90% can be this busy for a moment.
 const OVERLOAD: f64 = 0.95;
 
+/// Overload that starts within this time after a removal is blamed on the removal.
+const BLAME_MINUTES: u32 = 6;
+
+/// Droplets that have shown a limit of workers may be planned for as little as this share of it.
+const SHARE_OF_LIMIT: f64 = 0.7;
+
 type IsKind = fn(Kind) -> bool;
 
 pub fn check(day: &Day, outcome: &Outcome) -> Vec<String> {
     let mut faults = Vec::new();
     for scaling in &outcome.scalings {
-        faults.extend(check_rest(day, scaling));
+        faults.extend(check_rest(day, outcome, scaling));
         faults.extend(check_removal(day, outcome, scaling));
     }
     faults.extend(check_growth(day, outcome));
+    faults.extend(check_lasting_overload(day, outcome));
+    faults.extend(check_repetition(day, outcome));
     faults.extend(check_recovery(day, outcome));
     faults.extend(outcome.statements.iter().filter_map(|statement| check_cause(day, statement)));
     faults
 }
 
+/// Returns true if requests fail in a minute, and more droplets would end that.
+fn is_overloaded(day: &Day, outcome: &Outcome, minute: u32) -> bool {
+    let is_failing = outcome.minutes.get(minute as usize).is_some_and(Minute::is_failing);
+    is_failing && !day.has(Kind::is_beyond_scaling, minute, minute + 1)
+}
+
+/// Returns true if an application with a limit of workers is overloaded in a minute. No metric
+/// shows that limit beforehand.
+fn shows_limit(day: &Day, outcome: &Outcome, minute: u32) -> bool {
+    day.full_at(minute).is_some() && is_overloaded(day, outcome, minute)
+}
+
 /// After an hour without a change in traffic or trouble, only trials change the count, once the
-/// reserve has ended.
-fn check_rest(day: &Day, scaling: &Scaling) -> Option<String> {
+/// reserve has ended. Finding the limit of the workers counts as a change.
+fn check_rest(day: &Day, outcome: &Outcome, scaling: &Scaling) -> Option<String> {
     let Scaling { minute, from, to, .. } = *scaling;
-    let calm_minutes = minute - day.last_change(minute);
+    let last_at_limit = (0..=minute).rfind(|earlier| shows_limit(day, outcome, *earlier));
+    let calm_minutes = minute - day.last_change(minute).max(last_at_limit.unwrap_or(0));
     let limit = if to > from { REST_MINUTES } else { RESERVE_MINUTES };
     (calm_minutes > limit && !scaling.is_trial())
         .then(|| format!("no rest: {from} → {to} after {calm_minutes} calm minutes"))
@@ -50,6 +74,11 @@ fn check_removal(day: &Day, outcome: &Outcome, scaling: &Scaling) -> Option<Stri
         return None;
     }
 
+    // One removal may find the limit of the workers. `check_repetition` allows no second one.
+    if (start..=end).any(|minute| shows_limit(day, outcome, minute)) {
+        return None;
+    }
+
     // The lower of two minutes leaves chance out.
     let after = outcome.minutes.get(end as usize - 1..=end as usize)?;
     let busiest = after.iter().map(|minute| minute.busiest).fold(f64::MAX, f64::min);
@@ -59,20 +88,63 @@ fn check_removal(day: &Day, outcome: &Outcome, scaling: &Scaling) -> Option<Stri
 
 /// Below the maximum, growth that droplets can serve is answered within ten minutes.
 fn check_growth(day: &Day, outcome: &Outcome) -> Option<String> {
-    let hides_growth = |kind| {
-        matches!(kind, Kind::Sticky | Kind::Crash | Kind::FailingDatabase(_) | Kind::SlowDatabase)
-    };
     for (start, period) in (0..).zip(outcome.minutes.windows(ANSWER_MINUTES as usize + 1)) {
         let end = start + ANSWER_MINUTES;
         let is_short = period.iter().all(|minute| {
-            minute.total > OVERLOAD * minute.serving as f64 && minute.droplets < MAX_DROPLETS
+            minute.total > OVERLOAD * minute.serving as f64 && minute.droplets < day.max
         });
         let is_answered = period.windows(2).any(|pair| pair[1].serving > pair[0].serving);
-        if is_short && !is_answered && !day.has(hides_growth, start, end) {
+        if is_short && !is_answered && !day.has(Kind::is_beyond_scaling, start, end) {
             return Some(format!("no answer: overloaded from {start}m to {end}m"));
         }
     }
     None
+}
+
+/// Below the maximum, overload that more droplets would end is over within 25 minutes.
+fn check_lasting_overload(day: &Day, outcome: &Outcome) -> Option<String> {
+    let is_avoidable = |minute: u32| {
+        is_overloaded(day, outcome, minute) && outcome.minutes[minute as usize].droplets < day.max
+    };
+    let overloaded: Vec<bool> = (0..day.minutes).map(is_avoidable).collect();
+    let period = overload::find_lasting(&overloaded)?;
+    Some(format!("lasting overload: requests fail from {}m to {}m", period.start, period.end))
+}
+
+/// No removal causes the same trouble twice. Another limit of workers is another trouble.
+fn check_repetition(day: &Day, outcome: &Outcome) -> Option<String> {
+    let mut earlier: Vec<Range<u32>> = Vec::new();
+    for scaling in &outcome.scalings {
+        let Some(onset) = overload_caused_by(day, outcome, scaling) else {
+            continue;
+        };
+        let minute = scaling.minute;
+        // Of several removals in a row, each can be followed by the same overload.
+        let first = earlier
+            .iter()
+            .find(|first| first.end < minute && day.full_at(first.start) == day.full_at(minute));
+        if let Some(first) = first {
+            let first = first.start;
+            return Some(format!("twice: the removals at {first}m and {minute}m cause overload"));
+        }
+        earlier.push(minute..onset);
+    }
+    None
+}
+
+/// Returns the minute in which an overload starts that only this removal explains.
+fn overload_caused_by(day: &Day, outcome: &Outcome, scaling: &Scaling) -> Option<u32> {
+    let start = scaling.minute;
+    let was_fine = (start.saturating_sub(2)..start).all(|it| !is_overloaded(day, outcome, it));
+    if scaling.to >= scaling.from || !was_fine {
+        return None;
+    }
+    let onset = (start..=start + BLAME_MINUTES).find(|it| is_overloaded(day, outcome, *it))?;
+
+    // A sample takes a few minutes to show a change. The start of the day is none.
+    let last_change = day.last_change(onset + 1);
+    let is_steady = last_change == 0 || last_change + 4 < start;
+    is_steady.then_some(onset)
 }
 
 /// Two hours after a recovery, the count is one at which a calm day could rest.
@@ -80,8 +152,8 @@ fn check_recovery(day: &Day, outcome: &Outcome) -> Option<String> {
     let minute = day.last_change(day.minutes) + RECOVERY_MINUTES;
     let is_lasting = |kind| matches!(kind, Kind::Job(_) | Kind::Slow(_));
     let truth = outcome.minutes.get(minute as usize)?;
-    let planned_share = match day.rule {
-        Rule::Forecast => 0.8,
+    let planned_share: f64 = match day.rule {
+        Rule::Forecast | Rule::ForecastAndResponseTime => 0.8,
         Rule::Cpu | Rule::Load | Rule::ResponseTime => 0.6,
         // Thresholds rest anywhere between their limits.
         Rule::Memory | Rule::DefaultThresholds => return None,
@@ -91,10 +163,11 @@ fn check_recovery(day: &Day, outcome: &Outcome) -> Option<String> {
     let extra = if day.has(is_lasting, minute, minute) { 2.0 } else { 0.0 };
     let noise =
         if day.has(|kind| matches!(kind, Kind::Noise(_)), minute, minute) { 0.25 } else { 0.15 };
-    let most = (truth.total * (1.0 + noise) / planned_share).ceil() + extra;
-    let fewest = (truth.total / planned_share / 1.1).min(MAX_DROPLETS as f64);
+    let safe_share = day.full_at(minute).map_or(1.0, |limit| limit * SHARE_OF_LIMIT);
+    let most = (truth.total * (1.0 + noise) / planned_share.min(safe_share)).ceil() + extra;
+    let fewest = (truth.total / planned_share / 1.1).min(day.max as f64);
     let count = truth.droplets as f64;
-    let can_spare_one = truth.busiest * count / (count - 1.0) < 0.85;
+    let can_spare_one = truth.busiest * count / (count - 1.0) < safe_share.min(0.85);
     ((count > most && can_spare_one) || count < fewest).then(|| {
         format!("not calm: {count} droplets for the work of {:.2} at {minute}m", truth.total)
     })

@@ -10,6 +10,7 @@ mod checker;
 mod day;
 mod false_alarms;
 mod full;
+mod overload;
 mod random;
 mod rivals;
 mod run;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use fastrand::Rng;
 
 use super::checker::check;
-use super::day::{Day, Driver, Kind, Rule, Trouble};
+use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::run::run;
 use crate::sample::sample;
 use crate::seeds::{chosen_seeds, try_seeds};
@@ -53,6 +53,11 @@ fn draw(seed: u64) -> Day {
         let add = day.rate * between(rng, -0.6..0.7);
         day = day.with_step(rng.u32(5..until), add);
     }
+
+    // These are drawn last, so that they leave the rest of each seed as it is.
+    if rng.bool() {
+        day = with_application(day, rng);
+    }
     day.minutes = day.last_change(u32::MAX) + CALM_MINUTES;
     day
 }
@@ -77,6 +82,44 @@ fn draw_incident(rng: &mut Rng, from: u32, until: u32) -> Option<Trouble> {
         4 => Some(during(Kind::Sticky)),
         5 => Some(during(Kind::Crash)),
         _ => None,
+    }
+}
+
+/// Gives a day an application that does more than use its processors, and clients that react.
+fn with_application(mut day: Day, rng: &mut Rng) -> Day {
+    let workers = Workers::draw(rng);
+    // Thresholds add no droplets for failing requests, so they promise nothing about a limit.
+    let has_limit = rng.u8(0..4) > 0 && day.rule != Rule::DefaultThresholds;
+    if has_limit {
+        // The workers start as busy as the processors would have been.
+        day.rate *= workers.full_at;
+        for step in &mut day.steps {
+            step.add *= workers.full_at;
+        }
+        day.troubles.push(Trouble::always(Kind::Workers(workers)));
+    }
+    if rng.u8(0..3) == 0 {
+        day.troubles.push(Trouble::always(Kind::QueuedCheck));
+    }
+    match rng.u8(0..4) {
+        0 => day.troubles.push(Trouble::always(Kind::Retries(rng.u16(1..=3)))),
+        1 => day.troubles.push(Trouble::always(Kind::GiveUp(rng.u16(3..=20)))),
+        _ => {}
+    }
+
+    let from = rng.u32(10..100);
+    let rate = day.rate;
+    match rng.u8(0..4) {
+        0 => day.with_ramp(from, rng.u32(0..10), rate * between(rng, 0.5..2.0)),
+        1 if has_limit => {
+            let halved = Workers { full_at: workers.full_at / 2.0, ..workers };
+            day.with(Trouble::since(Kind::Workers(halved), from))
+        }
+        2 => {
+            let bots = Kind::Bots(rate * between(rng, 0.1..10.0));
+            day.with(Trouble::between(bots, from, from + rng.u32(10..60)))
+        }
+        _ => day,
     }
 }
 
