@@ -7,10 +7,10 @@
 
 mod bad;
 mod checker;
-mod day;
+pub mod day;
 mod false_alarms;
 mod full;
-mod overload;
+pub mod overload;
 mod random;
 mod rivals;
-mod run;
+pub mod run;

@@ -1,10 +1,13 @@
 //! Judges a shift by the simulator's truth. Traffic can overload any cluster. It is our fault if we
-//! take out a droplet that the known load needs.
+//! take out a droplet that the known load needs, or if our work keeps autoscaling from ending an
+//! overload.
 
 use dropscale::worker::ReleaseError;
 
 use super::run::{Attempt, Outcome, TICK_S, Tick};
 use super::shift::{Shift, Task};
+use crate::days::overload;
+use crate::days::run::FAILING_SHARE;
 
 const STEP_S: u64 = 120;
 
@@ -35,6 +38,7 @@ pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
         faults.extend(checker.check_result(attempt));
         faults.extend(checker.check_room(attempt));
     }
+    faults.extend(checker.check_lasting_overload());
     faults
 }
 
@@ -68,10 +72,12 @@ impl Checker<'_> {
     }
 
     fn check_departure(&self, before: &Tick, after: &Tick) -> Option<String> {
-        if after.serving.len() >= before.serving.len() || self.is_detach(before, after) {
+        // A droplet that fails its check under load has not been taken out, and will return.
+        let failed = after.resting.intersection(&before.serving).count();
+        if after.serving.len() + failed >= before.serving.len() || self.is_detach(before, after) {
             return None;
         }
-        let remaining = after.serving.len();
+        let remaining = after.serving.len() + after.resting.len();
         let share = self.known_demand(after.second).min(before.demand) / remaining as f64;
 
         let mut limit = OVERLOADED_SHARE;
@@ -140,6 +146,29 @@ impl Checker<'_> {
         let ticks = self.between(from_second, attempt.until_second);
         let removal = ticks.windows(2).find(|pair| pair[1].droplets < pair[0].droplets)?;
         Some(format!("in minute {}, a droplet is removed during a series", removal[1].second / 60))
+    }
+
+    /// Checks that the service ends an overload within 25 minutes, unless it is at the maximum.
+    fn check_lasting_overload(&self) -> Option<String> {
+        if !self.shift.has_service {
+            return None;
+        }
+        let minutes = self.outcome.ticks.last()?.second / 60;
+        let overloaded: Vec<bool> =
+            (0..minutes).map(|it| self.is_avoidably_overloaded(it)).collect();
+        let period = overload::find_lasting(&overloaded)?;
+        Some(format!("an overload lasts from minute {} to {}", period.start, period.end))
+    }
+
+    fn is_avoidably_overloaded(&self, minute: u64) -> bool {
+        let ticks = self.between(minute * 60, (minute + 1) * 60);
+        let [first, .., last] = ticks else {
+            return false;
+        };
+        let failed = last.failed_requests - first.failed_requests;
+        failed > (last.requests - first.requests) * FAILING_SHARE
+            && ticks.iter().any(|tick| tick.is_overloaded)
+            && last.droplets < self.shift.max
     }
 
     fn between(&self, from_second: u64, until_second: u64) -> &[Tick] {

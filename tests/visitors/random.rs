@@ -1,4 +1,4 @@
-//! Random shifts. Every second seed has late reads.
+//! Random shifts. Every second seed has late reads, and every fifth a limit of workers.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use fastrand::Rng;
 use super::checker::check;
 use super::run::run;
 use super::shift::{Ramp, Shift, Surge, Task};
+use crate::days::day::{Kind, Workers};
 use crate::sample::sample;
 use crate::seeds::{chosen_seeds, try_seeds};
 
@@ -64,7 +65,31 @@ fn draw(seed: u64) -> Shift {
     if rng.bool() && shift.tasks[0] == Task::Replace {
         shift.tasks[0] = Task::ReplaceTwice(rng.u64(0..120));
     }
+    if seed % 5 == 1 {
+        limit_workers(&mut shift, rng);
+    }
     shift
+}
+
+/// Makes the application full before its processors are, which only the service can answer.
+fn limit_workers(shift: &mut Shift, rng: &mut Rng) {
+    let workers = Workers::draw(rng);
+    shift.has_service = true;
+    shift.troubles.push(Kind::Workers(workers).settings());
+    match rng.u8(0..4) {
+        0 => shift.troubles.push(Kind::QueuedCheck.settings()),
+        1 => shift.troubles.push(Kind::Retries(rng.u16(1..=3)).settings()),
+        _ => {}
+    }
+
+    // The workers start as busy as the processors would have been, but a surge overloads them.
+    shift.cpu_percent *= workers.full_at;
+    for ramp in &mut shift.ramps {
+        ramp.add *= workers.full_at;
+    }
+    if let Some(surge) = &mut shift.surge {
+        surge.cpu_percent *= workers.full_at * 1.5;
+    }
 }
 
 /// Returns the faults of a seed, and what happened.

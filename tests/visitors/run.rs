@@ -35,12 +35,17 @@ pub struct Tick {
     pub second: u64,
     pub droplets: usize,
     pub serving: BTreeSet<u64>,
+    /// The droplets that do not serve because overload makes them fail their check.
+    pub resting: BTreeSet<u64>,
     /// How many of them are new in a release.
     pub successors: usize,
     /// How many droplets the requests would keep fully busy.
     pub demand: f64,
-    /// The sum since the start.
+    /// The sums since the start.
+    pub requests: f64,
     pub failed_requests: f64,
+    /// Whether a droplet drops requests that it has no room for, or fails its check for that.
+    pub is_overloaded: bool,
     pub is_rolled_back: bool,
     pub is_base_out: bool,
 }
@@ -311,12 +316,20 @@ fn truth(world: &World, second: u64) -> Tick {
         second,
         droplets: world.droplets().count(),
         serving: serving.iter().map(|droplet| droplet.id).collect(),
+        resting: world
+            .droplets()
+            .filter(|it| members.get(&it.id).is_some_and(|member| !member.healthy))
+            .filter(|droplet| droplet.machine.is_overloaded())
+            .map(|droplet| droplet.id)
+            .collect(),
         successors: serving
             .iter()
             .filter(|droplet| droplet.tags.iter().any(|tag| parse_replaces(tag).is_some()))
             .count(),
         demand: serving.iter().map(|droplet| droplet.machine.demand()).sum(),
+        requests: world.totals().requests,
         failed_requests: world.totals().failed_requests,
+        is_overloaded: world.droplets().any(|droplet| droplet.machine.is_overloaded()),
         is_base_out: !world
             .droplets()
             .any(|it| it.name == "web-base" && members.contains_key(&it.id)),
