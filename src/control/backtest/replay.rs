@@ -18,7 +18,8 @@ use crate::model::cluster::{
     Role, Sample, Scope, Series,
 };
 use crate::model::policy::{
-    ForecastMode, Past, Policy, ScalingAction, ScalingMode, Thresholds, decide_after, diagnose,
+    FORECAST_RANGE, ForecastMode, Past, Policy, ScalingAction, ScalingMode, Thresholds,
+    decide_after, diagnose,
 };
 
 /// The time from the request for a droplet until it serves. Several start at the same time.
@@ -43,6 +44,10 @@ pub const METRICS: [Metric; 3] = [Metric::Cpu, Metric::Load, Metric::Requests];
 /// Each replay starts with this much constant traffic, so that the number of droplets at the start
 /// fits the policy.
 const WARM_UP_TICKS: usize = 240;
+
+/// How much of the past is kept beyond `scale_down_after` for the load, and beyond the forecast's
+/// range for the requests. A running service keeps less of both.
+const KEPT_MARGIN: Duration = Duration::from_secs(3 * 3600);
 
 const TICKS_PER_STEP: usize = 4;
 
@@ -238,6 +243,24 @@ impl<'a> Replay<'a> {
         while self.delayed.front().is_some_and(|sample| sample.at + METRICS_DELAY <= now) {
             self.observation.history.extend(self.delayed.pop_front());
             self.record_readings();
+            self.forget_old_samples();
+        }
+    }
+
+    /// The policy may read the whole observation for each decision, because a real one only has the
+    /// recent past. If it grew, a replay of twice as many days would take four times as long.
+    fn forget_old_samples(&mut self) {
+        // Some rules count samples, and so reach back across a gap in the traffic.
+        let kept_time = self.policy.stabilization_down.saturating_add(KEPT_MARGIN);
+        let kept_steps = kept_time.as_secs() / METRICS_STEP.as_secs();
+        let kept_samples = usize::try_from(kept_steps).unwrap_or(usize::MAX);
+        let history = &mut self.observation.history;
+        history.drain(..history.len().saturating_sub(kept_samples));
+
+        if let Some(newest) = self.observation.requests.last()
+            && let Ok(oldest_at) = newest.at.checked_sub(FORECAST_RANGE + KEPT_MARGIN)
+        {
+            Arc::make_mut(&mut self.observation.requests).forget_before(oldest_at);
         }
     }
 
@@ -421,5 +444,38 @@ impl ReplayStep {
         let mean = |sum: f64| sum / self.ticks as f64;
         let means = [self.cpu, self.load, self.requests].map(mean);
         (self.known == self.ticks).then(|| load_sample(at, mean(self.serving), means))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::cluster::Timing;
+
+    const TICKS_PER_DAY: usize = 2880;
+
+    #[test]
+    fn the_past_that_each_decision_reads_stops_growing() {
+        let sample =
+            |step| Sample { at: Timestamp::from_second(step * 120).unwrap(), value: 100.0 };
+        let traffic = Traffic::new(&(0..720).map(sample).collect::<Vec<_>>()).unwrap();
+        let droplets = Droplets { capacity: 100.0, price: None };
+        let imbalance = Imbalance::default();
+        let spec = ClusterSpec::watched("", Timing::default());
+        let policy = Policy { forecast: ForecastMode::Full, ..Policy::default() };
+        let mut replay = Replay::new(&traffic, droplets, &imbalance, &spec, &policy);
+        // Decisions would only make the test slow.
+        replay.next_decision = Timestamp::MAX;
+
+        let mut samples_after = |days: usize| {
+            for _ in 0..days * TICKS_PER_DAY {
+                replay.advance(Some(100.0));
+            }
+            (replay.observation.history.len(), replay.observation.requests.samples().len())
+        };
+        let (loads, requests) = samples_after(15);
+        assert!((45..=100).contains(&loads), "{loads}");
+        assert!(requests > 14 * TICKS_PER_DAY / TICKS_PER_STEP, "{requests}");
+        assert_eq!(samples_after(1), (loads, requests));
     }
 }
