@@ -457,7 +457,7 @@ mod tests {
     #[test]
     fn the_past_that_each_decision_reads_stops_growing() {
         let sample =
-            |step| Sample { at: Timestamp::from_second(step * 120).unwrap(), value: 100.0 };
+            |step: i64| Sample { at: Timestamp::from_second(step * 120).unwrap(), value: 100.0 };
         let traffic = Traffic::new(&(0..720).map(sample).collect::<Vec<_>>()).unwrap();
         let droplets = Droplets { capacity: 100.0, price: None };
         let imbalance = Imbalance::default();
