@@ -4,8 +4,7 @@ use super::{Diagnosis, Topic};
 use crate::model::cluster::{Metric, Observation, plural};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
-
-const OVERLOADED_CPU_PERCENT: f64 = 90.0;
+use crate::model::policy::levels::OVERLOADED_PERCENT;
 
 /// `policy` has the limits that are in force now.
 pub(crate) fn check_capacity(observation: &Observation, policy: &Policy) -> Vec<Diagnosis> {
@@ -16,7 +15,7 @@ pub(crate) fn check_capacity(observation: &Observation, policy: &Policy) -> Vec<
     let mut notes = Vec::new();
 
     if let Some(cpu) = mean_cpu(observation)
-        && cpu >= OVERLOADED_CPU_PERCENT
+        && cpu >= OVERLOADED_PERCENT
     {
         notes.push(note(
             format!("the cluster is overloaded, at {cpu:.0}% CPU"),

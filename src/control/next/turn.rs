@@ -8,8 +8,9 @@ use jiff::Timestamp;
 use super::Situation;
 use crate::control::scaling::advise_addition;
 use crate::model::cluster::{DropletId, LoadSample, Metric, Observation, Role, elapsed};
+use crate::model::policy::levels::OVERLOADED_PERCENT;
 use crate::model::policy::{
-    Decision, Policy, Reason, Refusal, RemainingLoad, Rule, ScalingAction, TIGHT_CPU_PERCENT, Vote,
+    Decision, Policy, Reason, Refusal, RemainingLoad, Rule, ScalingAction, Vote,
 };
 
 /// Above their target, the remaining queue workers still cope up to this share of their processors.
@@ -224,7 +225,7 @@ fn is_waiting_for_samples(decision: &Decision) -> bool {
 }
 
 fn is_tight_now(load: RemainingLoad) -> bool {
-    load.now_percent >= TIGHT_CPU_PERCENT
+    load.now_percent >= OVERLOADED_PERCENT
 }
 
 fn newest_cpu_sample(observation: &Observation) -> Option<&LoadSample> {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::model::cluster::{Series, quantile};
+use crate::model::policy::levels::FULL_SHARE;
 
 /// Shares of a droplet's processors.
 const LEAST_EXCESS: f64 = 0.1;
-const FULL_SHARE: f64 = 0.95;
 
 /// The others' load has to vary this much to tell a slower machine from other work.
 const LEAST_RANGE: f64 = 0.1;

@@ -3,6 +3,7 @@
 
 use jiff::Timestamp;
 
+use super::levels::OVERLOADED_PERCENT;
 use super::target::hidden_load;
 use super::{Decision, Policy, Reason, Rule, ScalingAction, Vote};
 use crate::model::cluster::{LoadSample, Metric, Observation, elapsed};
@@ -12,9 +13,6 @@ const TOLERANCE: f64 = 1.06;
 
 /// Means and metrics that add one droplet at a time need up to this many samples to react.
 const SAMPLES_TO_REACT: usize = 3;
-
-/// From this CPU usage on, visitors wait.
-const OVERLOADED_CPU: f64 = 90.0;
 
 impl Decision {
     /// Returns true if the CPUs are full and ask for more droplets.
@@ -29,7 +27,7 @@ impl Decision {
             Some(need) => Some(need.expected(self).unwrap_or(need.value)),
             None => rule.value,
         };
-        rule.vote == Vote::Up && cpu.is_some_and(|cpu| cpu >= OVERLOADED_CPU)
+        rule.vote == Vote::Up && cpu.is_some_and(|cpu| cpu >= OVERLOADED_PERCENT)
     }
 
     /// Returns the time from which autoscaling could have added a droplet. `min` is a minimum that

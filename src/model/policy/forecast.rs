@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::Policy;
+use super::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
 use super::target::round_up;
 use crate::model::cluster::{
     Estimate, LoadSample, Metric, Observation, Series, elapsed, format_duration, plural,
@@ -58,15 +59,9 @@ pub(super) const MIN_OCCURRENCES: usize = 3;
 /// With fewer earlier moments, the plain target counts as well.
 const ENOUGH_MOMENTS: f64 = 24.0;
 
-/// Known moments may exceed the target by half, but are planned for at most this CPU usage.
-/// Responses get slow from about 90% on, and the rest is room for what the forecast misses.
+/// Known moments may exceed the target by half, but are planned for [`BUSY_PERCENT`] at most. The
+/// rest is room for what the forecast misses.
 const PEAK_ALLOWANCE: f64 = 1.5;
-const MAX_CPU: f64 = 80.0;
-/// From this CPU usage on, a part of the work is hidden: at 100%, half as much again is assumed. It
-/// is above `MAX_CPU`, or noise would add droplets.
-const CROWDED_CPU: f64 = 85.0;
-/// From this CPU usage on, the load balancer's requests are only a lower bound.
-const SATURATED_CPU: f64 = 93.0;
 /// A metric may be off by this share of its target.
 const NOISE: f64 = 0.05;
 /// Requests explain up to this multiple of their usual work.
@@ -132,7 +127,7 @@ impl Forecast {
 /// Returns the mean that known moments are planned for.
 pub(super) fn planned_limit(metric: Metric, target: f64) -> f64 {
     if metric == Metric::Cpu {
-        (target * PEAK_ALLOWANCE).min(MAX_CPU).max(target)
+        (target * PEAK_ALLOWANCE).min(BUSY_PERCENT).max(target)
     } else {
         target * PEAK_ALLOWANCE
     }
@@ -140,7 +135,7 @@ pub(super) fn planned_limit(metric: Metric, target: f64) -> f64 {
 
 /// Returns the CPU targets for which the forecast plans alike, because they all reach its cap.
 pub(crate) fn capped_cpu_targets() -> RangeInclusive<f64> {
-    (MAX_CPU / PEAK_ALLOWANCE).ceil()..=MAX_CPU
+    (BUSY_PERCENT / PEAK_ALLOWANCE).ceil()..=BUSY_PERCENT
 }
 
 /// Forecasts what a metric with a target will need, given the number of droplets that serve or soon
@@ -229,7 +224,7 @@ struct WorkSample {
 
 impl WorkSample {
     fn is_saturated(&self) -> bool {
-        self.metric == Metric::Cpu && self.mean.value >= SATURATED_CPU
+        self.metric == Metric::Cpu && self.mean.value >= NEARLY_FULL_PERCENT
     }
 
     /// Returns how much work a request per second was, if this sample can tell.
@@ -241,12 +236,13 @@ impl WorkSample {
         Some(self.mean.value * self.serving / planned_limit(self.metric, target) / rate)
     }
 
-    /// Returns the work that a crowded CPU hides, as a share of the measured work.
+    /// Returns the work that a crowded CPU hides, as a share of the measured work. At 100%, half as
+    /// much again is assumed. It starts above what is planned for, or noise would add droplets.
     fn hidden_share(&self) -> f64 {
         if self.metric != Metric::Cpu {
             return 0.0;
         }
-        0.5 * (self.mean.value - CROWDED_CPU).max(0.0) / (100.0 - CROWDED_CPU)
+        0.5 * (self.mean.value - CROWDED_PERCENT).max(0.0) / (100.0 - CROWDED_PERCENT)
     }
 
     fn level(&self, target: f64, per_request: f64) -> WorkLevel {

@@ -8,16 +8,12 @@ use std::fmt;
 use super::Policy;
 use super::diagnosis::HARMLESS_ERROR_SHARE;
 use super::estimate::SharedLoad;
+use super::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
 use super::target::is_saturated;
 use super::uneven::{DropletWithJob, UnevenLoad, size_factor};
 use crate::model::cluster::{DropletId, FEW_ERRORS, Member, Metric, Observation, elapsed, plural};
 
-/// From this CPU usage on, responses get slow, and a small rise makes requests fail.
-pub(crate) const TIGHT_CPU_PERCENT: f64 = 90.0;
 const FULL_CPU_PERCENT: f64 = 100.0;
-
-/// A full processor reads a little less than 100%.
-const FULL_READING_PERCENT: f64 = 98.0;
 
 /// The CPU usage behind a load balancer, before and after some droplets leave.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -84,7 +80,7 @@ impl RemainingLoad {
 
         // Full processors hide a part of the load, so droplets that came since may not be enough.
         if is_saturated(Metric::Cpu, measured.mean) {
-            let is_full = measured.mean >= FULL_READING_PERCENT;
+            let is_full = measured.mean >= NEVER_IDLE_PERCENT;
             let least = if is_full { FULL_CPU_PERCENT } else { measured.mean };
             load.after_percent = load.after_percent.max(least);
             load.shared_percent = load.shared_percent.max(least);
@@ -111,7 +107,7 @@ impl RemainingLoad {
     }
 
     pub fn is_tight(&self) -> bool {
-        self.after_percent >= TIGHT_CPU_PERCENT
+        self.after_percent >= OVERLOADED_PERCENT
     }
 
     pub fn is_overloaded(&self) -> bool {

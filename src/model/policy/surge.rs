@@ -5,18 +5,16 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
 use super::target::round_up;
 use crate::model::cluster::{LiveCpu, LiveLoad};
 
 /// The cluster's CPU usage must be above this in both periods. The ordinary rule plans well below
 /// it.
-const TRIGGER_PERCENT: f64 = 90.0;
+const TRIGGER_PERCENT: f64 = OVERLOADED_PERCENT;
 
 /// The CPU usage that the added droplets lead to.
 const GOAL_PERCENT: f64 = 75.0;
-
-/// From this CPU usage on, the work that a droplet cannot do is unknown.
-const SATURATED_PERCENT: f64 = 98.0;
 
 /// The periods in [`LiveCpu::percent`].
 const PREVIOUS: usize = 0;
@@ -53,7 +51,7 @@ impl Surge {
 
         let cpu = mean(measured, LATEST);
         let saturated =
-            measured.iter().filter(|droplet| droplet.percent[LATEST] >= SATURATED_PERCENT);
+            measured.iter().filter(|droplet| droplet.percent[LATEST] >= NEVER_IDLE_PERCENT);
         let is_saturated = saturated.count() * 2 > measured.len();
         let droplets =
             if is_saturated { serving * 2 } else { round_up(serving as f64 * cpu / GOAL_PERCENT) };

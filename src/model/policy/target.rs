@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::levels::FULL_PERCENT;
 use super::stepwise::NO_SAY;
 use super::{ForecastMode, Need, Policy, forecast, stepwise};
 use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, Scope, elapsed};
@@ -32,9 +33,6 @@ const PEAK_CHANGES: f64 = 3.0;
 
 /// Peaks may exceed the target by half. With a target of 60% CPU, they reach 90%.
 pub(super) const PEAK_ALLOWANCE: f64 = 1.5;
-
-/// From this CPU usage on, some of the load cannot be measured.
-const SATURATED_CPU: f64 = 95.0;
 
 /// The estimated load of a saturated cluster, as a multiple of the measured load.
 const HIDDEN_LOAD: f64 = 1.5;
@@ -186,7 +184,7 @@ pub(super) fn hidden_load(metric: Metric, value: f64) -> f64 {
 }
 
 pub(crate) fn is_saturated(metric: Metric, value: f64) -> bool {
-    metric == Metric::Cpu && value >= SATURATED_CPU
+    metric == Metric::Cpu && value >= FULL_PERCENT
 }
 
 /// The load of the whole cluster during one step.

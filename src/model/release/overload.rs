@@ -9,13 +9,11 @@ use super::baseline::Baseline;
 use super::pace::NOISE_PERCENT;
 use super::verdict::CHECKS;
 use crate::model::cluster::{LoadSample, Member, Metric, Responses, elapsed};
+use crate::model::policy::levels::{BUSY_PERCENT, CROWDED_PERCENT};
 use crate::model::policy::target::is_saturated;
 
-/// From this mean CPU usage on, the busiest droplet can be full, which makes responses slow.
-const CROWDED_CPU_PERCENT: f64 = 85.0;
-
 /// If new droplets are full while the old ones stay below this, the version needs more CPU.
-const ROOMY_CPU_PERCENT: f64 = 80.0;
+const ROOMY_CPU_PERCENT: f64 = BUSY_PERCENT;
 
 /// An older sample of the CPU usage says nothing about the responses.
 const STALE_CPU_STEPS: u32 = 3;
@@ -99,11 +97,11 @@ impl<'a> TrialLoad<'a> {
     /// while the old droplets are known to cope.
     pub fn points_to_version(&self, sample: &Responses) -> bool {
         let Some(old_percent) = self.old_usage_around(sample.at) else { return false };
-        if self.full_new_droplets.is_some() && old_percent < CROWDED_CPU_PERCENT {
+        if self.full_new_droplets.is_some() && old_percent < CROWDED_PERCENT {
             return true;
         }
 
-        let was_calm = self.rollout.usage_at_start().is_some_and(|it| it < CROWDED_CPU_PERCENT);
+        let was_calm = self.rollout.usage_at_start().is_some_and(|it| it < CROWDED_PERCENT);
         let have_old_coped =
             !is_full(old_percent) || (was_calm && self.baseline.is_as_fast(sample));
         have_old_coped && self.baseline.errors_match_share(sample)
@@ -137,7 +135,7 @@ impl<'a> TrialLoad<'a> {
     fn lacks_room(&self, percent: f64) -> bool {
         let is_as_before =
             self.rollout.usage_at_start().is_some_and(|before| percent <= before + NOISE_PERCENT);
-        is_full(percent) || (percent >= CROWDED_CPU_PERCENT && !is_as_before)
+        is_full(percent) || (percent >= CROWDED_PERCENT && !is_as_before)
     }
 
     /// Returns the highest CPU usage of the old droplets in a step and its neighbours. The mean of

@@ -18,7 +18,8 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, LoadSample, Member, Metric, Nonce, Observation, elapsed,
     format_time_left,
 };
-use crate::model::policy::{Policy, RemainingLoad, TIGHT_CPU_PERCENT, usage_of_smallest};
+use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::policy::{Policy, RemainingLoad, usage_of_smallest};
 
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
@@ -164,7 +165,7 @@ impl Rollout<'_> {
         };
 
         let was_busy = self.is_marked_busy()
-            || self.usage_at_start().is_some_and(|percent| percent >= TIGHT_CPU_PERCENT);
+            || self.usage_at_start().is_some_and(|percent| percent >= OVERLOADED_PERCENT);
         let time_left = self.time_left_to_wait();
         if !was_busy && !time_left.is_zero() {
             let held = HeldStep::Departure { droplets: leaving.to_vec(), load };
@@ -221,7 +222,7 @@ impl Rollout<'_> {
     fn shortage_without(&self, leaving: &[DropletId]) -> Option<RemainingLoad> {
         let load = RemainingLoad::without(leaving, self.observation, self.policy)?;
         let is_as_before = self.usage_at_start().is_some_and(|percent| {
-            percent < TIGHT_CPU_PERCENT && load.shared_percent <= percent + NOISE_PERCENT
+            percent < OVERLOADED_PERCENT && load.shared_percent <= percent + NOISE_PERCENT
         });
         (load.is_tight() && !is_as_before).then_some(load)
     }
@@ -236,7 +237,7 @@ impl Rollout<'_> {
         let serving: Vec<&Member> = self.observation.serving().collect();
         let share = sample.serving / serving.len().max(1) as f64;
         cpu(sample)
-            .is_some_and(|mean| usage_of_smallest(mean * share, &serving) >= TIGHT_CPU_PERCENT)
+            .is_some_and(|mean| usage_of_smallest(mean * share, &serving) >= OVERLOADED_PERCENT)
     }
 
     pub(super) fn usage_at_start(&self) -> Option<f64> {

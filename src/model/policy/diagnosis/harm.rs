@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{CROWDED_SHARE, Evidence, mean, processor_share};
+use super::{Evidence, mean, processor_share};
 use crate::model::cluster::{
     FEW_ERRORS, LoadSample, Metric, RecordedReason, Responses, elapsed, last, quantile,
 };
+use crate::model::policy::levels::{BUSY_SHARE, CROWDED_SHARE};
 use crate::model::policy::stepwise;
 use crate::model::policy::target::round_up;
 
@@ -31,9 +32,6 @@ pub(crate) const HARMLESS_ERROR_SHARE: f64 = 0.01;
 /// Droplets are idle below this share of their processors, or this share of their work before.
 const IDLE_SHARE: f64 = 0.3;
 const FALLEN_WORK: f64 = 0.75;
-
-/// From this share of its processors on, a droplet's responses get slow by themselves.
-const QUEUEING_SHARE: f64 = 0.8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HarmKind {
@@ -217,7 +215,7 @@ fn has_crowded_droplet(evidence: Evidence<'_>) -> bool {
     let serving = evidence.observation.serving();
     let all_series = serving.filter_map(|member| evidence.past.series(member.droplet.id, metric));
     let mut samples = all_series.flat_map(|series| last(series.samples(), 3));
-    samples.any(|sample| processor_share(metric, sample.value) >= QUEUEING_SHARE)
+    samples.any(|sample| processor_share(metric, sample.value) >= BUSY_SHARE)
 }
 
 /// The cluster right before the harm.

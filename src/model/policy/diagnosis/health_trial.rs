@@ -6,9 +6,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::retry::{FIRST_WAIT, TrialStep};
-use super::{CROWDED_SHARE, Evidence, processor_share};
+use super::{Evidence, processor_share};
 use crate::model::cluster::{Health, MassFailure, Member, Metric, Role, elapsed, last, quantile};
 use crate::model::policy::evaluate::fresh_reading;
+use crate::model::policy::levels::CROWDED_SHARE;
 use crate::model::policy::{Reason, Refusal, Rule, Vote};
 
 /// Below this share of the processors, a clone that fails as well shows that more would not help.

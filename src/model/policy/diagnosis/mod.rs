@@ -192,9 +192,6 @@ fn processor_share(metric: Metric, value: f64) -> f64 {
     if metric == Metric::Cpu { value / 100.0 } else { value }
 }
 
-/// From this share of its processors on, a droplet may be overloaded.
-const CROWDED_SHARE: f64 = 0.85;
-
 fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len().max(1) as f64
 }

@@ -8,10 +8,11 @@ use jiff::Timestamp;
 
 use super::harm::are_visitors_fine;
 use super::steady::{STEADY_SAMPLES, Steady};
-use super::{CROWDED_SHARE, Evidence, mean, processor_share};
+use super::{Evidence, mean, processor_share};
 use crate::model::cluster::{
     DropletId, Health, LoadSample, Member, Metric, RecordedReason, Role, elapsed, last, quantile,
 };
+use crate::model::policy::levels::{CROWDED_SHARE, FULL_SHARE, OVERLOADED_SHARE};
 
 /// A younger droplet may still be warming up, or waiting for connections.
 const SETTLING_TIME: Duration = Duration::from_secs(8 * 60);
@@ -30,15 +31,13 @@ const NO_WORK_SHARE: f64 = 0.05;
 const IDLE_SHARE: f64 = 0.15;
 const LITTLE_WORK_SHARE: f64 = 0.3;
 const BUSY_BASE_SHARE: f64 = 0.7;
-const FULL_SHARE: f64 = 0.95;
 const LEAST_EXCESS: f64 = 0.03;
 const HIDDEN_EXCESS: f64 = 0.1;
 const NOTABLE_EXCESS: f64 = 0.15;
 
-/// The busiest droplet gets clones from the first share on, until it is expected at the second. No
-/// removal takes it past the third. They differ so that the count comes to rest.
-const OVERLOADED_SHARE: f64 = 0.9;
-const RELIEVED_SHARE: f64 = 0.85;
+/// An overloaded droplet gets clones until it is expected at the first share. No removal takes it
+/// past the second. They are below the overload so that the count comes to rest.
+const RELIEVED_SHARE: f64 = CROWDED_SHARE;
 const SHARE_AFTER_REMOVAL: f64 = 0.87;
 
 /// A machine is assumed to be at most this many times slower. The rest is other work.

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{CROWDED_SHARE, Evidence, is_of_processors, mean, processor_share};
+use super::{Evidence, is_of_processors, mean, processor_share};
 use crate::model::cluster::{LoadSample, Metric, Observation, Projection, last};
 use crate::model::policy::forecast::TOLERANCE;
+use crate::model::policy::levels::CROWDED_SHARE;
 use crate::model::policy::target::round_up;
 use crate::model::policy::{Need, Rule, stepwise};
 use crate::util::sort::Sort;

@@ -1,0 +1,26 @@
+//! How busy a droplet's processors are, in percent. Every rule takes its levels from here, so that
+//! one word means one number. They are in ascending order.
+
+/// The most that the forecast plans for. From here on, requests start to wait for each other.
+pub(crate) const BUSY_PERCENT: f64 = 80.0;
+
+/// From this mean on, the busiest droplet can be full for moments, which hides some of the work.
+pub(crate) const CROWDED_PERCENT: f64 = 85.0;
+
+/// Responses get slow, and a small rise makes requests fail.
+pub(crate) const OVERLOADED_PERCENT: f64 = 90.0;
+
+/// The usage no longer grows with the requests, so it cannot tell the work of one request.
+pub(crate) const NEARLY_FULL_PERCENT: f64 = 93.0;
+
+/// A mean over minutes that hides an unknown amount of waiting work.
+pub(crate) const FULL_PERCENT: f64 = 95.0;
+
+/// What a processor reads that is never idle. It is a little less than 100%.
+pub(crate) const NEVER_IDLE_PERCENT: f64 = 98.0;
+
+/// The same levels as shares of the processors, which a load average can be compared with, too.
+pub(crate) const BUSY_SHARE: f64 = BUSY_PERCENT / 100.0;
+pub(crate) const CROWDED_SHARE: f64 = CROWDED_PERCENT / 100.0;
+pub(crate) const OVERLOADED_SHARE: f64 = OVERLOADED_PERCENT / 100.0;
+pub(crate) const FULL_SHARE: f64 = FULL_PERCENT / 100.0;
