@@ -90,7 +90,7 @@ impl World {
             id,
             series,
             self.visible_range(start, end),
-            &self.generate_past_balancer_samples(id, start, end),
+            &self.generate_past_balancer_samples(id, series, start, end),
         )
     }
 
@@ -193,6 +193,7 @@ impl World {
     fn generate_past_balancer_samples(
         &self,
         id: &str,
+        series: LoadBalancerSeries,
         start_s: i64,
         end_s: i64,
     ) -> Vec<(i64, BalancerSample)> {
@@ -207,8 +208,11 @@ impl World {
         let times = self.past_sample_times(start_s, end_s);
         let Some(first) = times.first() else { return Vec::new() };
 
-        let mut machines: Vec<Machine> =
-            self.initial_members().map(|droplet| self.steady_state_machine(droplet)).collect();
+        // Running the machines takes most of the time, and only their responses need that.
+        let mut machines: Vec<Machine> = Vec::new();
+        if matches!(series, LoadBalancerSeries::Responses | LoadBalancerSeries::ResponseTimeP95) {
+            machines.extend(self.initial_members().map(|it| self.steady_state_machine(it)));
+        }
         let is_member = true;
         let mut advanced_to_s = first - FINE_STEPPED_S;
         let mut samples = Vec::with_capacity(times.len());
