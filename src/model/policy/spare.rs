@@ -85,6 +85,10 @@ impl RemainingLoad {
             load.after_percent = load.after_percent.max(least);
             load.shared_percent = load.shared_percent.max(least);
         }
+        if were_as_many_just_full(staying.len(), observation) {
+            load.after_percent = load.after_percent.max(FULL_CPU_PERCENT);
+            load.shared_percent = load.shared_percent.max(FULL_CPU_PERCENT);
+        }
         Some(load)
     }
 
@@ -149,6 +153,20 @@ impl fmt::Display for RemainingLoad {
             write!(f, "CPU is {now} now, and would be {after} on {droplets}")
         }
     }
+}
+
+/// Returns true if droplets joined during the newest sample, and at least this many were full before.
+/// That sample mixes both times, so it understates the work.
+fn were_as_many_just_full(droplets: usize, observation: &Observation) -> bool {
+    let newest_first = observation.history.iter().rev();
+    let mut usages = newest_first.filter_map(|it| Some((it.serving, it.values.get(&Metric::Cpu)?)));
+    let (Some((serving, _)), Some((serving_before, before))) = (usages.next(), usages.next())
+    else {
+        return false;
+    };
+    serving > serving_before
+        && before.value >= NEVER_IDLE_PERCENT
+        && droplets as f64 <= serving_before
 }
 
 /// Returns true if the newest responses are known, and have more than a few server errors.
