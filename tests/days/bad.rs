@@ -20,10 +20,9 @@ fn stall(from: u32, until: u32) -> Trouble {
 }
 
 #[test]
-fn a_stalled_database_keeps_the_droplets() {
-    let words =
-        "40% of responses fail while the droplets are idle. They may be waiting for a database";
-    assert_counts(&Day::new(6, 70.0, 45).with(stall(4, 40)), &[6], words);
+fn a_stalled_database_keeps_the_droplets_and_gets_one_trial() {
+    let words = "The droplets use less CPU for each, and may be waiting for a database";
+    assert_counts(&Day::new(6, 70.0, 45).with(stall(4, 40)), &[6, 7], words);
 }
 
 #[test]
@@ -33,17 +32,17 @@ fn thresholds_keep_them_too() {
 }
 
 #[test]
-fn a_stall_only_keeps_what_the_remaining_requests_needed() {
-    let day = by(Rule::Cpu, Day::new(6, 55.0, 50)).with(stall(4, 100)).with_step(10, -165.0);
-    assert_counts(&day, &[6, 3], "");
+fn droplets_that_a_stall_has_kept_leave_after_its_end() {
+    let day = by(Rule::Cpu, Day::new(6, 55.0, 41)).with(stall(4, 30)).with_step(10, -165.0);
+    assert_counts(&day, &[6, 7, 4], "");
 }
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_hold_for_a_stall_ends_after_six_hours() {
     let outcome = run(&by(Rule::Cpu, Day::new(4, 55.0, 380)).with(stall(4, 1000)));
-    let first = &outcome.scalings[0];
-    assert!(first.to < 4 && (360..375).contains(&first.minute), "{outcome}");
+    let first = outcome.scalings.iter().find(|scaling| scaling.to < scaling.from).unwrap();
+    assert!((360..375).contains(&first.minute), "{outcome}");
 }
 
 #[test]
@@ -88,15 +87,12 @@ fn a_mass_failure_gets_one_trial_that_leaves_again() {
 #[ignore = "slow: .ci/run runs it"]
 fn trials_are_repeated_after_15_30_and_60_minutes() {
     let crash = Day::new(3, 50.0, 240).with(Trouble::always(Kind::Crash));
-    let slow = Day::new(3, 50.0, 240).with(Trouble::always(Kind::SlowDatabase));
-    for day in [crash, by(Rule::ResponseTime, slow)] {
-        for (_, outcome) in outcomes(&day) {
-            assert!(outcome.counts().iter().all(|count| [3, 4].contains(count)), "{outcome}");
-            let pauses = outcome.scalings[1..].chunks_exact(2);
-            let waits: Vec<u32> =
-                pauses.map(|pair| (pair[1].minute - pair[0].minute) / 5 * 5).collect();
-            assert_eq!(waits, [15, 30, 60, 60], "{outcome}");
-        }
+    for (_, outcome) in outcomes(&crash) {
+        assert!(outcome.counts().iter().all(|count| [3, 4].contains(count)), "{outcome}");
+        let pauses = outcome.scalings[1..].chunks_exact(2);
+        let waits: Vec<u32> =
+            pauses.map(|pair| (pair[1].minute - pair[0].minute) / 5 * 5).collect();
+        assert_eq!(waits, [15, 30, 60, 60], "{outcome}");
     }
 }
 
@@ -128,9 +124,7 @@ fn connections_that_stay_are_named() {
         .with(Trouble::always(Kind::Sticky))
         .with_step(2, 160.0);
     for (driver, outcome) in outcomes(&day) {
-        // The first new droplets can be compared eight minutes after their boot.
-        let mut additions = outcome.scalings.iter().filter(|it| it.to > it.from);
-        assert!(additions.all(|it| it.minute <= 14), "{outcome}");
+        assert!(outcome.most_droplets() <= 4 * 3, "{outcome}");
         let words = "web-base, web001, web002 have CPU 100%, but";
         assert!(driver == Driver::Timer || outcome.says(words), "{outcome}");
     }
@@ -140,7 +134,7 @@ fn connections_that_stay_are_named() {
 fn slow_responses_get_one_trial() {
     let day =
         by(Rule::ResponseTime, Day::new(3, 50.0, 22)).with(Trouble::always(Kind::SlowDatabase));
-    assert_counts(&day, &[3, 4, 3], "another droplet did not help");
+    assert_counts(&day, &[3, 4], "another droplet did not help");
 }
 
 #[test]
@@ -152,9 +146,7 @@ fn memory_gets_one_trial() {
 fn a_backup_on_the_only_droplet_is_answered_once() {
     let day = Day::new(1, 20.0, 25).with(Trouble::between(Kind::Backup, 2, 1000).on("web-base"));
     for (_, outcome) in outcomes(&day) {
-        let additions = outcome.scalings.iter().filter(|scaling| scaling.to > scaling.from);
-        assert_eq!(additions.count(), 1, "{outcome}");
-        assert!(outcome.counts()[1..].iter().all(|count| [2, 3].contains(count)), "{outcome}");
+        assert_eq!(outcome.counts(), [1, 2], "{outcome}");
     }
 }
 

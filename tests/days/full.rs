@@ -1,7 +1,7 @@
 //! Days on which visitors suffer although the processors have room. The cluster has the settings of
 //! `init` and at most ten droplets.
 
-use super::day::{Day, Kind, Rule, Trouble, Workers};
+use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::run::outcomes;
 
 fn day(droplets: u32, cpu_percent: f64, minutes: u32) -> Day {
@@ -94,5 +94,17 @@ fn a_trial_clone_that_has_served_outlasts_a_failed_check() {
     for (driver, outcome) in outcomes(&day) {
         assert_eq!(outcome.counts(), [1, 2], "{driver:?}\n{outcome}");
         assert!(outcome.minutes[57..].iter().all(|it| it.serving == 1), "{driver:?}\n{outcome}");
+    }
+}
+
+/// The responses only remember a limit for six hours.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_learned_limit_is_named_and_outlasts_its_samples() {
+    let day = day(4, 42.0, 8 * 60).with(Trouble::always(Kind::Workers(Workers::full_at(0.5))));
+    for (driver, outcome) in outcomes(&day) {
+        assert!(outcome.scalings.iter().all(|it| it.minute < 60), "{driver:?}\n{outcome}");
+        assert!(outcome.minutes[20..].iter().all(|it| !it.is_failing()), "{driver:?}\n{outcome}");
+        assert!(driver == Driver::Timer || outcome.says("Set `target.requests = "), "{outcome}");
     }
 }

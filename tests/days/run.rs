@@ -56,7 +56,9 @@ impl Scaling {
             RecordedReason::Target(metric, ..) => {
                 matches!(metric, Metric::ResponseTime | Metric::Memory)
             }
-            RecordedReason::Word(word) => ["trial", "did-not-help"].contains(&word.as_str()),
+            RecordedReason::Word(word) => {
+                ["trial", "trial-for-visitors", "did-not-help"].contains(&word.as_str())
+            }
             RecordedReason::Threshold(..) => false,
         }
     }

@@ -31,7 +31,7 @@ impl Diagnosis {
             NoticeKind::Overdue | NoticeKind::Failure(_) | NoticeKind::OverdueCreation => {
                 Topic::Cluster
             }
-            NoticeKind::PartialCounts => Topic::Targets,
+            NoticeKind::PartialCounts | NoticeKind::LearnedLimit => Topic::Targets,
             NoticeKind::WaitingBase => Topic::Droplet,
         };
         Self {

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::Samples;
 use crate::io::cloud::Window;
 use crate::model::cluster::{
-    Estimate, LoadSample, Member, Metric, Observation, Role, Scope, Series, quantile,
+    Estimate, LoadSample, Member, Metric, Observation, Role, Sample, Scope, Series, quantile,
 };
 use crate::model::policy::cap_load_averages;
 use crate::model::policy::target::is_saturated;
@@ -41,6 +41,19 @@ pub fn calculate(
         loads.extend(past.load(at, metrics, step, &loads));
     }
     loads
+}
+
+/// Returns samples that only have the number of droplets, up to where the metrics begin.
+pub fn counts_before(samples: &Samples, end: Timestamp) -> Vec<LoadSample> {
+    let counts = samples.healthy_counts.samples().iter().take_while(|count| count.at <= end);
+    let without_metrics = |count: &Sample| LoadSample {
+        at: count.at,
+        serving: count.value,
+        reporting: 0,
+        missing: 0,
+        values: BTreeMap::new(),
+    };
+    counts.map(without_metrics).collect()
 }
 
 /// How far the work may be from what was expected of it, before that expectation counts as wrong.
@@ -249,7 +262,17 @@ impl Past<'_> {
         }
         let previous = earlier.last()?;
         let previous_work = total_work(previous, metric)?;
-        Some(previous_work / mean.value)
+        Some(previous_work * self.growth_of_requests(previous.at, at) / mean.value)
+    }
+
+    /// Returns by which factor the requests have clearly risen, or else 1. Taking the work for steady
+    /// would explain a spike by the droplets that have left.
+    fn growth_of_requests(&self, earlier: Timestamp, at: Timestamp) -> f64 {
+        let rate = |at| self.samples.balancer(Metric::Requests)?.at(at).filter(|rate| *rate > 0.0);
+        match (rate(earlier), rate(at)) {
+            (Some(before), Some(now)) if now > before * TOLERANCE => now / before,
+            _ => 1.0,
+        }
     }
 
     /// Returns the CPU usage that the requests of a step have probably caused, on all droplets.

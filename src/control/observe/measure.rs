@@ -208,13 +208,16 @@ impl ClusterObserver {
 
     /// Forgets old samples, and adds those that the API leaves out.
     fn tidy_samples(&mut self, now: Timestamp) {
-        let needed = schedule::decision_range(&self.spec.timing);
-        let kept = needed.max(self.selection.range).max(self.selection.health_range);
-        self.samples.forget_before(before(now, kept));
+        self.samples.forget_before(self.oldest_kept(now));
 
         if let Some(until) = self.schedule.requests_known_until(&self.spec.timing) {
             self.samples.fill_in_idle_times(until);
         }
+    }
+
+    fn oldest_kept(&self, now: Timestamp) -> Timestamp {
+        let needed = schedule::decision_range(&self.spec.timing);
+        before(now, needed.max(self.selection.range).max(self.selection.health_range))
     }
 
     fn store(&mut self, job: &Job, series: &Fetched, observation: &Observation, now: Timestamp) {
@@ -246,6 +249,7 @@ impl ClusterObserver {
     }
 
     fn store_health(&mut self, span: Span, series: &Fetched, observation: &Observation) {
+        let oldest_kept = self.oldest_kept(observation.at);
         let samples = &mut self.samples;
         let droplets: Vec<&Droplet> =
             observation.members.iter().map(|member| &member.droplet).collect();
@@ -261,6 +265,11 @@ impl ClusterObserver {
 
         let is_known = samples.checks.add(series.balancer(), &droplets);
         self.is_health_unknown = !is_known;
+        if self.schedule.has_targets {
+            samples.keep_healthy_counts();
+            // A new observer must not know more about a failure than one that runs already.
+            samples.checks.forget_before(oldest_kept);
+        }
         samples.add_past_serving_counts(samples.checks.count_healthy());
         self.update_health(observation);
     }
@@ -352,7 +361,16 @@ impl ClusterObserver {
             // Later samples may not have reached an observer that runs already.
             end: before(observation.at, step / 2),
         };
-        load::calculate(observation, &self.samples, &self.selection.essential, step, window)
+        let recent =
+            load::calculate(observation, &self.samples, &self.selection.essential, step, window);
+        let counts_requests = observation.load_balancer.as_ref().is_some_and(|it| it.forwards_http);
+        if recent.is_empty() || !counts_requests {
+            return recent;
+        }
+
+        let mut history = load::counts_before(&self.samples, window.start);
+        history.extend(recent);
+        history
     }
 }
 

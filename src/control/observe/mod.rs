@@ -232,6 +232,13 @@ impl ClusterObserver {
         Self { requests: Arc::new(requests), ..self }
     }
 
+    /// With targets, the history tells how many droplets have served as far as the responses go back.
+    #[must_use]
+    pub fn with_targets(mut self, has_targets: bool) -> Self {
+        self.schedule.has_targets = has_targets;
+        self
+    }
+
     /// The same observer with another handle to the account.
     #[must_use]
     pub fn with_cloud(self, cloud: Arc<dyn DynCloud>) -> Self {

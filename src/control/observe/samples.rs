@@ -30,6 +30,8 @@ pub struct Samples {
     pub(super) responses: Option<Vec<Responses>>,
     /// The response times, kept for as long as the responses.
     response_times: Series,
+    /// The number of healthy droplets, kept for as long as the responses.
+    pub(super) healthy_counts: Series,
     serving_counts: Series,
     first_refresh: Option<Timestamp>,
     /// When the metrics of each droplet's agent were last fetched.
@@ -145,6 +147,15 @@ impl Samples {
         self.serving_counts.merge([Sample { at, value }]);
         if is_new {
             self.revision += 1;
+        }
+    }
+
+    /// Remembers the counts of the health checks, whose results are forgotten sooner.
+    pub(super) fn keep_healthy_counts(&mut self) {
+        let counts = self.checks.count_healthy().into_iter();
+        self.healthy_counts.merge(counts.map(|(at, count)| Sample { at, value: count as f64 }));
+        if let Some(oldest) = last(self.healthy_counts.samples(), KEPT_RESPONSES).first() {
+            self.healthy_counts.forget_before(oldest.at);
         }
     }
 

@@ -117,6 +117,9 @@ pub struct FetchSchedule {
     first_available: Option<RequestCount>,
     /// The droplets that the last refresh read, unless it kept the sample before.
     last_sample: Option<BTreeSet<DropletId>>,
+    /// Targets need health checks that go back as far as the responses, which takes no further
+    /// request.
+    pub has_targets: bool,
 }
 
 impl FetchSchedule {
@@ -421,7 +424,7 @@ impl FetchSchedule {
         let mut jobs = Vec::new();
         // Whatever else a load balancer counts says nothing about the visitors.
         if coverage != HttpCoverage::None {
-            let metrics = wanted_metrics(selection, coverage);
+            let metrics = wanted_metrics(selection, coverage, self.has_targets);
             jobs.extend(self.balancer_metric_jobs(balancer, metrics, due));
             if selection.has_forecast {
                 jobs.extend(self.forecast_jobs(balancer, due));
@@ -501,6 +504,8 @@ impl FetchSchedule {
         let mut jobs = Vec::new();
         for span in Span::ALL {
             let fetched_at = self.fetched_at.get(&FetchKey::Health(span)).copied();
+            let reaches_back = self.has_targets && balancer.forwards_http && span == Span::Recent;
+            let due = if reaches_back { due.as_far_as_responses() } else { *due };
             // A droplet that has just joined or rebooted has newer results than the last response.
             let window = if span == Span::Recent && serving != self.checked {
                 Some(due.recent(fetched_at))
@@ -519,14 +524,19 @@ impl FetchSchedule {
 }
 
 /// Returns the metrics to read with a load balancer, the essential ones first.
-fn wanted_metrics(selection: &MetricSelection, coverage: HttpCoverage) -> Vec<Metric> {
+fn wanted_metrics(
+    selection: &MetricSelection,
+    coverage: HttpCoverage,
+    has_targets: bool,
+) -> Vec<Metric> {
     let mut metrics = selection.essential.clone();
 
-    // Without requests there is no response time. They also tell how to read a CPU sample during
+    // Without requests there is no response time. They also tell how to read a sample during
     // which droplets joined or left.
     let needs_requests = selection.has_forecast
         || selection.essential.contains(&Metric::ResponseTime)
-        || selection.essential.contains(&Metric::Cpu);
+        || selection.essential.contains(&Metric::Cpu)
+        || (has_targets && selection.essential.contains(&Metric::Load));
     if needs_requests {
         metrics.push(Metric::Requests);
     }
@@ -670,6 +680,10 @@ impl Due<'_> {
         if span != Span::Recent || !RESPONSE_METRICS.contains(&metric) {
             return *self;
         }
+        self.as_far_as_responses()
+    }
+
+    fn as_far_as_responses(&self) -> Self {
         Self { range: self.range.max(self.timing.metrics_step * RESPONSE_STEPS), ..*self }
     }
 

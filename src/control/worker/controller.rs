@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 
 use super::drains::Drains;
+use super::learned_limit::LimitWriter;
 use super::operation::OperationRunner;
 use super::presence::{Autoscaling, announce};
 use super::upgrade::{Upgrade, adopt_former_clones};
@@ -108,6 +109,7 @@ pub(crate) struct ClusterController {
     pub(super) nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
+    limit_writer: LimitWriter,
     save_cache: Option<SaveCache>,
     /// Whether there may be clones of version `2f7c62e` that this controller has to adopt.
     must_upgrade: bool,
@@ -134,7 +136,8 @@ impl ClusterController {
         };
         let observer =
             ClusterObserver::new(Arc::clone(&cloud), hooks, settings, Arc::clone(&spec), selection)
-                .with_custom_metrics(&policy.own_metrics);
+                .with_custom_metrics(&policy.own_metrics)
+                .with_targets(!policy.targets.is_empty());
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
 
         let mut controller = Self {
@@ -149,6 +152,7 @@ impl ClusterController {
             remarks: Vec::new(),
             observed: watch::Sender::new(None),
             next_tag_search: None,
+            limit_writer: LimitWriter::default(),
             save_cache: None,
             must_upgrade: false,
         };
@@ -227,6 +231,7 @@ impl ClusterController {
 
             let policy = Arc::new(self.policy.in_force(&observation));
             let (diagnosis, decision) = self.decide(&mut observation, &policy).await;
+            self.limit_writer.compare(&diagnosis, &observation, &self.spec);
 
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
@@ -246,10 +251,15 @@ impl ClusterController {
         observation: &mut Observation,
         policy: &Policy,
     ) -> (Diagnosis, Decision) {
+        let has_targets = !policy.targets.is_empty();
+        if has_targets {
+            Box::pin(self.observer.add_responses(observation)).await;
+        }
         let mut diagnosis = self.diagnose(observation, policy);
         let mut decision = decide_after(&diagnosis, observation, &self.spec, policy);
 
-        if diagnosis.depends_on_responses(&decision)
+        if !has_targets
+            && diagnosis.depends_on_responses(&decision)
             && Box::pin(self.observer.add_responses(observation)).await
         {
             diagnosis = self.diagnose(observation, policy);
@@ -377,6 +387,13 @@ impl ClusterController {
         }
     }
 
+    /// Writes or erases the tag of the limit that the last evaluation has learned or dropped.
+    pub(super) async fn store_limit(&mut self) {
+        if self.policy.mode != ScalingMode::Advise {
+            self.limit_writer.write(&*self.cloud, &self.spec).await;
+        }
+    }
+
     async fn find_unused_tags(&mut self, now: Timestamp) -> Vec<String> {
         let spec = &self.spec;
         let all_tags = match self.cloud.tags().await {
@@ -453,6 +470,7 @@ impl ClusterController {
         if let Some(demand) = self.demand_preparation(observation) {
             demand.await;
         }
+        self.store_limit().await;
         self.clean_up(observation).await;
     }
 }

@@ -4,7 +4,8 @@
 //! [`start()`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and
 //! `operation` runs operations. `driver` is the loop of the commands, and `release` uses it for a
 //! whole release. `changes` finds what is worth an [`Event`], `detail` fetches more about the
-//! droplet that is shown, and `review` what changes rarely. `upgrade` adopts clones of version
+//! droplet that is shown, and `review` what changes rarely. `learned_limit` stores where the application
+//! is full, and `upgrade` adopts clones of version
 //! `2f7c62e`.
 
 mod account;
@@ -19,6 +20,7 @@ mod driver;
 mod error_watch;
 mod event;
 mod expected;
+mod learned_limit;
 mod operation;
 mod outage;
 mod overdue;

@@ -107,6 +107,11 @@ impl Member {
             && self.scaling_record(spec).is_some_and(|it| it.reason == RecordedReason::trial())
     }
 
+    /// Returns true unless it is known to have failed the health check ever since its creation.
+    pub(crate) fn has_passed_check(&self) -> bool {
+        self.failing_since.is_none_or(|since| since > self.droplet.created_at)
+    }
+
     pub fn is_active(&self) -> bool {
         self.droplet.status == DropletStatus::Active
     }

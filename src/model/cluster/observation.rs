@@ -70,7 +70,8 @@ pub struct Observation {
     pub cluster_readings: BTreeMap<Metric, Reading>,
     /// The responses of the load balancer in up to twelve hours, if they were read.
     pub responses: Option<Vec<super::Responses>>,
-    /// The load of the recent past, oldest first: an hour and a half as far as it is known.
+    /// The load of the recent past, oldest first: an hour and a half as far as it is known. With
+    /// targets, samples without values precede it, which count the droplets of up to twelve hours.
     pub history: Vec<LoadSample>,
     /// What the fast path has measured, if it runs.
     pub live: Option<super::LiveLoad>,

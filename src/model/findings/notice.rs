@@ -5,7 +5,7 @@ use super::Level;
 use crate::model::cluster::{
     DropletId, Metric, Observation, Problem, Role, Scope, Work, short_list,
 };
-use crate::model::policy::{Cause, Decision, Diagnosis, Policy, Report};
+use crate::model::policy::{Cause, Decision, Diagnosis, Policy, Report, Topic};
 use crate::model::release::{WaitingBase, deploy_command};
 use crate::util::text::capitalize;
 
@@ -15,6 +15,8 @@ pub(crate) enum NoticeKind {
     Diagnosis(Cause),
     /// A clone is tried, or did not help.
     Trial,
+    /// Autoscaling has found the load at which the application is full.
+    LearnedLimit,
     /// Scaling would add a version that no release has tried.
     UntriedSnapshot,
     /// The policy scales by metrics that leave out the encrypted requests.
@@ -42,10 +44,10 @@ pub(crate) struct Notice {
 impl From<Report> for Notice {
     fn from(report: Report) -> Self {
         Self {
-            kind: if report.is_trial {
-                NoticeKind::Trial
-            } else {
-                NoticeKind::Diagnosis(report.cause)
+            kind: match report.topic {
+                Topic::Load => NoticeKind::Diagnosis(report.cause),
+                Topic::Trial => NoticeKind::Trial,
+                Topic::Limit => NoticeKind::LearnedLimit,
             },
             level: if report.needs_attention { Level::Warning } else { Level::Info },
             droplet: report.droplet,
@@ -142,6 +144,7 @@ impl Notice {
         match self.kind {
             NoticeKind::Diagnosis(_)
             | NoticeKind::Trial
+            | NoticeKind::LearnedLimit
             | NoticeKind::Failure(_)
             | NoticeKind::OverdueCreation => {
                 format!("{}. {}", self.what, self.effect_and_advice())

@@ -619,7 +619,8 @@ pub(super) fn refusals_down(
 /// Returns true if a removal only takes back the clone that has tried the health check.
 fn ends_trial(reason: &Reason, observation: &Observation, spec: &ClusterSpec) -> bool {
     let Reason::Unhealthy { droplet, .. } = reason else { return false };
-    observation.member(*droplet).is_some_and(|clone| clone.is_failing_trial(spec))
+    let clone = observation.member(*droplet);
+    clone.is_some_and(|clone| clone.is_failing_trial(spec) && !clone.has_passed_check())
 }
 
 /// Returns the hold after a surge or an addition by hand, if it applies to this removal and

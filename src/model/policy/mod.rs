@@ -27,7 +27,8 @@ pub use decide::decide;
 pub(crate) use decide::decide_after;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use diagnosis::{
-    Cause, Diagnosis, Past, RESPONSE_STEPS, Report, cap_load_averages, diagnose,
+    CLEARLY_MORE, Cause, Diagnosis, Past, RESPONSE_STEPS, Report, Topic, cap_load_averages,
+    diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
 pub(crate) use estimate::{LoadEstimate, LoadLevel};
 pub(crate) use explain::Explanation;

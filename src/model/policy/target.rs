@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use super::levels::FULL_PERCENT;
 use super::stepwise::NO_SAY;
-use super::{ForecastMode, Need, Policy, forecast, stepwise};
+use super::{CLEARLY_MORE, ForecastMode, Need, Policy, forecast, stepwise};
 use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, Scope, elapsed};
 use crate::util::sort::Sort;
 
@@ -119,13 +119,23 @@ fn fresh_need(
     };
 
     // The load that one droplet had beside removed ones may have been its own.
-    if current == 1 && need.is_shared() && history.last().is_some_and(|last| is_guess(last, metric))
-    {
+    let may_be_own_load = history
+        .last()
+        .is_some_and(|last| is_guess(last, metric) && !have_requests_jumped(observation, last.at));
+    if current == 1 && need.is_shared() && may_be_own_load {
         need.droplets = need.droplets.min(current);
     }
 
     let is_fresh = elapsed(need.at, observation.at) <= policy.stale_after;
     is_fresh.then_some(need)
+}
+
+fn have_requests_jumped(observation: &Observation, at: Timestamp) -> bool {
+    let samples = observation.requests.samples();
+    match &samples[..samples.partition_point(|sample| sample.at <= at)] {
+        [.., before, now] => now.at == at && now.value > before.value * CLEARLY_MORE,
+        _ => false,
+    }
 }
 
 /// Returns true if a sample describes several droplets by the only one that still exists.

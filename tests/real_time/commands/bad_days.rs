@@ -45,18 +45,14 @@ fn a_busy_base_droplet_is_named_and_adds_no_clone() {
 }
 
 #[test]
-fn a_stalled_database_keeps_the_droplets() {
+fn a_stalled_database_is_named_and_gets_one_trial() {
     let site = site(scenario(3, 0.55), 60, |world, _| world.stall_database(true));
-    for line in ["status -o text", "auto -o text"] {
-        site.run(line, 0).says(
-            "Keeping 4: 40% of responses fail while the droplets are idle. They may be waiting for a database",
-        );
-    }
-    assert_eq!(site.api.droplets().len(), 4);
+    site.run("status -o text", 0)
+        .says("40% of the requests fail, so one clone is tried")
+        .says("may be waiting for a database");
 
     let status = site.run("status -o json", 0).document;
-    assert_eq!(status["diagnosis"], "shared");
-    assert!(status["recommendation"].as_str().unwrap().starts_with("no change: "), "{status}");
+    assert_eq!((&status["diagnosis"], &status["scaleDown"]), (&"shared".into(), &false.into()));
 }
 
 #[test]

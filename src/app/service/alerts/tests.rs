@@ -81,14 +81,16 @@ fn the_notification_of_errors_has_the_diagnosis() {
         Responses { at: at(age), all: 1000.0, server_errors, ..Responses::default() }
     });
     observation.responses = Some(responses.collect());
-    let idle = |age| LoadSample {
+    let load = |age| LoadSample {
         at: at(age),
         serving: 3.0,
         reporting: 3,
         missing: 0,
-        values: [Metric::Cpu, Metric::Load].map(|metric| (metric, Estimate::exact(0.05))).into(),
+        values: [Metric::Cpu, Metric::Load]
+            .map(|metric| (metric, Estimate::exact(if age < 3 { 0.05 } else { 0.5 })))
+            .into(),
     };
-    observation.history = vec![idle(1), idle(0)];
+    observation.history = (0..10).rev().map(load).collect();
     state.findings = findings(observation, &state.spec, &state.policy).into();
 
     let sent = Alerts::default().update(&state, now());

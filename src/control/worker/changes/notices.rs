@@ -64,8 +64,8 @@ impl ReportedNotices {
                 return true;
             }
             let NoticeKind::Diagnosis(cause) = kind else { return false };
-            // A gap in the metrics ends nothing.
-            if !diagnosis.is_measured() {
+            // A gap in the metrics ends nothing, and neither does a trouble that outlasts its evidence.
+            if !diagnosis.is_measured() || (cause == Cause::Shared && diagnosis.has_harm()) {
                 return true;
             }
 

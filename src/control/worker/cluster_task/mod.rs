@@ -474,6 +474,7 @@ impl<'a> ClusterTask<'a> {
         observation: Arc<Observation>,
     ) {
         self.jobs.spawn(async move {
+            controller.store_limit().await;
             controller.clean_up(&observation).await;
             ClusterJob::CleanedUp(controller)
         });

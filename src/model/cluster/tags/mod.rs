@@ -16,6 +16,7 @@ pub(super) mod cooldown;
 pub(super) mod failure;
 pub(super) mod fields;
 pub(super) mod kind;
+pub(super) mod learned;
 pub mod legacy;
 pub(super) mod limits;
 pub(super) mod lock;

@@ -44,7 +44,7 @@ pub enum RecordedReason {
 }
 
 /// The fixed words of this version and of earlier ones, and what they mean.
-const WORDS: [(&str, &str); 13] = [
+const WORDS: [(&str, &str); 17] = [
     ("manual", "requested by hand"),
     ("release", "a new version was released"),
     ("calm", "all metrics are beyond their scale-down thresholds"),
@@ -56,6 +56,10 @@ const WORDS: [(&str, &str); 13] = [
     ("unhealthy", "a clone failed its health check"),
     ("busiest", "one droplet was overloaded"),
     ("trial", "most droplets failed the health check, so one clone was tried"),
+    ("too-many-requests", "visitors suffered at more requests than were known to be fine"),
+    ("removal-taken-back", "visitors suffered after the last removal"),
+    ("trial-for-visitors", "visitors suffered, so more droplets were tried"),
+    ("learned-limit", "the requests came close to the learned limit"),
     ("did-not-help", "the last clone did not help"),
     ("other", "unknown reason"),
 ];
@@ -113,6 +117,11 @@ impl RecordedReason {
     /// The reason for a clone that tries a health check which most droplets fail.
     pub(crate) fn trial() -> Self {
         Self::word("trial")
+    }
+
+    /// The reason for clones that try to end errors or slow responses.
+    pub(crate) fn trial_for_visitors() -> Self {
+        Self::word("trial-for-visitors")
     }
 
     /// The reason for the removal of a clone that was only tried.

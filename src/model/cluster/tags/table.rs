@@ -7,6 +7,7 @@ use super::busy::{self, BusyRelease};
 use super::failure;
 use super::fields::parse_unix_seconds;
 use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
+use super::learned::LearnedLimit;
 use super::preparation;
 use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
@@ -431,6 +432,18 @@ const AUTOSCALING: &[TagKind] = &[
         meaning: "A [series](series.md) is running, so nothing scales down. A clone \
                   has it while `replace` replaces it",
         end: "with the series, or after 5 minutes without renewal",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-full:",
+        scope: TagScope::Prefix,
+        fields: "<time>:<until>:<requests>:<adds|keeps>:<size>",
+        read: |fields| LearnedLimit::from_fields(fields).map(TagValue::LearnedLimit),
+        carrier: Carrier::Base,
+        meaning: "The [learned limit](autoscaling-rules.md#the-learned-limit), in requests a \
+                  second for each droplet",
+        end: "after 25 hours, or when droplets serve more",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

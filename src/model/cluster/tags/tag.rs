@@ -6,9 +6,9 @@ use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
-    Backoff, BusyRelease, CaveatsTag, ClusterSpec, DropletId, FailureRecord, Lock, Marker,
-    OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold, SingleRun,
-    SnapshotProof, SnapshotRequest, TemporaryLimits,
+    Backoff, BusyRelease, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, Lock,
+    Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold,
+    SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -52,6 +52,7 @@ pub(crate) enum TagValue<'a> {
     Preparation(Duration),
     Pause(Pause),
     SeriesHold(SeriesHold),
+    LearnedLimit(LearnedLimit),
     Limits(TemporaryLimits),
     Backoff(Backoff),
     Failure(Box<FailureRecord>),
@@ -148,6 +149,7 @@ impl TagValue<'_> {
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
             Self::Pause(Pause { until })
             | Self::SeriesHold(SeriesHold { until, .. })
+            | Self::LearnedLimit(LearnedLimit { until, .. })
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),

@@ -141,6 +141,8 @@ fn examples(prefix: &str) -> Vec<String> {
         RETIRED_TAG.to_owned(),
         Pause { until: at }.tag(prefix),
         SeriesHold::new(at, Nonce::new(7), "bastion").tag(prefix),
+        LearnedLimit::new(at, std::time::Duration::from_secs(90_000), 45.25, true, "s-1vcpu-2gb")
+            .tag(prefix),
         TemporaryLimits { at, until: at, min: 2, max: 0 }.tag(prefix),
         backoff.tag(prefix),
         format!("dropscale-failed:{prefix}:finish:5:65:185:2:refused:delete:7-9:422:It_is_locked"),
@@ -180,6 +182,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::LastCheck(operation) => operation.last_check(),
             TagValue::Pause(pause) => pause.tag(prefix),
             TagValue::SeriesHold(hold) => hold.tag(prefix),
+            TagValue::LearnedLimit(limit) => limit.tag(prefix),
             TagValue::Limits(limits) => limits.tag(prefix),
             TagValue::Backoff(backoff) => backoff.tag(prefix),
             TagValue::Failure(record) => record.tag(prefix),

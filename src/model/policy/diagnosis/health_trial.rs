@@ -73,10 +73,9 @@ impl HealthTrial {
 }
 
 fn after_failure_of(clone: &Member, evidence: Evidence<'_>) -> TrialStep {
-    let Evidence { observation, spec, policy, .. } = evidence;
-    let (room, _) = policy.room_for_clones(observation, spec);
-    let has_served = clone.failing_since.is_some_and(|since| since > clone.droplet.created_at);
-    if has_served && room > 0 {
+    let Evidence { observation, spec, .. } = evidence;
+    // It may be all that serves once it passes again, so it stays even if there is no other room.
+    if clone.has_passed_check() {
         return TrialStep::Due;
     }
 

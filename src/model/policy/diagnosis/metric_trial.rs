@@ -1,5 +1,6 @@
-//! Response times or memory are above their target. More droplets may not improve them, so each
-//! added clone is a trial. Its scaling record tells every machine the value before it.
+//! Memory is above its target. More droplets may not improve it, so each added clone is a trial. Its
+//! scaling record tells every machine the value before it. Response times only get such a trial if
+//! the load balancer does not count all requests, because `visitors` knows more.
 
 use jiff::Timestamp;
 
@@ -23,6 +24,8 @@ pub struct MetricTrial {
     pub metric: Metric,
     pub value: f64,
     pub step: TrialStep,
+    /// Whether a removal would take the tried clone, which a person may have protected.
+    is_next_to_remove: bool,
 }
 
 impl MetricTrial {
@@ -31,8 +34,14 @@ impl MetricTrial {
         let targets = evidence.policy.targets.iter();
         targets
             .filter(|(metric, _)| stepwise::applies_to(**metric) && metric.own_kind().is_none())
+            .filter(|(metric, _)| **metric == Metric::Memory || !evidence.counts_requests())
             .filter_map(|(metric, target)| Self::find(*metric, *target, evidence))
             .collect()
+    }
+
+    /// Returns true if its clone did not help, and is the one that a removal would take.
+    pub(super) fn can_end(&self) -> bool {
+        self.is_next_to_remove
     }
 
     fn find(metric: Metric, target: f64, evidence: Evidence<'_>) -> Option<Self> {
@@ -50,7 +59,11 @@ impl MetricTrial {
             Some(trial) => trial.judge(metric, evidence),
             None => TrialStep::next(trouble_since, evidence),
         };
-        (step != TrialStep::Due).then_some(Self { metric, value, step })
+        let is_requested = false;
+        let next = evidence.observation.next_to_remove(evidence.spec, is_requested);
+        let is_next_to_remove = matches!(&step, TrialStep::Failed { id, .. }
+            if next.is_some_and(|clone| clone.droplet.id == *id));
+        (step != TrialStep::Due).then_some(Self { metric, value, step, is_next_to_remove })
     }
 }
 

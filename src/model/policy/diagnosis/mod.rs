@@ -2,42 +2,53 @@
 //! that load is traffic and that all droplets are alike. The diagnosis knows when more or fewer
 //! droplets would not help.
 //!
-//! `harm` finds errors and slow responses, `spread` compares the droplets, `steady` tells noise
-//! from change, and `outage` notices vanished traffic. `health_trial` and `metric_trial` try one
-//! clone where more may not help. `adjust` corrects the rule's count, and `text` has the words.
+//! `visitors` reads errors and response times, which decide whenever visitors suffer. `spread`
+//! compares the droplets, and `only_droplet` stands in for that if there is just one. `steady` tells
+//! noise from change, and `outage` notices vanished traffic. `health_trial` and `metric_trial` try
+//! one clone where more may not help. `adjust` has the priorities by which all these correct the
+//! rule's count, and `text` and `visitor_text` have the words.
 //!
 //! Everything follows from what the API returns now, so a timer decides like the service. The
 //! metrics suggest causes but prove none, and a missing droplet costs more than a needless one. So
 //! each hold is as narrow as its evidence, and has an end.
 
 mod adjust;
-mod harm;
 mod health_trial;
 mod metric_trial;
+mod only_droplet;
 mod outage;
 mod retry;
 mod spread;
 mod steady;
+#[cfg(test)]
+mod tests;
 mod text;
+mod visitor_text;
+mod visitors;
 
 use std::collections::BTreeMap;
 
-use harm::Harm;
-pub(crate) use harm::{HARMLESS_ERROR_SHARE, RESPONSE_STEPS};
 pub(super) use health_trial::HealthTrial;
 use jiff::Timestamp;
 use metric_trial::MetricTrial;
+use only_droplet::OnlyDroplet;
 use outage::Outage;
 pub(super) use retry::{FIRST_WAIT, TrialStep};
 use serde::Serialize;
 pub(crate) use spread::cap_load_averages;
 use spread::{Busiest, Spread};
 use steady::Steady;
-pub(crate) use text::Report;
+pub(crate) use text::{Report, Topic};
+pub(crate) use visitors::{
+    CLEARLY_MORE, HARMLESS_ERROR_SHARE, RESPONSE_STEPS, is_far_slower, is_mostly_served,
+    known_good_load,
+};
+use visitors::{VisitorTrial, Visitors};
 
 use super::{Decision, Policy, ScalingAction};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Metric, Observation, Price, ScalingRecord, Series, SeriesHold, elapsed,
+    ClusterSpec, DropletId, LearnedLimit, Metric, Observation, Price, ScalingRecord, Series,
+    SeriesHold, elapsed,
 };
 
 /// What is known about the past besides the [`Observation`], which is released and cannot grow.
@@ -79,7 +90,10 @@ pub(crate) struct Diagnosis {
     /// Whether the responses were read, and the load has a recent sample.
     is_measured: bool,
     has_full_droplet: bool,
-    harm: Option<Harm>,
+    /// By this factor, the forecast lets known traffic exceed a target for requests.
+    requests_allowance: f64,
+    visitors: Visitors,
+    only_droplet: Option<OnlyDroplet>,
     spread: Spread,
     /// For each metric that only varies by noise.
     steady: BTreeMap<Metric, Steady>,
@@ -120,7 +134,13 @@ pub(crate) fn diagnose(
     let balancer = observation.load_balancer.as_ref();
     let steady = Steady::find_all(evidence);
     let spread = Spread::find(evidence, &steady);
-    let are_alike = !matches!(&spread, Spread::Busiest(busiest) if busiest.is_notable());
+    let mut visitors = Visitors::find(evidence);
+    if matches!(spread, Spread::Uneven(_)) {
+        // New droplets are idle already, so another one has nothing to show.
+        visitors.trial = None;
+    }
+    // Overload explains failing checks better than a broken check does.
+    let health_trial = if visitors.show_overload() { None } else { HealthTrial::find(evidence) };
     Diagnosis {
         at: observation.at,
         min_droplets: policy.min,
@@ -130,18 +150,21 @@ pub(crate) fn diagnose(
             .unwrap_or_default(),
         is_measured: evidence.counts_requests() && has_sample && observation.responses.is_some(),
         has_full_droplet: spread::is_one_full(evidence),
-        harm: Harm::find(evidence, are_alike),
+        requests_allowance: visitor_text::requests_allowance(policy),
+        only_droplet: OnlyDroplet::find(evidence, &visitors),
+        visitors,
         spread,
         steady,
         outage: Outage::find(evidence),
-        health_trial: HealthTrial::find(evidence),
+        health_trial,
         metric_trials: MetricTrial::find_all(evidence),
         series_hold: observation.series_hold(spec),
     }
 }
 
 impl Diagnosis {
-    /// Returns true if errors and response times could change this decision.
+    /// Returns true if errors and response times could change this decision by thresholds. With
+    /// targets, they can change any.
     pub fn depends_on_responses(&self, decision: &Decision) -> bool {
         match decision.action {
             ScalingAction::Down => decision.target().is_none(),
@@ -158,7 +181,29 @@ impl Diagnosis {
     /// Returns true if visitors suffer while the droplets seem to wait for something.
     pub fn is_stall(&self) -> bool {
         // An overloaded droplet explains the harm better.
-        self.harm.as_ref().is_some_and(|harm| harm.is_stall) && !self.has_overloaded_droplet()
+        let harm = self.visitors.harm.as_ref();
+        harm.is_some_and(|harm| harm.is_stall) && !self.has_overloaded_droplet()
+    }
+
+    /// Returns true if visitors suffer, or did a moment ago.
+    pub fn has_harm(&self) -> bool {
+        self.visitors.harm.is_some()
+    }
+
+    pub fn learned_limit(&self) -> Option<&LearnedLimit> {
+        self.visitors.limit.as_ref().map(|limit| &limit.learned)
+    }
+
+    /// Returns true if a stored limit has ended, or was replaced or disproved.
+    pub fn has_dropped(&self, stored: &LearnedLimit) -> bool {
+        if stored.until <= self.at {
+            return true;
+        }
+        match self.learned_limit() {
+            Some(learned) => learned != stored,
+            // The tag of another size keeps its trouble from being learned again.
+            None => self.visitors.has_disproved_limit,
+        }
     }
 
     /// Returns true if a droplet has more requests than it can serve, while others have room.
@@ -168,7 +213,10 @@ impl Diagnosis {
 
     /// Returns true if a metric stays above its target, and the last clone did not help.
     pub fn has_failed_trial(&self) -> bool {
-        self.metric_trials.iter().any(|trial| !matches!(trial.step, TrialStep::Running { .. }))
+        let misses_target = self.visitors.harm.as_ref().is_some_and(|harm| harm.misses_target);
+        let is_useless = matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. }));
+        let has_failed = |trial: &MetricTrial| !matches!(trial.step, TrialStep::Running { .. });
+        (misses_target && is_useless) || self.metric_trials.iter().any(has_failed)
     }
 
     fn busiest(&self) -> Option<&Busiest> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::Evidence;
-use crate::model::cluster::{Sample, Series, quantile};
+use crate::model::cluster::{Responses, Sample, Series, elapsed, quantile};
 use crate::model::policy::forecast::{MIN_OCCURRENCES, Moment, moments};
 use crate::model::policy::{ForecastMode, Policy};
 
@@ -18,6 +18,9 @@ const FALLEN_SHARE: f64 = 0.25;
 
 /// Above this share of the usual requests, a fall is only the end of a flood.
 const USUAL_SHARE: f64 = 0.5;
+
+/// Fewer requests per second come and go by chance.
+const LEAST_RATE: f64 = 1.0;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Outage {
@@ -36,12 +39,15 @@ impl Outage {
 
         let requests = &*observation.requests;
         let last_hour = requests.after(observation.at.checked_sub(HOUR).ok()?);
-        last_hour.iter().rev().find_map(|sample| Self::at(*sample, requests, policy))
+        last_hour.iter().rev().find_map(|sample| {
+            Self::at(*sample, requests, policy)
+                .filter(|_| !have_visitors_stayed(sample.at, evidence))
+        })
     }
 
     fn at(sample: Sample, requests: &Series, policy: &Policy) -> Option<Self> {
         let share = share_of_hour_before(requests, sample);
-        if share >= FALLEN_SHARE {
+        if share >= FALLEN_SHARE || hourly_mean(requests, sample.at) < LEAST_RATE {
             return None;
         }
 
@@ -60,6 +66,15 @@ impl Outage {
             hold_ends_at: sample.at.checked_add(HOUR).ok()?,
         })
     }
+}
+
+/// Returns true if only failing requests have vanished, such as those of bots or retries.
+fn have_visitors_stayed(at: Timestamp, evidence: Evidence<'_>) -> bool {
+    let all = evidence.observation.responses.as_deref().unwrap_or_default();
+    let Some(now) = all.iter().find(|responses| responses.at == at) else { return false };
+    let before = all.iter().filter(|it| it.at < at && elapsed(it.at, at) <= HOUR * 2);
+    let most = before.map(Responses::successes).reduce(f64::max);
+    most.is_some_and(|most| now.successes() >= most * FALLEN_SHARE)
 }
 
 /// Returns the mean of the hour that ends at a sample.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::harm::are_visitors_fine;
 use super::steady::{STEADY_SAMPLES, Steady};
+use super::visitors::are_visitors_fine;
 use super::{Evidence, mean, processor_share};
 use crate::model::cluster::{
     DropletId, Health, LoadSample, Member, Metric, RecordedReason, Role, elapsed, last, quantile,
@@ -42,9 +42,6 @@ const SHARE_AFTER_REMOVAL: f64 = 0.87;
 
 /// A machine is assumed to be at most this many times slower. The rest is other work.
 const SLOWEST: f64 = 3.0;
-
-/// No share of the requests explains a load average of this many times the others'.
-const STUCK_FACTOR: f64 = 5.0;
 
 /// Limits the load averages of single droplets for their mean. Unlike CPU usage, they have no
 /// maximum: a hanging mount takes one to hundreds, although no processor is busy.
@@ -89,7 +86,7 @@ impl Spread {
             Self::Uneven(_) => true,
             Self::Busiest(busiest) => {
                 processor_share(busiest.metric, busiest.value) >= OVERLOADED_SHARE
-                    && busiest.work != Work::Yielding
+                    && busiest.work != (Work::Own { are_others_idle: false })
             }
         }
     }
@@ -118,12 +115,9 @@ pub struct Uneven {
 pub enum Work {
     /// A job beside its requests, or a slower machine. More clones relieve it.
     Extra,
-    /// It is full, but visitors are fine: a backup or a runaway program.
-    Yielding,
-    /// Its programs wait for something, such as a hanging mount.
-    Stuck,
-    /// The others have next to nothing to do, so this does not come through the load balancer.
-    Direct,
+    /// Work that no clone can take, such as a backup. Either the droplet is full while visitors are
+    /// fine, or the others have so little to do that it does not come through the load balancer.
+    Own { are_others_idle: bool },
 }
 
 #[derive(Debug, Clone)]
@@ -350,7 +344,7 @@ impl<'a> Comparison<'a> {
             id: top.member.droplet.id,
             name: top.member.droplet.name.clone(),
             role: top.member.role,
-            work: self.classify(top, others_value, &loads)?,
+            work: self.classify(top, &loads)?,
             metric: self.metric,
             value: top.value,
             others_value,
@@ -365,21 +359,15 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    fn classify(&self, top: Measured<'_>, others_value: f64, loads: &[Loads]) -> Option<Work> {
-        let share = self.share(top.value);
-        let others_share = self.share(others_value);
-        if self.metric == Metric::Load && share >= STUCK_FACTOR * others_share.max(1.0) {
-            return Some(Work::Stuck);
+    fn classify(&self, top: Measured<'_>, loads: &[Loads]) -> Option<Work> {
+        let counts_requests = self.evidence.counts_requests();
+        let are_others_idle = self.is_busy_beside_idle_ones(top);
+        let is_harmless = || counts_requests && are_visitors_fine(self.evidence) == Some(true);
+        if are_others_idle || (self.is_only_full_one(top) && is_harmless()) {
+            return Some(Work::Own { are_others_idle });
         }
-        if self.is_busy_beside_idle_ones(top) {
-            return Some(Work::Direct);
-        }
-        if !self.evidence.counts_requests() {
+        if !counts_requests {
             return None;
-        }
-
-        if self.is_only_full_one(top) && are_visitors_fine(self.evidence) == Some(true) {
-            return Some(Work::Yielding);
         }
 
         let is_always_busier = loads.len() >= SAMPLES

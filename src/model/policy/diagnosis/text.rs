@@ -6,11 +6,13 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::adjust::{Adjustment, Basis, needed_now};
-use super::harm::{Harm, HarmKind};
 use super::health_trial::HealthTrial;
 use super::metric_trial::MetricTrial;
+use super::only_droplet::OnlyDroplet;
 use super::outage::Outage;
 use super::spread::{Busiest, Spread, Uneven, Work};
+use super::visitor_text::compare_with_limit;
+use super::visitors::VisitorTrial;
 use super::{Cause, Diagnosis, TrialStep};
 use crate::model::cluster::{
     DropletId, Metric, Observation, RecordedReason, Role, SeriesHold, dollars, elapsed,
@@ -26,8 +28,7 @@ use crate::util::text::fit_name;
 pub(crate) struct Report {
     pub cause: Cause,
     pub droplet: Option<DropletId>,
-    /// Whether it is about a clone that was only tried.
-    pub is_trial: bool,
+    pub topic: Topic,
     /// Whether it costs visitors or money.
     pub needs_attention: bool,
     /// The measurements, and what may have caused them.
@@ -35,6 +36,16 @@ pub(crate) struct Report {
     /// What autoscaling does about it, and until when.
     pub effect: String,
     pub advice: String,
+}
+
+/// What a report is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Topic {
+    Load,
+    /// A clone that was only tried.
+    Trial,
+    /// The load at which the application is full.
+    Limit,
 }
 
 /// Droplets that the diagnosis wants beyond what the metrics ask for.
@@ -59,17 +70,21 @@ impl Diagnosis {
             return None;
         }
         let why = match basis {
-            Basis::Harm => "before the trouble",
+            Basis::Harm => "kept during trouble",
+            Basis::Overload => "a load that was fine",
+            Basis::VisitorTrial => "tried for visitors",
+            Basis::Limit => "the learned limit",
+            Basis::SmallSteps => "one step at a time",
             Basis::Outage => "may be an outage",
             Basis::Spread => "the busiest droplet",
             Basis::Noise => "room for noise",
-            Basis::Trial(_) => return None,
+            Basis::OnlyDroplet | Basis::Trial(_) => return None,
         };
         Some(Floor { droplets, why, ignores_load: matches!(basis, Basis::Harm | Basis::Outage) })
     }
 
     pub fn cause(&self, decision: &Decision) -> Cause {
-        match self.report(decision) {
+        match self.reports(decision).iter().find(|report| report.topic != Topic::Limit) {
             Some(report) => report.cause,
             None if self.is_measured => Cause::Traffic,
             None => Cause::Unknown,
@@ -100,9 +115,20 @@ impl Diagnosis {
         if self.is_spread_notable() {
             others.push(Basis::Spread);
         }
+        if matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. })) {
+            others.push(Basis::VisitorTrial);
+        }
+        if self.binding_limit().is_some_and(|limit| !self.is_permanent(limit, decision)) {
+            others.push(Basis::Limit);
+        }
         others.retain(|basis| Some(*basis) != deciding);
 
-        let bases = deciding.into_iter().chain(others);
+        // The reason of such an addition says all that there is to say.
+        let is_only_reason = |basis: &Basis| {
+            matches!(basis, Basis::Overload | Basis::VisitorTrial)
+                && decision.wanted == ScalingAction::Up
+        };
+        let bases = deciding.filter(|basis| !is_only_reason(basis)).into_iter().chain(others);
         reports.extend(bases.filter_map(|basis| self.report_of(basis, decision)));
         reports
     }
@@ -121,22 +147,46 @@ impl Diagnosis {
             return explanation;
         };
 
-        explanation.cause = match self.report_of(basis, decision) {
-            Some(report) => report.evidence,
-            None => describe_noise(decision),
-        };
+        explanation.cause = self.describe_cause(basis, decision);
         match decision.wanted {
             ScalingAction::NoChange => explanation.keeps = Some(decision.current),
-            ScalingAction::Up => {
-                // The reason for a change has to fit one line.
-                if let Some(busiest) = self.busiest() {
-                    explanation.cause = compare(busiest);
-                }
-                explanation.recorded = RecordedReason::busiest();
-            }
+            ScalingAction::Up => explanation.recorded = self.recorded_addition(basis),
             ScalingAction::Down => explanation.recorded = RecordedReason::did_not_help(),
         }
         explanation
+    }
+
+    fn describe_cause(&self, basis: Basis, decision: &Decision) -> String {
+        // The reason for a change has to fit one line.
+        if basis == Basis::Spread
+            && decision.wanted == ScalingAction::Up
+            && let Some(busiest) = self.busiest()
+        {
+            return compare(busiest);
+        }
+        if basis == Basis::Limit
+            && let Some(limit) = &self.visitors.limit
+        {
+            return compare_with_limit(limit, decision.current);
+        }
+        if basis == Basis::SmallSteps {
+            return self.describe_small_steps();
+        }
+        match self.report_of(basis, decision) {
+            Some(report) => report.evidence,
+            None => describe_noise(decision),
+        }
+    }
+
+    fn recorded_addition(&self, basis: Basis) -> RecordedReason {
+        let is_taken_back = self.visitors.overload.is_some_and(|it| it.is_taken_back);
+        match basis {
+            Basis::Overload if is_taken_back => RecordedReason::word("removal-taken-back"),
+            Basis::Overload => RecordedReason::word("too-many-requests"),
+            Basis::VisitorTrial => RecordedReason::trial_for_visitors(),
+            Basis::Limit => RecordedReason::word("learned-limit"),
+            _ => RecordedReason::busiest(),
+        }
     }
 
     /// Returns the hold of a series if it keeps droplets that the load does not need.
@@ -151,14 +201,26 @@ impl Diagnosis {
     /// Returns the adjustment that is the reason for a decision. One that has only made a change
     /// smaller is not.
     fn deciding(&self, decision: &Decision) -> Option<Adjustment> {
-        if !matches!(decision.reason, Reason::Target { .. } | Reason::Busy { .. } | Reason::Calm) {
-            return None;
-        }
         let current = decision.current;
         let adjustment = self.adjustment(&decision.rules, current)?;
+        let can_be_reason = match decision.reason {
+            Reason::Target { .. } | Reason::Busy { .. } | Reason::Calm => true,
+            // Overload can make so many droplets fail their check that the minimum is missed.
+            Reason::BelowMinimum { min } => {
+                self.visitors.show_overload() && adjustment.droplets > min
+            }
+            _ => false,
+        };
+        if !can_be_reason {
+            return None;
+        }
         let is_reason = match decision.wanted {
             ScalingAction::NoChange => adjustment.droplets == current,
-            ScalingAction::Up => Some(adjustment.droplets) > needed_now(&decision.rules, current),
+            ScalingAction::Up => {
+                let is_for_visitors =
+                    matches!(adjustment.basis, Basis::Overload | Basis::VisitorTrial);
+                is_for_visitors || Some(adjustment.droplets) > needed_now(&decision.rules, current)
+            }
             ScalingAction::Down => matches!(adjustment.basis, Basis::Trial(_)),
         };
         is_reason.then_some(adjustment)
@@ -166,10 +228,14 @@ impl Diagnosis {
 
     fn report_of(&self, basis: Basis, decision: &Decision) -> Option<Report> {
         match basis {
-            Basis::Harm => Some(self.report_harm(self.harm.as_ref()?, decision)),
+            Basis::Harm => Some(self.report_harm(self.visitors.harm.as_ref()?)),
+            Basis::Overload => self.report_overload(),
+            Basis::VisitorTrial => self.report_visitor_trial(),
+            Basis::Limit => Some(self.report_limit(self.visitors.limit.as_ref()?)),
+            Basis::OnlyDroplet => Some(report_only_droplet(self.only_droplet.as_ref()?)),
             Basis::Outage => Some(self.report_outage(self.outage?)),
             Basis::Trial(index) => Some(self.report_metric_trial(self.metric_trials.get(index)?)),
-            Basis::Noise => None,
+            Basis::Noise | Basis::SmallSteps => None,
             Basis::Spread => match &self.spread {
                 Spread::Even => None,
                 Spread::Uneven(uneven) => Some(report_uneven(uneven)),
@@ -182,49 +248,15 @@ impl Diagnosis {
     fn is_spread_notable(&self) -> bool {
         self.busiest().is_none_or(|busiest| match busiest.work {
             Work::Extra => busiest.is_notable(),
-            Work::Stuck => true,
-            Work::Yielding | Work::Direct => busiest.is_lasting,
+            Work::Own { .. } => busiest.is_lasting,
         })
-    }
-
-    fn report_harm(&self, harm: &Harm, decision: &Decision) -> Report {
-        let symptom = match (harm.kind, harm.has_ended) {
-            (HarmKind::Errors, false) => format!("{:.0}% of responses fail", harm.value * 100.0),
-            (HarmKind::Errors, true) => "many responses failed a moment ago".to_owned(),
-            (HarmKind::SlowResponses, false) => {
-                format!("responses take {}", Metric::ResponseTime.format(harm.value))
-            }
-            (HarmKind::SlowResponses, true) => "responses were slow a moment ago".to_owned(),
-        };
-        let is_stall = self.is_stall();
-        let evidence = if is_stall {
-            let state = if harm.is_idle { "are idle" } else { "have CPU to spare" };
-            format!("{symptom} while the droplets {state}. They may be waiting for a database")
-        } else {
-            format!("{symptom}, so the load may look lower than it is")
-        };
-
-        Report {
-            cause: if is_stall { Cause::Shared } else { Cause::Unknown },
-            droplet: None,
-            is_trial: false,
-            needs_attention: is_stall,
-            evidence,
-            effect: format!(
-                "Autoscaling keeps the {} that these requests needed before, for at most {}.",
-                plural(harm.needed.min(decision.current).max(1), "droplet"),
-                self.time_until(harm.hold_ends_at)
-            ),
-            advice: "check what the droplets share, and their errors with `dropscale logs`"
-                .to_owned(),
-        }
     }
 
     fn report_outage(&self, outage: Outage) -> Report {
         Report {
             cause: Cause::Shared,
             droplet: None,
-            is_trial: false,
+            topic: Topic::Load,
             needs_attention: false,
             evidence: format!(
                 "requests fell from {} to {}, far below the usual. That may be an outage",
@@ -250,31 +282,34 @@ impl Diagnosis {
         let report = Report {
             cause: Cause::OneDroplet,
             droplet: Some(busiest.id),
-            is_trial: false,
-            needs_attention: busiest.work != Work::Yielding,
+            topic: Topic::Load,
+            needs_attention: true,
             evidence: compared("be running a backup or a runaway program"),
             effect: "Clones cannot take that work, so none are added for it while it lasts."
                 .to_owned(),
             advice: find_program.to_owned(),
         };
         match busiest.work {
-            Work::Direct if busiest.is_base() && busiest.is_lasting => Report {
-                evidence: format!(
-                    "{name} is busy ({usage}) beside idle clones, so your domain may still point at it"
-                ),
-                advice: format!(
-                    "point the domain at the load balancer ({}), and check for an old AAAA record. \
+            Work::Own { are_others_idle: true } if busiest.is_base() && busiest.is_lasting => {
+                Report {
+                    evidence: format!(
+                        "{name} is busy ({usage}) beside idle clones, so your domain may still point at it"
+                    ),
+                    advice: format!(
+                        "point the domain at the load balancer ({}), and check for an old AAAA record. \
                      If that is done, {find_program}",
-                    self.balancer_address
-                ),
+                        self.balancer_address
+                    ),
+                    ..report
+                }
+            }
+            // A load average also counts the programs that wait for a mount or a disk.
+            Work::Own { .. } if metric == Metric::Load => Report {
+                needs_attention: false,
+                evidence: compared("be running a backup, or waiting for a mount"),
                 ..report
             },
-            Work::Direct | Work::Yielding => Report { needs_attention: false, ..report },
-            Work::Stuck => Report {
-                evidence: compared("be waiting for a hanging mount or disk"),
-                advice: "find the waiting programs with `dropscale top`, or reboot it".to_owned(),
-                ..report
-            },
+            Work::Own { .. } => Report { needs_attention: false, ..report },
             // Equal machines differ a little, too, which is no reason to name one.
             Work::Extra if !busiest.is_notable() && is_kept => Report {
                 needs_attention: false,
@@ -319,7 +354,7 @@ impl Diagnosis {
         let measured = format!("{} {}", trial.metric.title(), trial.metric.format(trial.value));
         let (guess, advice) = match trial.metric {
             Metric::Memory => ("A program may be leaking", "find it with `dropscale top`"),
-            _ => ("The droplets may be waiting for a database", "check what the droplets share"),
+            _ => ("The cause may be elsewhere", "check what the droplets share"),
         };
         let evidence = match &trial.step {
             TrialStep::Running { name } => format!("{measured}, and {name} is on trial"),
@@ -330,7 +365,7 @@ impl Diagnosis {
         Report {
             cause: if is_running { Cause::Unknown } else { Cause::Shared },
             droplet: None,
-            is_trial: true,
+            topic: Topic::Trial,
             needs_attention: !is_running,
             evidence,
             effect: self.describe_step(&trial.step),
@@ -342,7 +377,7 @@ impl Diagnosis {
         Report {
             cause: Cause::Shared,
             droplet: None,
-            is_trial: true,
+            topic: Topic::Trial,
             needs_attention: true,
             evidence: "a new clone has failed the health check too, and the load is low".to_owned(),
             effect: self.describe_step(&trial.step),
@@ -368,7 +403,7 @@ impl Diagnosis {
     }
 
     /// Longer times are given in whole minutes, so that the screen rarely changes.
-    fn time_until(&self, end: Timestamp) -> String {
+    pub(super) fn time_until(&self, end: Timestamp) -> String {
         let seconds = elapsed(self.at, end).as_secs().max(1);
         let rounded = if seconds < 60 { seconds } else { seconds.next_multiple_of(60) };
         format_duration(Duration::from_secs(rounded))
@@ -416,6 +451,24 @@ fn compare(busiest: &Busiest) -> String {
     )
 }
 
+fn report_only_droplet(droplet: &OnlyDroplet) -> Report {
+    let OnlyDroplet { id, name, metric, value } = droplet;
+    let name = fit_name(name, NAME_WIDTH);
+    Report {
+        cause: Cause::OneDroplet,
+        droplet: Some(*id),
+        topic: Topic::Load,
+        needs_attention: false,
+        evidence: format!(
+            "{name} has {} {}, but visitors are fine. It may be running a backup",
+            metric.title(),
+            metric.format(*value)
+        ),
+        effect: "It gets one clone, and more only if that one is busy too.".to_owned(),
+        advice: "find the busy program with `dropscale top`".to_owned(),
+    }
+}
+
 fn report_uneven(uneven: &Uneven) -> Report {
     let group = |names: &[String], value| {
         let verb = if names.len() == 1 { "has" } else { "have" };
@@ -425,14 +478,14 @@ fn report_uneven(uneven: &Uneven) -> Report {
     Report {
         cause: Cause::UnevenWork,
         droplet: None,
-        is_trial: false,
+        topic: Topic::Load,
         needs_attention: true,
         evidence: format!(
             "{}, but {}. Connections may stay on the busy ones, or bypass the load balancer",
             group(&uneven.busy, uneven.busy_value),
             group(&uneven.idle, uneven.idle_value)
         ),
-        effect: "No clones are added for that load while two new ones idle.".to_owned(),
+        effect: "New clones may get none of that work.".to_owned(),
         advice: "check for sticky sessions, long connections, and DNS records of single droplets"
             .to_owned(),
     }

@@ -266,7 +266,7 @@ async fn a_database_outage_on_all_droplets() {
     // The charts have to go back further than their hour.
     night.change("web", 70, |world, id| world.set_errors(id, false)).await;
     let screen = night.check("database").await;
-    screen.expect("Mon 03:02 to 04:02");
+    screen.expect("Mon 02:58 to 03:58");
     screen.expect("100");
 }
 
@@ -288,12 +288,10 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     let mut screen = Screen::with(state, options, (120, 36));
     for key in ["i", "w"] {
         screen.keys(key);
-        screen.expect(
-            "Keeping 4  40% of responses fail while the droplets are idle. They may be waiting for a database",
-        );
+        screen.expect("requests fail at 35/s for each droplet, although 44/s were fine");
         screen.expect("for at most 5h 5");
     }
-    screen.expect("before the trouble");
+    screen.expect("kept during trouble");
     screen.expect("not for a low load");
 }
 

@@ -1,0 +1,92 @@
+//! The load at which autoscaling has found the application to be full. It follows from the
+//! responses, but those are only read for hours. Earlier releases ignore the tag.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::fields::parse_unix_seconds;
+use crate::model::cluster::{ClusterSpec, Observation, Tag, TagValue, elapsed};
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct LearnedLimit {
+    /// The start of the trouble that has taught it.
+    pub at: Timestamp,
+    pub until: Timestamp,
+    /// In requests per second for each droplet.
+    pub load: f64,
+    /// A confirmed limit adds droplets. Otherwise it only keeps them.
+    pub is_confirmed: bool,
+    /// The size of the clones, for which alone it applies.
+    pub size: String,
+}
+
+impl LearnedLimit {
+    pub fn new(
+        at: Timestamp,
+        lifetime: Duration,
+        load: f64,
+        is_confirmed: bool,
+        size: &str,
+    ) -> Self {
+        let until = at.checked_add(lifetime).unwrap_or(at);
+        // The machine that learns it must decide like one that reads the tag.
+        let load = (load * 100.0).round() / 100.0;
+        Self { at, until, load, is_confirmed, size: size.to_owned() }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
+        let at = parse_unix_seconds(parts.next()?)?;
+        let until = parse_unix_seconds(parts.next()?)?;
+        let load: f64 = parts.next()?.replace('_', ".").parse().ok()?;
+        let is_confirmed = match parts.next()? {
+            "adds" => true,
+            "keeps" => false,
+            _ => return None,
+        };
+        let size = parts.next()?.to_owned();
+        let is_valid = load.is_finite() && load > 0.0 && parts.next().is_none();
+        is_valid.then_some(Self { at, until, load, is_confirmed, size })
+    }
+
+    pub fn tag(&self, prefix: &str) -> String {
+        let Self { at, until, size, .. } = self;
+        // Tags cannot contain a decimal point.
+        let load = self.load.to_string().replace('.', "_");
+        let effect = if self.is_confirmed { "adds" } else { "keeps" };
+        let (at, until) = (at.as_second(), until.as_second());
+        format!("dropscale-full:{prefix}:{at}:{until}:{load}:{effect}:{size}")
+    }
+}
+
+impl Observation {
+    /// Returns the limits on the base droplet, including those that have ended.
+    pub(crate) fn learned_limits(&self, spec: &ClusterSpec) -> Vec<LearnedLimit> {
+        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        let limits = tags.filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
+            TagValue::LearnedLimit(limit) => Some(limit),
+            _ => None,
+        });
+        limits.collect()
+    }
+
+    /// Returns the newest limit that has not ended. One that is dated in the future, or lasts for
+    /// longer than any can, does not count.
+    pub(crate) fn learned_limit(
+        &self,
+        spec: &ClusterSpec,
+        lifetime: Duration,
+    ) -> Option<LearnedLimit> {
+        let applies = |limit: &LearnedLimit| {
+            (limit.at..limit.until).contains(&self.at) && elapsed(limit.at, self.at) < lifetime
+        };
+        let limits = self.learned_limits(spec).into_iter().filter(applies);
+        limits.max_by_key(|limit| (limit.at, limit.is_confirmed))
+    }
+
+    /// Returns the size that a limit is learned for: that of new clones.
+    pub(crate) fn size_for_limit<'a>(&'a self, spec: &'a ClusterSpec) -> Option<&'a String> {
+        self.clone_size(spec).or_else(|| Some(&self.base_member()?.droplet.size.slug))
+    }
+}

@@ -1,0 +1,224 @@
+//! The rules that listen to the visitors.
+
+use super::story::Story;
+use crate::model::cluster::{Metric, RecordedReason};
+use crate::model::policy::ForecastMode;
+
+/// Three droplets that have served 45 requests a second each, at 45% CPU.
+fn known_good() -> Story {
+    let mut story = Story::new(3).fine(30, 135.0);
+    story.policy.max_step = Some(50);
+    story
+}
+
+/// The same after a surge to 186 requests a second has shown that each takes 50.
+fn after_one_overload() -> Story {
+    known_good().overloaded(1, 186.0, 36.0 / 186.0).scales_to(5).fine(12, 186.0)
+}
+
+#[test]
+fn a_stall_keeps_all_droplets_although_the_requests_fall() {
+    let story = Story::new(6).fine(30, 330.0).stalled(3, 130.0, 0.4);
+    assert_eq!(story.desired(), 6);
+
+    let story = story.scaled_to(7, RecordedReason::trial_for_visitors()).stalled(12, 130.0, 0.4);
+    assert_eq!(story.desired(), 7);
+    assert_eq!(
+        story.cause(),
+        "requests fail at 19/s for each droplet, although 55/s were fine. The droplets use less \
+         CPU for each, and may be waiting for a database"
+    );
+}
+
+#[test]
+fn the_hold_ends_after_six_hours() {
+    let story = Story::new(6).fine(30, 330.0).stalled(4, 330.0, 0.4).scales_to(7);
+    assert_eq!(story.clone().stalled(170, 330.0, 0.4).desired(), 7);
+    assert!(story.stalled(190, 330.0, 0.4).desired() < 7);
+}
+
+#[test]
+fn usual_errors_are_no_trouble_even_if_their_share_rises_at_night() {
+    let story = Story::new(4).with_samples(30, 200.0, 0.02, 100.0);
+    assert!(!story.diagnosis().has_harm());
+    assert!(!story.clone().with_samples(5, 40.0, 0.1, 100.0).diagnosis().has_harm());
+    assert!(story.with_samples(1, 200.0, 0.05, 100.0).diagnosis().has_harm());
+}
+
+#[test]
+fn a_database_is_only_named_if_each_response_takes_less_cpu() {
+    let story = known_good().overloaded(3, 135.0, 0.3);
+    assert!(story.diagnosis().has_harm() && !story.diagnosis().is_stall());
+}
+
+#[test]
+fn a_load_above_the_known_good_one_gets_droplets_whatever_the_cpu_says() {
+    let story = known_good().overloaded(1, 186.0, 36.0 / 186.0);
+    assert_eq!(story.desired(), 5);
+    assert_eq!(story.cause(), "requests fail at 62/s for each droplet, and were fine up to 45/s");
+    assert_eq!(
+        known_good().fine(1, 170.0).desired(),
+        3,
+        "nothing is added while visitors are fine"
+    );
+}
+
+#[test]
+fn max_and_max_step_bind_an_addition_for_visitors() {
+    let mut story = known_good().overloaded(1, 400.0, 0.65);
+    story.policy.max_step = Some(2);
+    assert_eq!(story.desired(), 5);
+    story.policy.max = 4;
+    assert_eq!(story.desired(), 4);
+}
+
+#[test]
+fn bots_get_four_times_the_droplets_at_most() {
+    let flood = |story: Story| story.overloaded(3, 5000.0, 1.0 - 135.0 / 5000.0);
+    let story = flood(flood(flood(known_good()).scales_to(6)).scales_to(12));
+    assert_eq!(flood(story).desired(), 12);
+}
+
+#[test]
+fn real_visitors_get_more_than_that() {
+    let story = known_good().overloaded(3, 1000.0, 0.85).scales_to(6);
+    let story = story.overloaded(3, 1000.0, 0.7).scales_to(12).overloaded(3, 1000.0, 0.4);
+    assert!(story.desired() > 12);
+}
+
+#[test]
+fn a_scanner_on_a_tiny_site_gets_one_trial_and_no_more() {
+    let story = Story::new(1).fine(30, 0.3).with_samples(3, 3.0, 0.9, 100.0);
+    assert_eq!(story.desired(), 1);
+    let story = story.with_samples(1, 3.0, 0.9, 100.0).scales_to(2);
+    assert_eq!(story.with_samples(10, 3.0, 0.9, 100.0).desired(), 2);
+}
+
+#[test]
+fn thresholds_add_nothing_for_visitors() {
+    let mut story = known_good().overloaded(6, 186.0, 0.2);
+    story.policy.targets.clear();
+    story.policy.scale_up = [(Metric::Cpu, 80.0)].into();
+    assert_eq!(story.desired(), 3);
+}
+
+#[test]
+fn a_trouble_right_after_a_removal_takes_it_back_and_teaches_a_limit() {
+    let story = Story::new(4).fine(30, 160.0).scales_to(3).overloaded(1, 160.0, 10.0 / 160.0);
+    assert_eq!(story.cause(), "requests have failed since the last removal");
+
+    let story = story.scales_to(4).fine(12, 160.0);
+    let limit = story.limit().unwrap();
+    assert!((limit.load - 50.0).abs() < 0.01 && limit.is_confirmed, "{limit:?}");
+    assert_eq!(story.desired(), 4);
+    assert_eq!(story.fine(1, 190.0).desired(), 5, "it adds before requests fail again");
+}
+
+#[test]
+fn an_unexplained_trouble_gets_one_clone_after_eight_minutes_and_more_if_that_helps() {
+    let story = Story::new(6).fine(30, 330.0).overloaded(3, 330.0, 0.4);
+    assert_eq!(story.desired(), 6);
+    let story = story.overloaded(1, 330.0, 0.4).scales_to(7);
+
+    assert_eq!(story.clone().overloaded(1, 330.0, 0.3).desired(), 7, "its effect is not known yet");
+    assert_eq!(story.clone().overloaded(2, 330.0, 0.3).desired(), 12);
+    let useless = story.overloaded(10, 330.0, 0.4);
+    assert!(useless.desired() == 7 && useless.says("another droplet did not help"));
+}
+
+#[test]
+fn a_response_time_target_does_not_wait_eight_minutes_and_quick_errors_are_no_help() {
+    let mut story = Story::new(3).fine(30, 170.0);
+    story.policy.targets.insert(Metric::ResponseTime, 800.0);
+    let story = story.with_samples(2, 170.0, 0.0, 2000.0).scales_to(4);
+
+    assert!(story.clone().with_samples(3, 170.0, 0.0, 1200.0).desired() > 4);
+    let quick_errors = story.with_samples(3, 170.0, 0.2, 1200.0);
+    assert!(!quick_errors.cause().contains("helped"), "{}", quick_errors.cause());
+}
+
+#[test]
+fn the_clone_of_one_stall_counts_for_the_next() {
+    let story = Story::new(4).fine(30, 230.0).stalled(4, 230.0, 0.4).scales_to(5);
+    let story = story.stalled(1, 230.0, 0.4).fine(8, 230.0).stalled(7, 230.0, 0.4);
+    assert_eq!(story.desired(), 5);
+    assert_eq!(story.limit(), None);
+}
+
+#[test]
+fn nothing_is_tried_during_a_release() {
+    let mut story = known_good().overloaded(8, 135.0, 0.3);
+    story.observation.releasing = Some(1);
+    assert_eq!(story.desired(), 3);
+}
+
+#[test]
+fn one_overload_teaches_a_limit_that_only_keeps_droplets() {
+    let story = after_one_overload();
+    let limit = story.limit().unwrap();
+    assert!((limit.load - 50.0).abs() < 0.01 && !limit.is_confirmed, "{limit:?}");
+    assert_eq!(story.desired(), 5);
+    assert!(story.says("your application seems full at 50 requests a second, at 50% CPU"));
+    assert!(story.says("set `target.requests = 42`"));
+
+    assert_eq!(story.clone().fine(1, 245.0).desired(), 5);
+    assert_eq!(story.fine(8, 160.0).desired(), 4);
+}
+
+#[test]
+fn the_advice_allows_for_the_forecast() {
+    let mut story = after_one_overload();
+    story.policy.forecast = ForecastMode::Full;
+    assert!(story.says("set `target.requests = 28`"));
+}
+
+#[test]
+fn a_second_overload_is_answered_at_once_and_confirms_the_limit() {
+    let story = after_one_overload().overloaded(1, 270.0, 20.0 / 270.0).scales_to(7);
+    assert!(story.fine(6, 270.0).limit().unwrap().is_confirmed);
+}
+
+#[test]
+fn three_good_samples_above_the_limit_erase_it() {
+    let story = after_one_overload();
+    let limit = story.limit().unwrap();
+    let story = story.with_stored(&limit).fine(2, 280.0);
+    assert!(!story.diagnosis().has_dropped(&limit));
+    assert!(story.fine(1, 280.0).diagnosis().has_dropped(&limit));
+}
+
+#[test]
+fn the_tag_keeps_a_limit_for_a_day_and_for_one_size() {
+    let story = after_one_overload();
+    let limit = story.limit().unwrap();
+    let mut story = story.with_stored(&limit).without_samples().fine(30, 186.0);
+    assert_eq!((story.limit().as_ref(), story.desired()), (Some(&limit), 5));
+
+    let mut resized = story.clone();
+    resized.observation.members[0].droplet.size.slug = "s-4vcpu-8gb".to_owned();
+    assert_eq!(resized.limit(), None);
+
+    story.observation.at = limit.until;
+    assert!(story.limit().is_none() && story.diagnosis().has_dropped(&limit));
+}
+
+#[test]
+fn a_stall_that_ends_after_an_addition_teaches_nothing_even_in_growing_traffic() {
+    let morning = known_good().fine(1, 138.0);
+    for story in [morning.clone().stalled(4, 141.0, 0.4), morning.overloaded(4, 141.0, 0.0)] {
+        assert_eq!(story.scales_to(4).fine(8, 150.0).limit(), None);
+    }
+}
+
+#[test]
+fn retries_teach_nothing() {
+    let story = known_good().overloaded(1, 400.0, 0.9).scales_to(6).fine(8, 135.0);
+    assert_eq!(story.limit(), None);
+}
+
+#[test]
+fn a_removal_goes_a_quarter_beyond_the_known_good_load_or_takes_one_droplet() {
+    assert_eq!(Story::new(10).fine(30, 200.0).desired(), 8);
+    assert_eq!(Story::new(3).fine(30, 30.0).desired(), 2);
+    assert_eq!(Story::new(10).fine(30, 550.0).fine(40, 200.0).desired(), 4);
+}

@@ -1,0 +1,202 @@
+//! The words for what the visitors have experienced. They give the evidence, so that an operator
+//! can check it against the charts.
+
+use super::text::{Report, Topic};
+use super::visitors::{Harm, Limit, Symptom, VisitorTrial};
+use super::{Cause, Diagnosis};
+use crate::model::cluster::{Metric, elapsed};
+use crate::model::policy::explain::first_fitting;
+use crate::model::policy::forecast::planned_limit;
+use crate::model::policy::{Decision, ForecastMode, Policy};
+
+/// A load of this many requests per second is given without a decimal.
+const WHOLE_LOAD: f64 = 10.0;
+
+const HOUR_S: u64 = 3600;
+
+impl Diagnosis {
+    pub(super) fn report_harm(&self, harm: &Harm) -> Report {
+        let is_stall = self.is_stall();
+        let mut evidence = self.describe_harm(harm);
+        if is_stall {
+            evidence += ". The droplets use less CPU for each, and may be waiting for a database";
+        }
+        let effect = match harm.hold_ends_at {
+            Some(end) => format!(
+                "Autoscaling removes no droplet until that is over, for at most {}.",
+                self.time_until(end)
+            ),
+            None => {
+                "That has lasted for so long that autoscaling follows the load again.".to_owned()
+            }
+        };
+
+        Report {
+            cause: if is_stall { Cause::Shared } else { Cause::Unknown },
+            droplet: None,
+            topic: Topic::Load,
+            needs_attention: is_stall,
+            evidence,
+            effect,
+            advice: "check what the droplets share, and their errors with `dropscale logs`"
+                .to_owned(),
+        }
+    }
+
+    fn describe_harm(&self, harm: &Harm) -> String {
+        let time = harm.p95_ms.map(|p95_ms| Metric::ResponseTime.format(p95_ms));
+        let symptom = match (harm.symptom, harm.has_ended) {
+            (Symptom::Errors, true) => return "requests failed a moment ago".to_owned(),
+            (Symptom::SlowResponses, true) => return "responses were slow a moment ago".to_owned(),
+            (Symptom::FailingChecks, _) => "health checks fail".to_owned(),
+            (Symptom::Errors, false) => "requests fail".to_owned(),
+            (Symptom::SlowResponses, false) => {
+                format!("responses take {}", time.unwrap_or_default())
+            }
+        };
+
+        let Some(known_good) = self.visitors.known_good_load else {
+            if harm.symptom == Symptom::Errors {
+                return format!("{:.0}% of the requests fail", harm.error_share * 100.0);
+            }
+            return symptom;
+        };
+        let (load, good) = (format_load(harm.load), format_load(known_good));
+        let comparison = if harm.load > known_good && load != good {
+            format!("and were fine up to {good}/s")
+        } else {
+            format!("although {good}/s were fine")
+        };
+        first_fitting([
+            format!("{symptom} at {load}/s for each droplet, {comparison}"),
+            format!("{symptom} at {load}/s each, {comparison}"),
+        ])
+    }
+
+    pub(super) fn report_overload(&self) -> Option<Report> {
+        let harm = self.visitors.harm.as_ref()?;
+        let evidence = match harm.symptom {
+            _ if !self.visitors.overload?.is_taken_back => self.describe_harm(harm),
+            Symptom::Errors => "requests have failed since the last removal".to_owned(),
+            Symptom::SlowResponses => "responses have been slow since the last removal".to_owned(),
+            Symptom::FailingChecks => "health checks have failed since the last removal".to_owned(),
+        };
+        Some(Report {
+            cause: Cause::Traffic,
+            droplet: None,
+            topic: Topic::Load,
+            needs_attention: false,
+            evidence,
+            effect: "Autoscaling returns to a load that was fine, whatever the CPU says."
+                .to_owned(),
+            advice: String::new(),
+        })
+    }
+
+    pub(super) fn report_visitor_trial(&self) -> Option<Report> {
+        let harm = self.visitors.harm.as_ref()?;
+        let trial = self.visitors.trial?;
+        let symptom = match (harm.symptom, harm.p95_ms) {
+            (Symptom::SlowResponses, Some(p95_ms)) => {
+                format!("responses take {}", Metric::ResponseTime.format(p95_ms))
+            }
+            _ => format!("{:.0}% of the requests fail", harm.error_share * 100.0),
+        };
+        let (outcome, effect) = match trial {
+            VisitorTrial::Due { .. } => ("so one clone is tried", "More follow only if it helps."),
+            VisitorTrial::Running => ("and a clone is on trial", "More follow only if it helps."),
+            VisitorTrial::Helped { .. } => {
+                ("but the last droplets helped", "Autoscaling adds more while they help.")
+            }
+            VisitorTrial::Overrun { .. } => (
+                "and droplets fail their check in turns",
+                "That looks like overload, so autoscaling adds more.",
+            ),
+            VisitorTrial::Useless { .. } => {
+                ("and another droplet did not help", "Autoscaling adds no more for that.")
+            }
+        };
+
+        let is_useless = matches!(trial, VisitorTrial::Useless { .. });
+        let advice = "check what the droplets share, and their errors with `dropscale logs`";
+        Some(Report {
+            cause: if is_useless { Cause::Shared } else { Cause::Unknown },
+            droplet: None,
+            topic: Topic::Trial,
+            needs_attention: is_useless && harm.misses_target,
+            evidence: format!("{symptom}, {outcome}"),
+            effect: effect.to_owned(),
+            advice: if is_useless { advice.to_owned() } else { String::new() },
+        })
+    }
+
+    pub(super) fn report_limit(&self, limit: &Limit) -> Report {
+        let mut evidence = format!(
+            "your application seems full at {} requests a second",
+            format_load(limit.learned.load)
+        );
+        if let Some(percent) = limit.cpu_percent {
+            evidence = format!("{evidence}, at {percent:.0}% CPU");
+        }
+
+        let planned = format_load(limit.planned_load());
+        let action = if limit.learned.is_confirmed {
+            format!("plans for {planned}/s on each droplet")
+        } else {
+            format!("removes no droplet beyond {planned}/s on each")
+        };
+        let target = format_load(limit.planned_load() / self.requests_allowance);
+        Report {
+            cause: Cause::Traffic,
+            droplet: None,
+            topic: Topic::Limit,
+            needs_attention: false,
+            evidence,
+            effect: format!("For the next {}, autoscaling {action}.", self.hours_until(limit)),
+            advice: format!("set `target.requests = {target}` to make that permanent"),
+        }
+    }
+
+    /// Returns true if a target for requests stays below a limit, which is then no news.
+    pub(super) fn is_permanent(&self, limit: &Limit, decision: &Decision) -> bool {
+        let requests = decision.rules.iter().find(|rule| rule.metric == Metric::Requests);
+        let target = requests.and_then(|rule| rule.target);
+        target.is_some_and(|target| target * self.requests_allowance < limit.learned.load)
+    }
+
+    fn hours_until(&self, limit: &Limit) -> String {
+        let seconds = elapsed(self.at, limit.learned.until).as_secs();
+        if seconds < HOUR_S {
+            return self.time_until(limit.learned.until);
+        }
+        format!("{}h", seconds / HOUR_S)
+    }
+
+    pub(super) fn describe_small_steps(&self) -> String {
+        let good = format_load(self.visitors.known_good_load.unwrap_or(0.0));
+        format!("only {good}/s for each droplet are known to be fine so far")
+    }
+}
+
+/// Says why a limit adds or keeps droplets, on one line.
+pub(super) fn compare_with_limit(limit: &Limit, current: usize) -> String {
+    let full = format_load(limit.learned.load);
+    match limit.load(current) {
+        Some(load) => {
+            format!(
+                "each droplet has {} requests a second, and seems full at {full}",
+                format_load(load)
+            )
+        }
+        None => format!("the requests are unknown, and droplets seem full at {full}/s"),
+    }
+}
+
+/// Returns by which factor a policy lets known traffic exceed a target for requests.
+pub(super) fn requests_allowance(policy: &Policy) -> f64 {
+    if policy.forecast == ForecastMode::Full { planned_limit(Metric::Requests, 1.0) } else { 1.0 }
+}
+
+fn format_load(load: f64) -> String {
+    if load >= WHOLE_LOAD { format!("{load:.0}") } else { format!("{load:.1}") }
+}

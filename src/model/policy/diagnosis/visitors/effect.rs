@@ -1,0 +1,198 @@
+//! Judges what droplets that were added during a trouble have done for the visitors.
+
+use super::Timeline;
+use super::step::{Step, whole_droplets};
+use super::trouble::{Symptom, Trouble};
+use crate::model::cluster::{Member, ScalingRecord};
+
+/// An addition is judged by this many samples.
+const JUDGED_STEPS: usize = 2;
+
+/// New droplets have to bring this part of what they would if they were all that is missing. Fewer
+/// requests make any droplet a little better, even if the cause is elsewhere.
+const LEAST_EFFECT: f64 = 0.4;
+
+/// If requests time out in a queue, a slower droplet may fail them all, and it gains little from each
+/// clone. A smaller fall of the errors then counts.
+const LEAST_EFFECT_IN_QUEUE: f64 = 0.15;
+const ERROR_NOISE_IN_QUEUE: f64 = 0.002;
+
+/// Smaller changes are noise: of the share of errors, and relative to the other values.
+const ERROR_NOISE: f64 = 0.01;
+const NOISE: f64 = 0.05;
+
+/// A larger rise of the successful responses is never asked for, because few may have been missing.
+const MOST_EXPECTED_RISE: f64 = 0.15;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// No sample shows it yet.
+    Unknown,
+    /// The trouble has ended, perhaps by itself.
+    Ended,
+    FewerErrors,
+    /// More requests succeed, or they are faster.
+    Better,
+    None,
+}
+
+/// Droplets that were added during a trouble.
+pub(super) struct Addition<'a> {
+    pub record: &'a ScalingRecord,
+    pub trouble: &'a Trouble,
+    /// The last bad step before it, and the droplets of that time.
+    pub before: &'a Step,
+    pub droplets_before: f64,
+    /// The first steps during which the new droplets have served.
+    after: &'a [Step],
+    target_ms: Option<f64>,
+}
+
+impl<'a> Addition<'a> {
+    /// Returns the additions of a trouble, the newest last.
+    pub fn find_all(trouble: &'a Trouble, timeline: &'a Timeline<'_>) -> Vec<Self> {
+        let start = timeline.steps[trouble.first].at;
+        // A decision comes up to two steps after its sample.
+        let end = timeline.steps[trouble.last].at + timeline.step_length() * 2;
+
+        let mut droplets = trouble.droplets_at_start();
+        let mut additions = Vec::new();
+        for record in timeline.evidence.past.records {
+            if record.to <= record.from || !(start..=end).contains(&record.at) {
+                continue;
+            }
+            if let Some(addition) = Self::new(record, droplets, trouble, timeline) {
+                droplets = Some(addition.droplets_before + addition.added() as f64);
+                additions.push(addition);
+            }
+        }
+        additions
+    }
+
+    /// Returns `None` if the droplets have gone again without ever serving.
+    fn new(
+        record: &'a ScalingRecord,
+        known_droplets: Option<f64>,
+        trouble: &'a Trouble,
+        timeline: &'a Timeline<'_>,
+    ) -> Option<Self> {
+        let steps = &timeline.steps;
+        let (earlier, later) = steps.split_at(steps.partition_point(|step| step.at <= record.at));
+        let before = earlier[trouble.first..].iter().rfind(|step| step.symptom.is_some())?;
+
+        // Droplets that fail their check are missing from a step, and those that are off are not
+        // missing from a record.
+        let from = record.from as f64;
+        let serving = earlier.last()?.serving.map_or(0.0, whole_droplets);
+        let droplets_before = known_droplets.unwrap_or(from).min(from).max(serving).max(1.0);
+
+        let first_judged = first_step_with(record, serving, later, timeline)?;
+        let after = &later[first_judged.min(later.len())..];
+        Some(Self {
+            record,
+            trouble,
+            before,
+            droplets_before,
+            after: &after[..after.len().min(JUDGED_STEPS)],
+            target_ms: timeline.target_ms(),
+        })
+    }
+
+    pub fn added(&self) -> usize {
+        self.record.to - self.record.from
+    }
+
+    /// Returns true once a sample shows the new droplets.
+    pub fn is_seen(&self) -> bool {
+        !self.after.is_empty()
+    }
+
+    /// Returns the effect in the newest of its samples. A good one counts at once, because visitors
+    /// are waiting, but only the last can show that there is none.
+    pub fn effect(&self) -> Effect {
+        let Some(newest) = self.after.last() else { return Effect::Unknown };
+        match self.effect_in(newest) {
+            Effect::None if self.after.len() < JUDGED_STEPS => Effect::Unknown,
+            effect => effect,
+        }
+    }
+
+    /// Returns true if it has eased a trouble that went on. A stall that ends cannot look like that.
+    pub fn has_eased_trouble(&self) -> bool {
+        // Without errors, more successful responses may only be more traffic.
+        let has_errors = self.before.symptom == Some(Symptom::Errors);
+        let has_helped = |step| match self.effect_in(step) {
+            Effect::FewerErrors => true,
+            Effect::Better => has_errors || self.is_faster(step),
+            Effect::Unknown | Effect::Ended | Effect::None => false,
+        };
+        self.after.len() == JUDGED_STEPS && self.after.iter().all(has_helped)
+    }
+
+    fn growth(&self) -> f64 {
+        self.added() as f64 / self.droplets_before
+    }
+
+    fn effect_in(&self, after: &Step) -> Effect {
+        if after.symptom.is_none() {
+            return Effect::Ended;
+        }
+        let before = self.before;
+        let was_slow = self.trouble.is_slow(before, self.target_ms);
+
+        let fall = before.error_share() - after.error_share();
+        let unusual_share = before.error_share() - self.trouble.usual_error_share();
+        let possible_fall = ((1.0 - before.error_share()) * self.growth()).min(unusual_share);
+        let least_fall = if was_slow {
+            (possible_fall * LEAST_EFFECT_IN_QUEUE).max(ERROR_NOISE_IN_QUEUE)
+        } else {
+            (possible_fall * LEAST_EFFECT).max(ERROR_NOISE)
+        };
+        if fall >= least_fall {
+            return Effect::FewerErrors;
+        }
+
+        // Beside quick errors, successful responses only rise with the traffic.
+        let least_rise = (self.growth() * LEAST_EFFECT).clamp(NOISE, MOST_EXPECTED_RISE);
+        let have_successes_risen = after.successes > before.successes * (1.0 + least_rise);
+        // A quick error is no help.
+        let is_faster = fall > -ERROR_NOISE && self.is_faster(after);
+        if was_slow && (have_successes_risen || is_faster) { Effect::Better } else { Effect::None }
+    }
+
+    fn is_faster(&self, after: &Step) -> bool {
+        let (Some(before_ms), Some(after_ms)) = (self.before.p95_ms(), after.p95_ms()) else {
+            return false;
+        };
+        let least_fall = (LEAST_EFFECT * self.growth() / (1.0 + self.growth())).max(NOISE);
+        after_ms <= before_ms * (1.0 - least_fall)
+    }
+}
+
+/// Returns the index of the first of the later steps during all of which a record's droplets have
+/// served. It is beyond their end if that step is still to come.
+fn first_step_with(
+    record: &ScalingRecord,
+    serving_before: f64,
+    later: &[Step],
+    timeline: &Timeline<'_>,
+) -> Option<usize> {
+    let members = &timeline.evidence.observation.members;
+    let is_of_record =
+        |member: &&Member| member.scaling_record(timeline.evidence.spec).as_ref() == Some(record);
+    let clones: Vec<&Member> = members.iter().filter(is_of_record).collect();
+    if clones.iter().any(|clone| clone.is_pending()) {
+        return Some(later.len());
+    }
+
+    // The droplets may have joined during the first step that counts them.
+    let has_more = |step: &Step| step.serving.is_some_and(|it| it > serving_before + 0.01);
+    let by_count = later.iter().position(has_more).map(|index| index + 1);
+    let Some(shows_at) = clones.iter().map(|clone| timeline.effect_shows_at(clone)).max() else {
+        return by_count;
+    };
+
+    // Droplets that fail and return make the count meaningless, so the time bounds it.
+    let earliest = later.partition_point(|step| step.at < shows_at);
+    Some(by_count.unwrap_or(usize::MAX).clamp(earliest, earliest + 2))
+}

@@ -1,0 +1,286 @@
+//! What the visitors have experienced. The CPU sizes the cluster while they are fine. When they are
+//! not, the question is whether these droplets have served such a load before.
+//!
+//! `step` joins the responses with the number of droplets, and `trouble` finds the times in which
+//! visitors suffered. `effect` judges what added droplets did. The rules build on those: `overload`
+//! returns to a load that was fine, `trial` tries a clone, `limit` learns where the application is
+//! full, and `removal` keeps each removal near what is known. `stall` only chooses words.
+
+mod effect;
+mod limit;
+mod overload;
+mod removal;
+mod stall;
+mod step;
+mod trial;
+mod trouble;
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+pub(super) use limit::Limit;
+pub(super) use overload::Overload;
+use step::Step;
+pub(crate) use step::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served, known_good_load};
+pub(super) use trial::VisitorTrial;
+pub(super) use trouble::Symptom;
+pub(crate) use trouble::{HARMLESS_ERROR_SHARE, is_far_slower};
+use trouble::{MAX_GAP_STEPS, Trouble};
+
+use super::Evidence;
+use crate::model::cluster::{Health, LearnedLimit, Member, Metric, elapsed};
+use crate::model::policy::target::round_up;
+
+/// How long a trouble holds back removals, and the time before it that tells what is usual.
+const MEMORY: Duration = Duration::from_secs(6 * 3600);
+
+/// Troubles that are closer together than this belong to one bad spell.
+const MAX_SPELL_GAP: Duration = Duration::from_secs(3600);
+
+/// The newest responses may be this many steps old.
+const FRESH_STEPS: u32 = 3;
+
+/// Additions stop at this multiple of the droplets before a bad spell, unless more requests succeed.
+const MAX_GROWTH: f64 = 4.0;
+
+/// What the rules conclude from the responses.
+#[derive(Debug, Clone, Default)]
+pub struct Visitors {
+    /// Whether recent responses were read.
+    pub are_known: bool,
+    pub harm: Option<Harm>,
+    pub overload: Option<Overload>,
+    pub trial: Option<VisitorTrial>,
+    pub limit: Option<Limit>,
+    /// Whether good samples have exceeded the limit that the tag has.
+    pub has_disproved_limit: bool,
+    /// The fewest droplets that one removal may leave.
+    pub fewest_after_removal: Option<usize>,
+    /// The most requests per second for each droplet that were served without trouble.
+    pub known_good_load: Option<f64>,
+    /// Whether there are clearly more now.
+    pub has_load_risen: bool,
+}
+
+/// A trouble that goes on, or has only just ended.
+#[derive(Debug, Clone)]
+pub struct Harm {
+    /// What the last bad sample showed.
+    pub symptom: Symptom,
+    pub error_share: f64,
+    pub p95_ms: Option<f64>,
+    /// Its requests per second for each droplet.
+    pub load: f64,
+    /// Whether the newest sample is good again. The droplets' samples may not show that yet.
+    pub has_ended: bool,
+    pub misses_target: bool,
+    /// Whether each response takes less CPU than before, as if the droplets waited for something.
+    pub is_stall: bool,
+    /// `None` once it has lasted for so long that it holds nothing back.
+    pub hold_ends_at: Option<Timestamp>,
+    /// The droplets that have started to fail their health check. They still count as droplets.
+    pub failing_droplets: usize,
+}
+
+impl Visitors {
+    pub(super) fn find(evidence: Evidence<'_>) -> Self {
+        if !evidence.counts_requests() {
+            return Self::default();
+        }
+        let timeline = Timeline::new(evidence);
+        let mut visitors = Self { are_known: timeline.newest().is_some(), ..Self::default() };
+
+        // Thresholds keep the rule of `scale.go`, so they only get the hold.
+        let has_targets = !evidence.policy.targets.is_empty();
+        let learned = if has_targets { limit::learn(&timeline) } else { None };
+        let trouble = timeline.present_trouble();
+        let known_until = trouble.map_or(timeline.steps.len(), |trouble| trouble.first);
+        let known_good = timeline.known_good_load(known_until, learned.as_ref());
+
+        visitors.known_good_load = known_good;
+        if let (Some(newest), Some(known_good)) = (timeline.newest(), known_good) {
+            let load = newest.rate / timeline.present_droplets().max(1) as f64;
+            visitors.has_load_risen = load > known_good * CLEARLY_MORE;
+        }
+        visitors.harm = trouble.map(|trouble| Harm::new(trouble, known_good, &timeline));
+        if !has_targets {
+            return visitors;
+        }
+
+        if let Some(trouble) = trouble {
+            visitors.overload = Overload::find(trouble, known_good, learned.as_ref(), &timeline);
+            if visitors.overload.is_none() {
+                visitors.trial = VisitorTrial::find(trouble, &timeline);
+            }
+        }
+        visitors.fewest_after_removal = removal::fewest_droplets(known_good, &timeline);
+        visitors.has_disproved_limit = limit::is_stored_one_disproved(&timeline);
+        visitors.limit = learned.map(|learned| Limit::new(learned, &timeline));
+        visitors
+    }
+
+    /// Returns true if the responses show that droplets are too few, whatever their checks say.
+    pub fn show_overload(&self) -> bool {
+        self.overload.is_some()
+            || matches!(
+                self.trial,
+                Some(VisitorTrial::Helped { .. } | VisitorTrial::Overrun { .. })
+            )
+    }
+}
+
+impl Harm {
+    fn new(trouble: &Trouble, known_good: Option<f64>, timeline: &Timeline<'_>) -> Self {
+        let Evidence { observation, policy, .. } = timeline.evidence;
+        let last_bad = &timeline.steps[trouble.last];
+        let load = last_bad.rate / timeline.present_droplets().max(1) as f64;
+        let is_load_known = known_good.is_none_or(|good| load <= good * CLEARLY_MORE);
+        let hold_end = timeline.steps[trouble.first].at + policy.paced(MEMORY);
+        Self {
+            symptom: trouble.symptom,
+            error_share: last_bad.error_share(),
+            p95_ms: last_bad.responses.p95_ms,
+            load,
+            has_ended: !timeline.is_going_on(trouble),
+            misses_target: last_bad.misses(timeline.target_ms()),
+            is_stall: is_load_known && stall::has_work_fallen(trouble, timeline),
+            hold_ends_at: (hold_end > observation.at).then_some(hold_end),
+            failing_droplets: timeline.newly_failing().count(),
+        }
+    }
+}
+
+/// Returns whether the newest responses are as good as on good days, if they were read.
+pub(super) fn are_visitors_fine(evidence: Evidence<'_>) -> Option<bool> {
+    let Evidence { observation, spec, .. } = evidence;
+    let all = observation.responses.as_deref()?;
+    let newest = observation.recent_responses(&spec.timing)?.last();
+    // If there were no responses, none has failed.
+    Some(newest.is_none_or(|newest| trouble::is_as_on_good_days(newest, all)))
+}
+
+/// The responses of up to twelve hours, and the troubles in them.
+struct Timeline<'a> {
+    evidence: Evidence<'a>,
+    /// The oldest first, like the troubles.
+    steps: Vec<Step>,
+    troubles: Vec<Trouble>,
+    /// Nothing that droplets have served before this time says anything about those of today.
+    resized_at: Timestamp,
+}
+
+impl<'a> Timeline<'a> {
+    fn new(evidence: Evidence<'a>) -> Self {
+        let mut steps = step::read(evidence);
+        let troubles = trouble::find_all(&mut steps, evidence);
+        Self { evidence, steps, troubles, resized_at: step::resized_at(evidence.observation) }
+    }
+
+    fn step_length(&self) -> Duration {
+        self.evidence.spec.timing.metrics_step
+    }
+
+    fn target_ms(&self) -> Option<f64> {
+        self.evidence.policy.targets.get(&Metric::ResponseTime).copied()
+    }
+
+    fn age(&self, step: &Step) -> Duration {
+        elapsed(step.at, self.evidence.observation.at)
+    }
+
+    /// Returns the newest step, unless it is too old to act on.
+    fn newest(&self) -> Option<&Step> {
+        self.steps.last().filter(|step| self.age(step) <= self.step_length() * FRESH_STEPS)
+    }
+
+    /// Returns the last trouble, unless so much time has passed that the next would be another one.
+    fn present_trouble(&self) -> Option<&Trouble> {
+        let trouble = self.troubles.last().filter(|trouble| !trouble.is_over)?;
+        let longest_silence = self.step_length() * (MAX_GAP_STEPS + 1 + FRESH_STEPS);
+        (self.age(&self.steps[trouble.last]) <= longest_silence).then_some(trouble)
+    }
+
+    fn is_going_on(&self, trouble: &Trouble) -> bool {
+        trouble.last + 1 == self.steps.len() && self.newest().is_some()
+    }
+
+    fn steps_of(&self, trouble: &Trouble) -> &[Step] {
+        &self.steps[trouble.first..=trouble.last]
+    }
+
+    /// Returns how many bad samples an addition waits for, at least.
+    fn samples_to_confirm(&self) -> usize {
+        let patience_ms = self.evidence.policy.stabilization_up.as_millis();
+        let steps = patience_ms / self.step_length().as_millis().max(1);
+        usize::try_from(steps).unwrap_or(usize::MAX).saturating_add(1)
+    }
+
+    /// Returns the known-good load of the six hours before a step. It never exceeds a learned limit.
+    fn known_good_load(&self, until: usize, limit: Option<&LearnedLimit>) -> Option<f64> {
+        let end = self.steps.get(until).map_or(self.evidence.observation.at, |step| step.at);
+        let mut start = (end - self.evidence.policy.paced(MEMORY)).max(self.resized_at);
+
+        // If droplets were missing at a load that used to be fine, the application has changed.
+        for trouble in self.troubles.iter().filter(|trouble| trouble.last < until) {
+            if limit::disproves_earlier_loads(trouble, self) {
+                start = start.max(self.steps[trouble.last].at);
+            }
+        }
+
+        let load = self.good_load_between(start, until)?;
+        Some(limit.map_or(load, |limit| load.min(limit.load)))
+    }
+
+    fn good_load_between(&self, start: Timestamp, until: usize) -> Option<f64> {
+        let steps = self.steps[..until].iter().filter(|step| step.at >= start);
+        known_good_load(steps.filter_map(Step::good_load).collect())
+    }
+
+    /// Returns the droplets that are meant to get requests. A droplet that has been failing its
+    /// check since before the present trouble is none of them.
+    fn present_droplets(&self) -> usize {
+        self.evidence.observation.serving().count() + self.newly_failing().count()
+    }
+
+    fn newly_failing(&self) -> impl Iterator<Item = &'a Member> {
+        let start = self.present_trouble().map(|it| self.steps[it.first].at);
+        let since = start.map(|start| start - self.step_length() * 2);
+        self.evidence.observation.members.iter().filter(move |member| {
+            let is_new = since.is_some() && member.failing_since >= since;
+            member.is_in_rotation() && member.health == Health::Unhealthy && is_new
+        })
+    }
+
+    /// Returns the time from which a sample can show the effect of a new droplet.
+    fn effect_shows_at(&self, member: &Member) -> Timestamp {
+        let observation = self.evidence.observation;
+        observation.booted_at(member) + observation.preparation_time() + self.step_length()
+    }
+
+    /// Returns the troubles that lead up to the last one without a long rest, the oldest first.
+    fn spell(&self) -> &[Trouble] {
+        let max_gap = self.evidence.policy.paced(MAX_SPELL_GAP);
+        let is_close = |earlier: &Trouble, later: &Trouble| {
+            elapsed(self.steps[earlier.last].at, self.steps[later.first].at) <= max_gap
+        };
+        self.troubles.chunk_by(is_close).next_back().unwrap_or_default()
+    }
+
+    /// Returns the most droplets that the present trouble may get. Retries and bots raise the
+    /// requests without limit, but only real visitors raise the successful ones.
+    fn most_droplets(&self) -> usize {
+        let Some(first) = self.spell().first() else { return usize::MAX };
+        let Some(droplets) = first.droplets_before else { return usize::MAX };
+
+        let mut most = droplets * MAX_GROWTH;
+        if let Some(before) = self.steps[..first.first].last()
+            && let Some(newest) = self.steps.last()
+        {
+            let rise = newest.successes / before.successes.max(step::LEAST_LOAD);
+            if rise > CLEARLY_MORE {
+                most *= rise;
+            }
+        }
+        round_up(most)
+    }
+}

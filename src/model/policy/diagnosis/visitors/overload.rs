@@ -1,0 +1,94 @@
+//! Visitors suffer at a load that these droplets have not served before, or right after a removal.
+//! The cluster then returns to a load that was fine, whatever the CPU says.
+
+use super::limit::{PLANNED_SHARE, is_only_slow, served_load};
+use super::step::{CLEARLY_MORE, LEAST_LOAD};
+use super::trouble::Trouble;
+use super::{MEMORY, Timeline};
+use crate::model::cluster::LearnedLimit;
+use crate::model::policy::target::round_up;
+
+/// Droplets that answer every request are at most just full, so one step only goes to this share of
+/// their load. The known-good load may be far lower.
+const SHARE_OF_SLOW_LOAD: f64 = 0.75;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Overload {
+    /// The droplets that the next step leads to, including those that fail their check.
+    pub droplets: usize,
+    /// Whether it only takes back a removal.
+    pub is_taken_back: bool,
+}
+
+impl Overload {
+    pub(super) fn find(
+        trouble: &Trouble,
+        known_good: Option<f64>,
+        limit: Option<&LearnedLimit>,
+        timeline: &Timeline<'_>,
+    ) -> Option<Self> {
+        let bad_steps = timeline.steps_of(trouble).iter().filter(|step| step.symptom.is_some());
+        if !timeline.is_going_on(trouble) || bad_steps.count() < timeline.samples_to_confirm() {
+            return None;
+        }
+
+        let present = timeline.present_droplets();
+        let for_load = droplets_for_load(trouble, known_good, limit, timeline);
+        let before_removal = droplets_before_removal(trouble, timeline);
+        let wanted = for_load.max(before_removal).filter(|wanted| *wanted > present)?;
+
+        // The known-good load may be far below what droplets can do, so each step has to be seen.
+        let droplets = if has_seen_all_droplets(timeline) { wanted } else { present };
+        Some(Self { droplets, is_taken_back: before_removal >= for_load })
+    }
+}
+
+/// Returns the next step towards a load that was fine, if the present one is clearly above that.
+fn droplets_for_load(
+    trouble: &Trouble,
+    known_good: Option<f64>,
+    limit: Option<&LearnedLimit>,
+    timeline: &Timeline<'_>,
+) -> Option<usize> {
+    let known_good = known_good?;
+    let present = timeline.present_droplets().max(1);
+    let rate = timeline.newest()?.rate;
+    let load = rate / present as f64;
+    let is_above_limit = limit.is_some_and(|limit| load > limit.load);
+    if load <= known_good * CLEARLY_MORE && !is_above_limit {
+        return None;
+    }
+
+    // Droplets that still serve as much as ever show where they are full.
+    let planned_load = match served_load(trouble, known_good, timeline) {
+        Some(served) => served * PLANNED_SHARE,
+        None if is_only_slow(trouble, timeline) => known_good.max(load * SHARE_OF_SLOW_LOAD),
+        None => known_good,
+    };
+    let planned_load = limit.map_or(planned_load, |it| planned_load.min(it.load * PLANNED_SHARE));
+    if planned_load < LEAST_LOAD {
+        return None;
+    }
+    Some(round_up(rate / planned_load).min(present * 2).min(timeline.most_droplets()))
+}
+
+fn droplets_before_removal(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<usize> {
+    let removal = trouble.removal?;
+    let before = &timeline.steps[removal.step_before];
+    let is_recent = timeline.age(before) < timeline.evidence.policy.paced(MEMORY);
+    let has_requests = before.rate / trouble.droplets_at_start()? >= LEAST_LOAD;
+    // The canary of a release is the likelier cause.
+    let is_in_release = timeline.steps[trouble.last].is_in_release;
+    if !is_recent || !has_requests || is_in_release {
+        return None;
+    }
+    trouble.droplets_before.map(round_up)
+}
+
+fn has_seen_all_droplets(timeline: &Timeline<'_>) -> bool {
+    let Some(newest) = timeline.newest() else { return false };
+    let observation = timeline.evidence.observation;
+    // A droplet that only takes another's place changes nothing about the load.
+    let mut added = observation.serving().filter(|member| member.replaces.is_none());
+    added.all(|member| timeline.effect_shows_at(member) <= newest.at)
+}

@@ -1,0 +1,54 @@
+//! Notices droplets that seem to wait for something. Full workers serve fewer requests than arrive,
+//! but each response takes as much CPU as ever. Behind a stalled database, it takes less.
+
+use super::Timeline;
+use super::step::Step;
+use super::trouble::Trouble;
+use crate::model::cluster::last;
+use crate::model::policy::diagnosis::processor_share;
+
+/// The work for each response has fallen if it is below this share of that before.
+const FALLEN_WORK: f64 = 0.86;
+
+/// How many samples are compared, from before the trouble and from now.
+const STEPS_BEFORE: usize = 5;
+const STEPS_NOW: usize = 2;
+
+/// The shares of the processors of all droplets together.
+#[derive(Clone, Copy)]
+struct Work {
+    total: f64,
+    per_success: f64,
+}
+
+pub(super) fn has_work_fallen(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let now = last(timeline.steps_of(trouble), STEPS_NOW);
+    if !timeline.is_going_on(trouble) || now.len() < STEPS_NOW {
+        return false;
+    }
+    let steps_before = last(&timeline.steps[..trouble.first], STEPS_BEFORE);
+    let works_before = steps_before.iter().filter_map(|step| work(step, timeline));
+    let Some(before) = works_before.min_by(|a, b| a.per_success.total_cmp(&b.per_success)) else {
+        return false;
+    };
+
+    // A removal, a canary, or a droplet that fails its check is the likelier cause.
+    let with_last_good = &timeline.steps[trouble.first - 1..=trouble.last];
+    if trouble.removal.is_some() || !with_last_good.iter().map(|step| step.serving).is_sorted() {
+        return false;
+    }
+    now.iter().all(|step| {
+        let has_fallen = work(step, timeline).is_some_and(|work| {
+            work.total < before.total && work.per_success < before.per_success * FALLEN_WORK
+        });
+        step.symptom.is_some() && !step.is_in_release && has_fallen
+    })
+}
+
+fn work(step: &Step, timeline: &Timeline<'_>) -> Option<Work> {
+    let metric = *timeline.evidence.policy.processor_metrics().first()?;
+    let history = &timeline.evidence.observation.history;
+    let sample = history.iter().rfind(|it| it.at == step.at && it.values.contains_key(&metric))?;
+    let total = processor_share(metric, sample.values.get(&metric)?.value) * sample.serving;
+    (step.successes > 0.0).then(|| Work { total, per_success: total / step.successes })
+}

@@ -1,0 +1,186 @@
+//! A trouble lasts, and the load does not explain it. The application may take less than it did, or
+//! visitors may give up before they are counted. One clone finds out whether more would help.
+
+use super::effect::{Addition, Effect};
+use super::limit::PLANNED_SHARE;
+use super::step::Step;
+use super::trouble::{SLOW_MARGIN_MS, Symptom, Trouble};
+use super::{Timeline, stall};
+use crate::model::cluster::{FEW_ERRORS, Member, Metric, RecordedReason};
+use crate::model::policy::target::round_up;
+
+/// The bad samples that a trial waits for. Most stalls end sooner by themselves.
+const PATIENCE_STEPS: usize = 4;
+
+/// A target for the response time asks for droplets, so only chance has to be ruled out.
+const PATIENCE_STEPS_WITH_TARGET: usize = 2;
+
+/// After this many clones that did not help, a bad spell only gets another one if requests queue.
+const MAX_USELESS_TRIALS: usize = 2;
+
+/// From this share of the load that a clone has relieved, that clone is used up.
+const SAME_LOAD: f64 = 0.95;
+
+/// A trouble is another one if its errors or its response time differ by this factor.
+const CHANGE_FACTOR: f64 = 1.5;
+
+/// Shares of errors below this are all alike.
+const SMALL_ERROR_SHARE: f64 = 0.01;
+
+/// Each count includes the droplets that fail their check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum VisitorTrial {
+    /// One clone is tried.
+    Due { droplets: usize },
+    /// New droplets have not shown their effect yet.
+    Running,
+    /// More droplets do help, but there are still too few.
+    Helped { droplets: usize },
+    /// Droplets fail their check in turns, so that a few more cannot show an effect.
+    Overrun { droplets: usize },
+    /// The last clone did not help, but an earlier one of this trouble may have.
+    Useless { has_any_helped: bool },
+}
+
+impl VisitorTrial {
+    pub(super) fn find(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<Self> {
+        let newest = timeline.newest()?;
+        if !timeline.is_going_on(trouble) || !has_lasted(trouble, newest, timeline) {
+            return None;
+        }
+        let mut trial = Self::next(trouble, newest, timeline);
+
+        let present = timeline.present_droplets();
+        let most = timeline.most_droplets().min(present * 2);
+        if let Self::Due { droplets } | Self::Helped { droplets } | Self::Overrun { droplets } =
+            &mut trial
+        {
+            if most <= present {
+                return Some(Self::Useless { has_any_helped: false });
+            }
+            *droplets = most.min(*droplets);
+        }
+        Some(trial)
+    }
+
+    /// Returns the droplets that it asks for now.
+    pub fn droplets(self) -> Option<usize> {
+        match self {
+            Self::Due { droplets } | Self::Helped { droplets } | Self::Overrun { droplets } => {
+                Some(droplets)
+            }
+            Self::Running | Self::Useless { .. } => None,
+        }
+    }
+
+    fn next(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> Self {
+        let present = timeline.present_droplets();
+        let additions = Addition::find_all(trouble, timeline);
+        if let Some(addition) = additions.last() {
+            let doubled_step = if is_trial(addition) { addition.added() * 2 } else { 1 };
+            match addition.effect() {
+                Effect::FewerErrors => {
+                    return Self::Helped {
+                        droplets: droplets_for_errors(trouble, newest, present),
+                    };
+                }
+                Effect::Better => return Self::Helped { droplets: present + doubled_step },
+                Effect::Unknown | Effect::None if do_droplets_fail_in_turns(trouble, timeline) => {
+                    if addition.is_seen() {
+                        return Self::Overrun { droplets: present * 2 };
+                    }
+                    return Self::Running;
+                }
+                Effect::Unknown => return Self::Running,
+                // The trouble was gone with the new droplets, and has returned without a rest.
+                Effect::Ended | Effect::None => {}
+            }
+        }
+
+        if may_try(trouble, newest, timeline) {
+            return Self::Due { droplets: present + 1 };
+        }
+        Self::Useless { has_any_helped: additions.iter().any(Addition::has_eased_trouble) }
+    }
+}
+
+/// Only bad samples since the last release count, because its canary is the likelier cause.
+fn has_lasted(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
+    let steps = timeline.steps_of(trouble).iter().rev().take_while(|step| !step.is_in_release);
+    // The health check has a trial of its own.
+    let is_bad = |step: &&Step| step.symptom.is_some_and(|it| it != Symptom::FailingChecks);
+
+    let misses_target = newest.misses(timeline.target_ms());
+    let patience = if misses_target { PATIENCE_STEPS_WITH_TARGET } else { PATIENCE_STEPS };
+    is_bad(&newest) && steps.filter(is_bad).count() >= patience.max(timeline.samples_to_confirm())
+}
+
+fn is_trial(addition: &Addition<'_>) -> bool {
+    match &addition.record.reason {
+        RecordedReason::Target(metric, ..) => *metric == Metric::ResponseTime,
+        reason => *reason == RecordedReason::trial_for_visitors(),
+    }
+}
+
+/// Returns the droplets with which the requests that fail now would be served too.
+fn droplets_for_errors(trouble: &Trouble, newest: &Step, present: usize) -> usize {
+    let served_share = (1.0 - newest.error_share()) / (1.0 - trouble.usual_error_share());
+    if trouble.symptom != Symptom::Errors || served_share <= 0.0 {
+        return present + 1;
+    }
+    round_up(present as f64 / (served_share * PLANNED_SHARE)).max(present + 1)
+}
+
+/// Overloaded droplets fail the health check, rest and return. One more is then overrun like the
+/// others, so it shows no effect. A stall or a crash takes them all at once, and for good.
+fn do_droplets_fail_in_turns(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let Some(droplets) = trouble.droplets_at_start() else { return false };
+    let steps = timeline.steps_of(trouble);
+    let has_fewer = |step: &&Step| step.serving.is_some_and(|it| it < droplets - 0.01);
+    let Some(first_failure) = steps.iter().find(has_fewer) else { return false };
+
+    // A clone that has never passed has been failing since its creation.
+    let has_passed_since = |member: &Member| {
+        member.failing_since.is_some_and(|since| {
+            since > first_failure.at + timeline.step_length() && since > member.droplet.created_at
+        })
+    };
+    let is_any_slow = steps.iter().any(|step| trouble.is_slow(step, timeline.target_ms()));
+    is_any_slow && timeline.newly_failing().any(has_passed_since)
+}
+
+/// Returns true unless the trials of this bad spell say that another clone would be useless.
+/// Otherwise each stall of a series would add one.
+fn may_try(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
+    let additions = timeline.spell().iter().flat_map(|it| Addition::find_all(it, timeline));
+    let trials: Vec<Addition<'_>> = additions.filter(is_trial).collect();
+    let Some(last) = trials.last() else { return true };
+
+    let load = newest.rate / timeline.present_droplets().max(1) as f64;
+    let is_used_up = load >= last.before.rate / last.droplets_before * SAME_LOAD;
+    if last.effect() == Effect::Ended && is_used_up {
+        return true;
+    }
+    let useless = trials.iter().filter(|trial| !trial.has_eased_trouble());
+    let has_tries_left = useless.count() < MAX_USELESS_TRIALS;
+    has_changed(last.before, newest)
+        && (has_tries_left || do_requests_queue(trouble, newest, timeline))
+}
+
+/// Returns true if requests wait and fail, while the droplets work as hard for each as before.
+fn do_requests_queue(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
+    newest.responses.server_errors >= FEW_ERRORS
+        && trouble.is_slow(newest, timeline.target_ms())
+        && !stall::has_work_fallen(trouble, timeline)
+}
+
+fn has_changed(then: &Step, now: &Step) -> bool {
+    let differ = |left: f64, right: f64| left.max(right) > left.min(right) * CHANGE_FACTOR;
+    let errors = |step: &Step| step.error_share().max(SMALL_ERROR_SHARE);
+    let times = then.p95_ms().zip(now.p95_ms());
+    // Quick responses get quicker with any clone, whatever fails.
+    let has_time_changed = times.is_some_and(|(then_ms, now_ms)| {
+        differ(then_ms, now_ms) && (then_ms - now_ms).abs() > SLOW_MARGIN_MS
+    });
+    differ(errors(then), errors(now)) || has_time_changed
+}

@@ -1,0 +1,301 @@
+//! Finds the times in which visitors suffered: errors or response times far above the usual ones, a
+//! missed target, or a health check that most droplets fail.
+
+use jiff::Timestamp;
+
+use super::step::{Step, telling_p95_ms, whole_droplets};
+use super::{Evidence, MEMORY, RESPONSE_STEPS};
+use crate::model::cluster::{
+    FEW_ERRORS, Metric, RecordedReason, Responses, ScalingRecord, elapsed, last, quantile,
+};
+
+/// Trouble that returns after at most this many good steps is the same trouble.
+pub(super) const MAX_GAP_STEPS: u32 = 3;
+
+/// Visitors are fine with up to this share of errors, beyond those that the site always has.
+pub(crate) const HARMLESS_ERROR_SHARE: f64 = 0.01;
+
+/// Errors are far above the usual ones from this factor on, both as a share and as a number.
+const ERROR_FACTOR: f64 = 1.5;
+
+/// By how many standard deviations the number of errors has to exceed what chance gives.
+const ERROR_DEVIATIONS: f64 = 4.0;
+
+/// A site that has more errors even on good days may be overloaded all the time.
+const MAX_HARMLESS_USUAL_SHARE: f64 = 0.05;
+
+/// Responses are slow if they take this many times as long as usual, and this much longer.
+const SLOW_FACTOR: f64 = 3.0;
+pub(super) const SLOW_MARGIN_MS: f64 = 500.0;
+
+const MIN_USUAL_STEPS: usize = 3;
+const MAX_USUAL_STEPS: usize = RESPONSE_STEPS as usize / 2;
+
+/// Medians of hours move slowly, so they are calculated once in this many steps.
+const USUAL_REFRESH_STEPS: u32 = 15;
+
+/// A trouble that shows within this many steps after a removal may be its result.
+const REMOVAL_STEPS: u32 = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Symptom {
+    Errors,
+    SlowResponses,
+    /// Most droplets fail the health check, but the responses are as usual.
+    FailingChecks,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Trouble {
+    /// The indexes of its first and its last bad step.
+    pub first: usize,
+    pub last: usize,
+    /// That of the last bad step.
+    pub symptom: Symptom,
+    pub usual: Option<Usual>,
+    /// Whether it was followed by so many good steps that it cannot return.
+    pub is_over: bool,
+    /// The droplets that served before it, including any that were just being removed.
+    pub droplets_before: Option<f64>,
+    pub removal: Option<Removal>,
+}
+
+/// What autoscaling has removed right before a trouble.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Removal {
+    /// The index of the last step before it.
+    pub step_before: usize,
+    pub droplets: usize,
+}
+
+impl Trouble {
+    /// Returns the number of droplets with which it began.
+    pub fn droplets_at_start(&self) -> Option<f64> {
+        let removed = self.removal.map_or(0, |removal| removal.droplets);
+        Some((self.droplets_before? - removed as f64).max(1.0))
+    }
+
+    pub fn usual_error_share(&self) -> f64 {
+        self.usual.map_or(0.0, |usual| usual.error_share)
+    }
+
+    pub fn is_slow(&self, step: &Step, target_ms: Option<f64>) -> bool {
+        step.misses(target_ms) || self.usual.is_some_and(|usual| usual.is_slow(&step.responses))
+    }
+}
+
+/// The medians of the good steps of six hours.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Usual {
+    error_share: f64,
+    errors: f64,
+    p95_ms: Option<f64>,
+}
+
+impl Usual {
+    fn of(responses: &[Responses], percent: usize) -> Option<Self> {
+        if responses.len() < MIN_USUAL_STEPS {
+            return None;
+        }
+        let times: Vec<f64> = responses.iter().filter_map(|it| it.p95_ms).collect();
+        Some(Self {
+            error_share: quantile(responses.iter().map(Responses::error_share), percent)?,
+            errors: quantile(responses.iter().map(|it| it.server_errors), percent)?,
+            p95_ms: if times.len() < MIN_USUAL_STEPS { None } else { quantile(times, percent) },
+        })
+    }
+
+    fn has_high_error_share(&self, responses: &Responses) -> bool {
+        let expected = self.error_share * responses.all;
+        responses.server_errors >= FEW_ERRORS
+            && responses.server_errors >= expected + ERROR_DEVIATIONS * expected.sqrt()
+            && responses.error_share() > self.error_share * ERROR_FACTOR + HARMLESS_ERROR_SHARE
+    }
+
+    /// At night, the same errors of a scanner are a larger share, so their number has to rise too.
+    fn has_errors(&self, responses: &Responses) -> bool {
+        self.has_high_error_share(responses)
+            && responses.server_errors >= self.errors * ERROR_FACTOR
+    }
+
+    fn is_slow(&self, responses: &Responses) -> bool {
+        let times = telling_p95_ms(responses).zip(self.p95_ms);
+        times.is_some_and(|(p95_ms, usual_ms)| is_far_slower(p95_ms, usual_ms))
+    }
+}
+
+pub(crate) fn is_far_slower(p95_ms: f64, usual_ms: f64) -> bool {
+    p95_ms >= (usual_ms * SLOW_FACTOR).max(usual_ms + SLOW_MARGIN_MS)
+}
+
+/// Compares a sample with the best tenth of all, because a lasting overload would be usual.
+pub(super) fn is_as_on_good_days(newest: &Responses, all: &[Responses]) -> bool {
+    let unknown = Usual { error_share: 0.0, errors: 0.0, p95_ms: None };
+    let mut good = Usual::of(all, 10).unwrap_or(unknown);
+    if good.error_share > MAX_HARMLESS_USUAL_SHARE {
+        good.error_share = 0.0;
+    }
+    !good.has_high_error_share(newest) && !good.is_slow(newest)
+}
+
+/// The good steps so far, which tell what is usual.
+#[derive(Default)]
+struct Calm {
+    responses: Vec<Responses>,
+    usual: Option<Usual>,
+    /// The period of [`USUAL_REFRESH_STEPS`] in which `usual` was calculated.
+    period: i64,
+}
+
+impl Calm {
+    fn add(&mut self, responses: Responses, evidence: Evidence<'_>) {
+        self.responses.push(responses);
+
+        // The periods follow the clock, so that every machine calculates at the same steps.
+        let period_s = (evidence.spec.timing.metrics_step * USUAL_REFRESH_STEPS).as_secs().max(1);
+        let period = responses.at.as_second().div_euclid(period_s.cast_signed());
+        if period != self.period || self.responses.len() <= USUAL_REFRESH_STEPS as usize {
+            self.period = period;
+            self.usual = Usual::of(last(&self.responses, MAX_USUAL_STEPS), 50);
+        }
+    }
+
+    /// Takes a trouble for the new normal.
+    fn of_lasting(steps: &[Step]) -> Self {
+        let responses: Vec<Responses> = steps.iter().map(|step| step.responses).collect();
+        Self { usual: Usual::of(&responses, 50), responses, period: 0 }
+    }
+}
+
+/// Returns the troubles, the oldest first, and marks their steps.
+pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Trouble> {
+    let Evidence { spec, policy, .. } = evidence;
+    let max_gap = spec.timing.metrics_step * (MAX_GAP_STEPS + 1);
+    let longest = policy.paced(MEMORY);
+    let target_ms = policy.targets.get(&Metric::ResponseTime).copied();
+    let checks_fail_since = mass_failure_start(evidence);
+
+    let mut troubles: Vec<Trouble> = Vec::new();
+    let mut calm = Calm::default();
+    for index in 0..steps.len() {
+        let at = steps[index].at;
+        if let Some(open) = troubles.last_mut().filter(|trouble| !trouble.is_over) {
+            let is_too_long = |step: &Step| elapsed(steps[open.first].at, step.at) > longest;
+            if is_too_long(&steps[index]) && !is_too_long(&steps[index - 1]) {
+                calm = Calm::of_lasting(&steps[open.first..index]);
+            }
+            open.is_over = elapsed(steps[open.last].at, at) > max_gap;
+        }
+
+        let do_checks_fail = checks_fail_since.is_some_and(|since| at >= since);
+        let symptom = find_symptom(&steps[index], calm.usual, target_ms, do_checks_fail);
+        steps[index].symptom = symptom;
+
+        match (symptom, troubles.last_mut().filter(|trouble| !trouble.is_over)) {
+            (Some(symptom), Some(open)) => {
+                open.last = index;
+                open.symptom = symptom;
+            }
+            (Some(symptom), None) => {
+                troubles.push(begin(&steps[..=index], symptom, calm.usual, evidence));
+            }
+            (None, Some(open)) => {
+                let calm_time = elapsed(steps[open.last].at, at);
+                open.is_over = calm_time >= max_gap || is_taken_back(open, &steps[..=index]);
+            }
+            (None, None) => {}
+        }
+        // A site that always misses its target, or its check, still has usual errors.
+        if find_symptom(&steps[index], calm.usual, None, false).is_none() {
+            calm.add(steps[index].responses, evidence);
+        }
+    }
+
+    for trouble in &troubles {
+        for step in &mut steps[trouble.first..=trouble.last] {
+            step.is_in_trouble = true;
+        }
+    }
+    troubles
+}
+
+/// Returns true if the droplets of a removal are back, and the last two of these steps were good.
+/// Whatever comes next is another trouble, and must not hide what this one has taught.
+fn is_taken_back(trouble: &Trouble, steps: &[Step]) -> bool {
+    let has_all = |step: &Step| step.serving >= trouble.droplets_before;
+    let since = &steps[trouble.last + 1..];
+    trouble.removal.is_some() && since.len() >= 2 && since.last().is_some_and(has_all)
+}
+
+fn find_symptom(
+    step: &Step,
+    usual: Option<Usual>,
+    target_ms: Option<f64>,
+    do_checks_fail: bool,
+) -> Option<Symptom> {
+    if usual.is_some_and(|usual| usual.has_errors(&step.responses)) {
+        return Some(Symptom::Errors);
+    }
+    if step.misses(target_ms) || usual.is_some_and(|usual| usual.is_slow(&step.responses)) {
+        return Some(Symptom::SlowResponses);
+    }
+    do_checks_fail.then_some(Symptom::FailingChecks)
+}
+
+/// Returns since when all the droplets have failed that make up the present mass failure.
+fn mass_failure_start(evidence: Evidence<'_>) -> Option<Timestamp> {
+    let observation = evidence.observation;
+    observation.mass_failure()?;
+    observation.members.iter().filter_map(|member| member.failing_since).max()
+}
+
+/// Starts a trouble at the last of these steps.
+fn begin(
+    steps: &[Step],
+    symptom: Symptom,
+    usual: Option<Usual>,
+    evidence: Evidence<'_>,
+) -> Trouble {
+    let first = steps.len() - 1;
+    let removal = find_removal(steps, evidence);
+
+    let last_good = removal.map_or(first.saturating_sub(1), |removal| removal.step_before);
+    let serving = steps[last_good].serving.or(steps[first].serving).map(whole_droplets);
+
+    // The last good step may still count droplets that had just been removed.
+    let mut records = evidence.past.records.iter();
+    let last_scaling = records.rfind(|record| record.at < steps[first].at);
+    let most = match last_scaling.filter(|record| is_recent_removal(record, steps, evidence)) {
+        Some(record) if removal.is_some() => record.from as f64,
+        Some(record) => record.to as f64,
+        None => f64::MAX,
+    };
+
+    let droplets_before = serving.map(|it| it.min(most)).filter(|droplets| *droplets >= 1.0);
+    Trouble { first, last: first, symptom, usual, is_over: false, droplets_before, removal }
+}
+
+fn is_recent_removal(record: &ScalingRecord, steps: &[Step], evidence: Evidence<'_>) -> bool {
+    let window = evidence.spec.timing.metrics_step * REMOVAL_STEPS;
+    record.to < record.from
+        && steps.last().is_some_and(|step| elapsed(record.at, step.at) <= window)
+}
+
+/// Returns what autoscaling has removed for a low load shortly before the last of these steps.
+fn find_removal(steps: &[Step], evidence: Evidence<'_>) -> Option<Removal> {
+    let start = steps.last()?.at;
+    let record = evidence.past.records.iter().rfind(|record| record.at < start)?;
+    if !is_removal_for_load(record) || !is_recent_removal(record, steps, evidence) {
+        return None;
+    }
+    let step_before = steps.iter().rposition(|step| step.at <= record.at)?;
+    Some(Removal { step_before, droplets: record.from - record.to })
+}
+
+pub(super) fn is_removal_for_load(record: &ScalingRecord) -> bool {
+    let is_for_load = match &record.reason {
+        RecordedReason::Target(..) | RecordedReason::Threshold(..) => true,
+        word @ RecordedReason::Word(_) => *word == RecordedReason::word("forecast"),
+    };
+    record.to < record.from && is_for_load
+}
