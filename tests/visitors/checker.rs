@@ -124,14 +124,15 @@ impl Checker<'_> {
         (was_busy || has_waited) && is_one_at_a_time
     }
 
-    /// Returns the least work that the newest sample can have shown. Full processors show no more
+    /// Returns the least work that the newest sample can have shown. Full droplets show no more
     /// than their capacity.
     fn known_demand(&self, second: u64) -> f64 {
         let oldest_s = OLDEST_SAMPLE_S + self.shift.lag.as_secs() * LATE_RESPONSES;
         let ends = second.saturating_sub(oldest_s)..=second.saturating_sub(YOUNGEST_SAMPLE_S);
+        let capacity = |tick: &Tick| tick.serving.len() as f64 * self.shift.full_at;
         let sample = |end: u64| {
             let ticks = self.between(end.saturating_sub(STEP_S), end);
-            let shown = ticks.iter().map(|tick| tick.demand.min(tick.serving.len() as f64));
+            let shown = ticks.iter().map(|tick| tick.demand.min(capacity(tick)));
             shown.sum::<f64>() / ticks.len() as f64
         };
         ends.filter(|end| end.is_multiple_of(STEP_S)).map(sample).fold(f64::INFINITY, f64::min)

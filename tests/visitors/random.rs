@@ -75,6 +75,7 @@ fn draw(seed: u64) -> Shift {
 fn limit_workers(shift: &mut Shift, rng: &mut Rng) {
     let workers = Workers::draw(rng);
     shift.has_service = true;
+    shift.full_at = workers.full_at;
     shift.troubles.push(Kind::Workers(workers).settings());
     match rng.u8(0..4) {
         0 => shift.troubles.push(Kind::QueuedCheck.settings()),

@@ -55,6 +55,8 @@ pub struct Shift {
     pub surge: Option<Surge>,
     /// The fields of each of the scenario's `troubles`.
     pub troubles: Vec<String>,
+    /// The share of its processors at which a droplet is full.
+    pub full_at: f64,
     pub is_strict: bool,
     pub tasks: Vec<Task>,
 }
@@ -73,6 +75,7 @@ impl Shift {
             ramps: Vec::new(),
             surge: None,
             troubles: Vec::new(),
+            full_at: 1.0,
             is_strict: false,
             tasks: vec![task],
         }

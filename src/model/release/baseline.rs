@@ -7,9 +7,11 @@ use jiff::Timestamp;
 use super::Rollout;
 use super::verdict::CHECKS;
 use crate::model::cluster::{
-    Observation, ReleaseFailure, ReleaseKind, ReleaseRecord, Responses, Trial, last, quantile,
+    FEW_ERRORS, LoadSample, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord, Responses,
+    Trial, last, quantile,
 };
-use crate::model::policy::ReleasePolicy;
+use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::policy::{ReleasePolicy, is_far_slower, is_mostly_served, known_good_load};
 
 /// The level before a release is the median of this many samples.
 const LEVEL_SAMPLES: usize = 9;
@@ -28,6 +30,9 @@ const SIMILAR_LOAD: f64 = 1.3;
 
 /// From this factor on, a rise in the requests for each droplet is no noise.
 const RISEN_LOAD: f64 = 1.1;
+
+/// From this share of a load on, the difference is noise.
+const SAME_LOAD: f64 = 0.95;
 
 /// A queue of requests makes responses at least this many times slower.
 const QUEUEING_SLOWDOWN: f64 = 3.0;
@@ -179,13 +184,43 @@ pub(super) fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
 /// Returns the responses of a sample for each droplet that served. The nearest known count stands
 /// in for an unknown one.
 fn load_of(sample: &Responses, observation: &Observation) -> f64 {
-    let history = &observation.history;
+    let history = measured_history(observation);
     let next = history.partition_point(|load| load.at < sample.at);
     let droplets = match history.get(next).or(history.last()) {
         Some(load) => load.serving,
         None => observation.serving().count() as f64,
     };
     sample.all / droplets.max(1.0)
+}
+
+/// Leaves out the older counts. Only some machines read those, and all must reach the same verdict.
+fn measured_history(observation: &Observation) -> &[LoadSample] {
+    let history = &observation.history;
+    &history[history.partition_point(|sample| sample.values.is_empty())..]
+}
+
+/// Returns the most responses for each droplet that the last of these samples have shown to be fine.
+fn known_good_load_of(samples: &[Responses], observation: &Observation) -> Option<f64> {
+    let quick_ms = quick_time_ms(samples);
+    let is_good = |sample: &&Responses| {
+        let is_slow =
+            sample.p95_ms.zip(quick_ms).is_some_and(|(ms, quick)| is_far_slower(ms, quick));
+        is_mostly_served(sample) && !is_slow
+    };
+    let loads = |samples: &[Responses]| {
+        samples.iter().filter(is_good).map(|sample| load_of(sample, observation)).collect()
+    };
+
+    // The counts of older samples are guesses, which only a long release has to rely on.
+    let recent = last(samples, LOOKBACK_STEPS as usize);
+    let oldest_count_at = measured_history(observation).first().map(|sample| sample.at);
+    let counted = &recent[recent.partition_point(|sample| Some(sample.at) < oldest_count_at)..];
+    known_good_load(loads(counted)).or_else(|| known_good_load(loads(recent)))
+}
+
+/// Returns the response time of good moments. The cluster may have been overloaded for long.
+fn quick_time_ms(samples: &[Responses]) -> Option<f64> {
+    quantile(samples.iter().filter_map(|sample| sample.p95_ms), 10)
 }
 
 /// The response time of an earlier sample, at its responses for each droplet.
@@ -196,7 +231,7 @@ struct TimeAtLoad {
 
 /// Returns the samples for which the number of droplets is known.
 fn times_at_loads(samples: &[Responses], observation: &Observation) -> Vec<TimeAtLoad> {
-    let Some(oldest) = observation.history.first() else { return Vec::new() };
+    let Some(oldest) = measured_history(observation).first() else { return Vec::new() };
     let known = samples.iter().filter(|sample| sample.at >= oldest.at);
     known
         .filter_map(|it| Some(TimeAtLoad { load: load_of(it, observation), p95_ms: it.p95_ms? }))
@@ -217,6 +252,9 @@ pub(super) struct Baseline<'a> {
     successes: Option<f64>,
     /// Responses per sample for each droplet.
     load: Option<f64>,
+    /// The most of those that were fine, unless they are so few that one scanner multiplies them.
+    known_good_load: Option<f64>,
+    quick_ms: Option<f64>,
     times: Vec<TimeAtLoad>,
     /// All earlier responses together.
     total: Option<Responses>,
@@ -234,6 +272,9 @@ impl<'a> Baseline<'a> {
         let no_chance = |_| 0.0;
         let observation = rollout.observation;
         let loads = last(&samples.calm, LEVEL_SAMPLES).iter().map(|it| load_of(it, observation));
+        // A new droplet that fails its check moves samples of the release among the earlier ones.
+        let until_start = samples.calm.partition_point(|sample| sample.at <= rollout.record.at);
+        let before_release = &samples.calm[..until_start];
         Self {
             observation,
             limits: &rollout.policy.release,
@@ -247,6 +288,9 @@ impl<'a> Baseline<'a> {
                 .usual(|step| Some(step.successes()), no_chance)
                 .map(|usual| usual.level),
             load: quantile(loads, 50),
+            known_good_load: known_good_load_of(before_release, observation)
+                .filter(|load| *load >= rollout.spec.timing.metrics_step.as_secs_f64()),
+            quick_ms: quick_time_ms(before_release),
             times: times_at_loads(&samples.calm, observation),
             total: Responses::sum(&samples.calm),
         }
@@ -305,6 +349,55 @@ impl<'a> Baseline<'a> {
 
     pub fn has_load_risen(&self, step: &Responses) -> bool {
         self.load.is_some_and(|usual| load_of(step, self.observation) > usual * RISEN_LOAD)
+    }
+
+    /// Returns true if requests have queued and failed at more requests for each droplet than are
+    /// known to be fine. Quick errors come from the version at any load.
+    pub fn is_overloaded(&self, step: &Responses) -> bool {
+        let Some(factor) = self.queueing_load_factor(step) else { return false };
+        // Just above that load, only the requests beyond it may fail.
+        let is_only_rest_failing = factor > 1.0 && factor * (1.0 - step.error_share()) >= SAME_LOAD;
+        step.server_errors >= FEW_ERRORS && (factor > RISEN_LOAD || is_only_rest_failing)
+    }
+
+    /// Returns true if the queue of an overload can still be there, although nothing fails.
+    pub fn is_still_queueing(&self, step: &Responses) -> bool {
+        self.queueing_load_factor(step).is_some_and(|factor| factor >= SAME_LOAD)
+    }
+
+    /// Returns the load of a sample as a multiple of the known-good one, if its requests have queued.
+    fn queueing_load_factor(&self, step: &Responses) -> Option<f64> {
+        // If no droplet passes its check, no response has a time.
+        let have_queued = match step.p95_ms.zip(self.quick_ms) {
+            Some((p95_ms, quick_ms)) => is_far_slower(p95_ms, quick_ms),
+            None => {
+                step.successes() <= 0.0 && (self.are_checks_failing() || self.lacks_droplets(step))
+            }
+        };
+        if !have_queued {
+            return None;
+        }
+
+        // Droplets that fail their check still count, or a broken canary would raise the load.
+        let load = if self.are_checks_failing() {
+            let in_rotation = self.observation.members.iter().filter(|it| it.is_in_rotation());
+            step.all / in_rotation.count() as f64
+        } else {
+            load_of(step, self.observation)
+        };
+        Some(load / self.known_good_load?)
+    }
+
+    /// The history has no sample of a step in which no droplet served.
+    fn lacks_droplets(&self, step: &Responses) -> bool {
+        let history = measured_history(self.observation);
+        let next = history.partition_point(|load| load.at < step.at);
+        next > 0 && history.get(next).is_some_and(|load| load.at > step.at)
+    }
+
+    fn are_checks_failing(&self) -> bool {
+        let mut members = self.observation.members.iter();
+        members.any(|member| member.is_in_rotation() && !member.serves())
     }
 
     /// Returns true if a sample is slow, and no earlier one had nearly as many requests for each

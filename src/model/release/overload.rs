@@ -82,8 +82,13 @@ impl<'a> TrialLoad<'a> {
         for sample in samples {
             sorted.is_share_failing &= self.baseline.errors_reach_share(sample);
             let is_good = self.is_good(sample);
+            let was_overloaded = sorted.ends_with_overload();
 
-            if is_good || sorted.is_share_failing || !self.explains(sample) {
+            let is_explained = || {
+                let goes_on = was_overloaded && self.baseline.is_still_queueing(sample);
+                self.explains(sample) || (goes_on && !self.points_to_version(sample))
+            };
+            if is_good || sorted.is_share_failing || !is_explained() {
                 sorted.is_share_failing |= !is_good && self.baseline.errors_match_share(sample);
                 sorted.counted.push(*sample);
             } else {
@@ -99,6 +104,11 @@ impl<'a> TrialLoad<'a> {
         let Some(old_percent) = self.old_usage_around(sample.at) else { return false };
         if self.full_new_droplets.is_some() && old_percent < CROWDED_PERCENT {
             return true;
+        }
+
+        // Their processors have room, but their workers have none.
+        if old_percent < CROWDED_PERCENT && self.baseline.is_overloaded(sample) {
+            return false;
         }
 
         let was_calm = self.rollout.usage_at_start().is_some_and(|it| it < CROWDED_PERCENT);
@@ -128,7 +138,7 @@ impl<'a> TrialLoad<'a> {
             return true;
         }
         // Many applications are full before their processors are.
-        self.baseline.is_slow_at_untried_load(sample)
+        self.baseline.is_overloaded(sample) || self.baseline.is_slow_at_untried_load(sample)
     }
 
     /// A crowded cluster can still be compared with itself, as long as it gets no busier.
