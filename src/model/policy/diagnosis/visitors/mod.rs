@@ -239,7 +239,10 @@ impl<'a> Timeline<'a> {
     /// Returns the droplets that are meant to get requests. A droplet that has been failing its
     /// check since before the present trouble is none of them.
     fn present_droplets(&self) -> usize {
-        self.evidence.observation.serving().count() + self.newly_failing().count()
+        let observation = self.evidence.observation;
+        let stuck = observation.set_aside().into_iter();
+        let serving_stuck = stuck.filter(|member| observation.serves_while_stuck(member)).count();
+        observation.serving().count() + serving_stuck + self.newly_failing().count()
     }
 
     fn newly_failing(&self) -> impl Iterator<Item = &'a Member> {
