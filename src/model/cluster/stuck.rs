@@ -88,10 +88,8 @@ impl Observation {
 
         match work {
             // Beside a stuck droplet, an earlier version backs off from that, and not from adding.
-            Work::Addition if self.is_only_stuck() => own(Work::Addition),
-            Work::Addition => of_additions,
-            Work::Recovery if self.is_only_stuck() => own(Work::Recovery),
-            Work::Recovery => of_additions,
+            Work::Addition | Work::Recovery if self.is_only_stuck() => own(work),
+            Work::Addition | Work::Recovery => of_additions,
             Work::Removal => {
                 let delays = [of_additions, own(Work::Removal), own(Work::Recovery)];
                 delays.into_iter().flatten().max_by_key(|(_, remaining)| *remaining)
