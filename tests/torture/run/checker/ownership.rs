@@ -103,6 +103,7 @@ impl Checker {
                     "dropscale-busy:",
                     "dropscale-caveats:",
                     "dropscale-failed:",
+                    "dropscale-full:",
                 ]
                 .iter()
                 .any(|start| tag.starts_with(start))
