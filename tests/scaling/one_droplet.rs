@@ -7,7 +7,7 @@ use dropscale::cluster::{DETACHED_TAG, DropletId, Observation, PROTECT_TAG};
 use dropscale::policy::Policy;
 use dropscale::scaling::{Change, OperationState, Outcome, PlanOptions, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::bench::Bench;
 use crate::sample::sample;
@@ -179,13 +179,12 @@ async fn a_droplet_stays_if_others_fail_before_it_is_taken_out() {
     sleep(Duration::from_secs(60)).await;
     let clone = id(&bench, "web002");
     // While the API keeps the clone from being protected, all other droplets fail.
-    let mut failures = 0;
+    let fails_until = Instant::now() + Duration::from_secs(60);
     bench.world.with(|world| {
         world.inject(move |call| {
-            if failures == 15 || !call.path.contains("dropscale:protect/resources") {
+            if Instant::now() >= fails_until || !call.path.contains("dropscale:protect/resources") {
                 return ApiFault::None;
             }
-            failures += 1;
             ApiFault::Error(ApiError::new(503, "Service Unavailable"))
         });
     });
