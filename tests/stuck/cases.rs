@@ -182,7 +182,7 @@ fn a_quiet_site_that_fails_every_request_is_reported() {
     let plan = Plan { rate: 1.0 / 120.0, ..Plan::new(1, Fault::ServerErrors) };
     let outcome = run(&plan);
     let first = outcome.notifications.iter().find(|it| it.event == "server_errors");
-    assert!(first.is_some_and(|it| it.second <= plan.from_s + 30 * MINUTE_S), "{outcome}");
+    assert!(first.is_some_and(|it| it.second <= plan.from_s + 15 * MINUTE_S), "{outcome}");
 }
 
 #[test]

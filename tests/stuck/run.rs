@@ -259,7 +259,7 @@ impl<'a> Stage<'a> {
                 self.say(&format!("deploy again: {result}"));
             }
         }
-        pending().await
+        pending::<()>().await;
     }
 
     async fn deploy(&self, image: u64) -> String {
