@@ -275,8 +275,7 @@ mod tests {
         // The demo can open in any second between two samples.
         for second in 0..3 {
             let screen = draw_events(fixtures::now() + Duration::from_secs(second)).await;
-            for text in
-                ["convert ran away with the CPU on web001", "CPU of each droplet", "FINAL LOGS"]
+            for text in ["convert ran away with the CPU on web001", "│ web001    ░", "FINAL LOGS"]
             {
                 assert!(screen.contains(text), "second {second} lacks {text:?}:\n{screen}");
             }
