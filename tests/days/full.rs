@@ -74,7 +74,7 @@ fn visitors_who_give_up_get_more_droplets() {
     assert_fails_at_most(25, &day.with_step(10, 95.0));
 }
 
-/// Nobody clicks on, so the requests fall to 40%.
+/// Visitors stop clicking, so the requests fall to 40%.
 #[test]
 fn a_stall_that_lowers_the_requests_keeps_the_droplets() {
     let day = day(6, 70.0, 55)

@@ -1,5 +1,5 @@
 //! Faults that last: a monitoring outage, a locked droplet, a token without a scope. While one
-//! lasts, the traffic falls and rises. The cluster must grow if it can, and someone must be told.
+//! lasts, the traffic falls and rises. The cluster must grow if it can, and the fault must be reported.
 //!
 //! `fault` and `plan` say what happens, `run` lives through it, `guard` watches each request,
 //! `outcome` keeps the simulator's truth, and `checker` judges that.

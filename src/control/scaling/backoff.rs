@@ -271,7 +271,7 @@ impl<'a> BaseTags<'a> {
     /// Earlier versions only know the backoff, so that stays the brake, and the record explains it.
     async fn explain_backoff(&self, backoff: Backoff, work: Work, attempt: FailedAttempt) {
         let Backoff { until, failures, class } = backoff;
-        let previous = self.recent_record(work).filter(|_| failures > 1);
+        let previous = if failures > 1 { self.recent_record(work) } else { None };
         let attempt = FailedAttempt { class, ..attempt };
         let record =
             FailureRecord { until, failures, ..self.record(work, attempt, previous.as_ref()) };

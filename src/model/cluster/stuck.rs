@@ -120,7 +120,7 @@ impl Observation {
             Some(newest) => self.image_of(newest) == self.image_of(clone),
             None => self.releasing.is_none(),
         };
-        self.creation_time.filter(|_| is_comparable)
+        if is_comparable { self.creation_time } else { None }
     }
 
     /// Returns true for a clone that is being added, and cannot be expected to serve soon.

@@ -230,9 +230,10 @@ fn check_health(observation: &Observation, spec: &ClusterSpec) -> Option<Finding
 /// own. That is no reason to doubt the check.
 fn may_be_rebooting(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     // A single command cannot tell for how long a queue worker has been failing.
-    let Some(since) = member.failing_since.filter(|_| spec.has_load_balancer()) else {
+    if !spec.has_load_balancer() {
         return false;
-    };
+    }
+    let Some(since) = member.failing_since else { return false };
     elapsed(since, observation.at) < spec.timing.longest_reboot_trace()
         && check_serving(member, observation, spec).is_some()
 }

@@ -1,5 +1,5 @@
 //! Judges a run by the simulator's truth. This file has what a fault must not cost, `growth` what
-//! autoscaling must still do, and `notifications` what people must be told.
+//! autoscaling must still do, and `notifications` what must be reported.
 
 mod growth;
 mod notifications;

@@ -1,4 +1,4 @@
-//! Someone is told within 15 minutes what fails and why, and later that it is over. Only the
+//! A notification says within 15 minutes what fails and why, and another that it is over. Only the
 //! service sends notifications.
 
 use dropscale::simulator::RequestKind;
@@ -23,7 +23,7 @@ const LARGE_SNAPSHOT_S: u64 = 30 * MINUTE_S;
 const PROBLEMS: [&str; 4] = ["cannot_scale", "release_problem", "token_refused", "droplet_failing"];
 
 impl Checker<'_> {
-    /// Returns the time by which someone must be told, if the fault matters and lasts until then.
+    /// Returns the time by which it must be reported, if the fault matters and lasts until then.
     fn deadline_s(&self) -> Option<u64> {
         let is_of_application = matches!(self.plan.fault, Fault::Down | Fault::ServerErrors);
         if self.plan.driver != Driver::Service || is_of_application {
@@ -112,7 +112,7 @@ impl Checker<'_> {
         if !self.timely_problems(deadline_s).is_empty() {
             return None;
         }
-        Some(format!("nobody is told by {}", clock_time(deadline_s)))
+        Some(format!("no notification by {}", clock_time(deadline_s)))
     }
 
     pub(super) fn check_cause_is_named(&self) -> Option<String> {

@@ -155,7 +155,7 @@ impl<'a> Removal<'a> {
         }
     }
 
-    /// Gives up the removal of a clone that is still in service, unless its shutdown has begun.
+    /// Gives up the removal of a clone that is still in service, unless its shutdown has started.
     pub async fn abandon(self) -> DropletResult {
         let Self { work, clone, .. } = self;
         if deletion::was_shut_down(&self).await? {

@@ -98,7 +98,7 @@ impl Diagnosis {
         let addition = addition.filter(|addition| addition.droplets > current);
         let Some(needed) = needed_now(rules, current) else {
             // Droplets that all fail their check have no metrics, but the minimum adds some anyway.
-            return addition.filter(|_| current < self.min_droplets);
+            return if current < self.min_droplets { addition } else { None };
         };
         let brake = self.brake_addition(rules, current).filter(|brake| brake.droplets < needed);
         let allowed = brake.map_or(needed, |brake| brake.droplets);

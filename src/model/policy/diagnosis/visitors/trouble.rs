@@ -53,7 +53,7 @@ pub(super) struct Trouble {
     /// That of the last bad step.
     pub symptom: Symptom,
     pub usual: Option<Usual>,
-    /// Whether it was followed by so many good steps that it cannot return.
+    /// Whether enough good steps have followed that the next bad one starts another trouble.
     pub is_over: bool,
     /// The droplets that served before it, including any that were just being removed.
     pub droplets_before: Option<f64>,
