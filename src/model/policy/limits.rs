@@ -67,7 +67,11 @@ impl Policy {
                 return (count, refusal);
             }
         }
-        (room, Refusal::AtMaximum { max: self.max, off: observation.count_off() })
+
+        // Powering on a clone whose deletion is stuck would not put it back into service.
+        let can_power_on = |member: &&Member| member.is_off() && !observation.is_set_aside(member);
+        let off = observation.members.iter().filter(can_power_on).count();
+        (room, Refusal::AtMaximum { max: self.max, off })
     }
 }
 
@@ -106,7 +110,7 @@ mod tests {
 
     use super::*;
     use crate::control::scaling::tests::spec;
-    use crate::model::cluster::{Droplet, DropletId, Member, Price, Role, Size};
+    use crate::model::cluster::{Droplet, DropletId, DropletStatus, Member, Price, Role, Size};
 
     /// Droplets for $12 a month.
     fn observation(count: u64) -> Observation {
@@ -147,6 +151,17 @@ mod tests {
         assert_eq!(policy.room(&observation, &spec).0, 0, "its price is unknown");
         observation.clone_sizes = vec![large];
         assert_eq!(policy.room(&observation, &spec).0, 1);
+    }
+
+    #[test]
+    fn a_clone_whose_deletion_is_stuck_is_not_offered_to_be_powered_on() {
+        let mut observation = observation(9);
+        observation.members[1].droplet.status = DropletStatus::Off;
+        observation.members[1].droplet.tags.push("dropscale:draining:0:0a".to_owned());
+        observation.members[2].droplet.status = DropletStatus::Off;
+        let failure = "dropscale-failed:web:finish:0:0:60:1:refused:delete:2";
+        observation.members[0].droplet.tags.push(failure.to_owned());
+        assert_eq!(room(500, &observation), (0, Refusal::AtMaximum { max: 9, off: 1 }));
     }
 
     #[test]
