@@ -9,16 +9,18 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::model::cluster::{ClusterSpec, Droplet, Observation, ScalingRecord, Sign, Tag, elapsed};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
+const FRESH_TIME: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Default)]
 pub struct AccountTags {
     tried_at: Option<Timestamp>,
     is_known: bool,
+    list: Arc<[TagSummary]>,
     /// The state on the droplets at that time.
     attached: BTreeSet<String>,
     /// All state in the account, with whether a droplet has it.
@@ -63,8 +65,9 @@ impl AccountTags {
         let names = tags.iter().map(|tag| tag.name.as_str());
         self.records = Arc::new(ScalingRecord::parse_all(&spec.clone_prefix, names));
 
-        let state = tags.into_iter().filter(|tag| is_state(&tag.name, spec));
-        self.all = Arc::new(state.map(|tag| (tag.name, tag.droplets > 0)).collect());
+        let state = tags.iter().filter(|tag| is_state(&tag.name, spec));
+        self.all = Arc::new(state.map(|tag| (tag.name.clone(), tag.droplets > 0)).collect());
+        self.list = tags.into();
         self.is_known = true;
         Ok(())
     }
@@ -86,6 +89,12 @@ impl AccountTags {
         if !was_searched && !is_recorded && !was_just_read {
             self.try_read(cloud, spec).await;
         }
+    }
+
+    /// Returns all tags of the account, if they were read a moment ago.
+    pub fn fresh_list(&self, now: Timestamp) -> Option<&[TagSummary]> {
+        let is_fresh = self.is_known && elapsed(self.tried_at?, now) <= FRESH_TIME;
+        is_fresh.then_some(&self.list)
     }
 
     pub fn records(&self) -> &Arc<Vec<ScalingRecord>> {

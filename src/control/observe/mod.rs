@@ -83,7 +83,7 @@ pub(crate) use trial::has_sticky_sessions;
 pub(crate) use unwritten::UnwrittenTags;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, Window};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary, Window};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, ScalingRecord, Series};
 
@@ -299,6 +299,11 @@ impl ClusterObserver {
         if !self.selection.essential.contains(&metric) {
             self.selection.essential.push(metric);
         }
+    }
+
+    /// Returns the account's tags, if a refresh has read them a moment ago.
+    pub(crate) fn fresh_tags(&self, now: Timestamp) -> Option<&[TagSummary]> {
+        self.tags.fresh_list(now)
     }
 
     /// Looks up load balancer and snapshot by name again at the next refresh.

@@ -19,7 +19,7 @@ use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, S
 use crate::control::scaling::{
     Nonces, WaitingResize, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
 };
-use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, parse_releasing};
 use crate::model::findings::{
@@ -396,7 +396,7 @@ impl ClusterController {
 
     async fn find_unused_tags(&mut self, now: Timestamp) -> Vec<String> {
         let spec = &self.spec;
-        let all_tags = match self.cloud.tags().await {
+        let all_tags = match self.list_tags(now).await {
             Ok(tags) => tags,
             Err(error) => {
                 tracing::warn!(cluster = spec.name, "Cannot list the account's tags: {error}");
@@ -414,6 +414,17 @@ impl ClusterController {
         self.next_tag_search = now.checked_add(wait).ok();
 
         unused_tags(&all_tags, spec, &self.policy, now)
+    }
+
+    /// Spares a single `auto` its second list. Nothing is deleted on the word of the first.
+    async fn list_tags(&self, now: Timestamp) -> Result<Vec<TagSummary>, CloudError> {
+        if self.next_tag_search.is_none()
+            && let Some(tags) = self.observer.fresh_tags(now)
+            && unused_tags(tags, &self.spec, &self.policy, now).is_empty()
+        {
+            return Ok(tags.to_vec());
+        }
+        self.cloud.tags().await
     }
 
     /// Returns a runner for an operation, so that this controller can keep refreshing.
