@@ -2,7 +2,7 @@
 //! `init` and at most ten droplets.
 
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
-use super::run::outcomes;
+use super::run::{outcomes, run};
 
 fn day(droplets: u32, cpu_percent: f64, minutes: u32) -> Day {
     Day { max: 10, ..Day::new(droplets, cpu_percent, minutes) }
@@ -106,5 +106,21 @@ fn a_learned_limit_is_named_and_outlasts_its_samples() {
         assert!(outcome.scalings.iter().all(|it| it.minute < 60), "{driver:?}\n{outcome}");
         assert!(outcome.minutes[20..].iter().all(|it| !it.is_failing()), "{driver:?}\n{outcome}");
         assert!(driver == Driver::Timer || outcome.says("Set `target.requests = "), "{outcome}");
+    }
+}
+
+/// The first sample of the spike also has the droplets that left, whose own samples are gone.
+#[test]
+fn a_spike_during_a_removal_is_answered_as_quickly_as_one_without() {
+    let first_addition = |droplets, cpu_percent, rule| {
+        let spike = Day { rule, ..day(droplets, cpu_percent, 12) }.with_step(1, 45.0);
+        let outcome = run(&spike);
+        let addition = outcome.scalings.iter().find(|scaling| scaling.to > scaling.from);
+        (addition.unwrap().minute, outcome.counts())
+    };
+    for rule in [Rule::Cpu, Rule::Load] {
+        let (minute, counts) = first_addition(2, 22.0, rule);
+        assert_eq!(counts, [2, 1, 2], "{rule:?}");
+        assert!(minute <= first_addition(1, 42.0, rule).0.max(4), "{rule:?}: {minute}m");
     }
 }

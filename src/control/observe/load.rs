@@ -175,9 +175,10 @@ impl Past<'_> {
         }
 
         // Deleted droplets have no samples. They count as usual ones, because the mean of the rest
-        // would give them a part of one droplet's own work.
+        // would give them a part of one droplet's own work. While connections stay on the older
+        // droplets, even the median is too high.
         let deleted = self.count(start).min(self.count(at)).saturating_sub(measured.len());
-        if let Some(usual) = quantile(values.iter().copied(), 50) {
+        if let Some(usual) = quantile(values.iter().copied(), 25) {
             values.extend(iter::repeat_n(usual, deleted));
         }
         // There is no larger population, and so no margin of error.
