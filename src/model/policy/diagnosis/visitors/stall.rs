@@ -1,10 +1,10 @@
 //! Notices droplets that seem to wait for something. Full workers serve fewer requests than arrive,
 //! but each response takes as much CPU as ever. Behind a stalled database, it takes less.
 
-use super::Timeline;
 use super::step::Step;
 use super::trouble::Trouble;
-use crate::model::cluster::last;
+use super::{Evidence, Timeline};
+use crate::model::cluster::{Member, last, quantile};
 use crate::model::policy::diagnosis::processor_share;
 
 /// The work for each response has fallen if it is below this share of that before.
@@ -27,7 +27,7 @@ pub(super) fn has_work_fallen(trouble: &Trouble, timeline: &Timeline<'_>) -> boo
         return false;
     }
     let steps_before = last(&timeline.steps[..trouble.first], STEPS_BEFORE);
-    let works_before = steps_before.iter().filter_map(|step| work(step, timeline));
+    let works_before = steps_before.iter().filter_map(|step| work_for_requests(step, timeline));
     let Some(before) = works_before.min_by(|a, b| a.per_success.total_cmp(&b.per_success)) else {
         return false;
     };
@@ -43,6 +43,19 @@ pub(super) fn has_work_fallen(trouble: &Trouble, timeline: &Timeline<'_>) -> boo
         });
         step.symptom.is_some() && !step.is_in_release && has_fallen
     })
+}
+
+/// Leaves out what only one droplet has, or the end of its backup would look like a stall.
+fn work_for_requests(step: &Step, timeline: &Timeline<'_>) -> Option<Work> {
+    let Evidence { observation, policy, past, .. } = timeline.evidence;
+    let all = work(step, timeline)?;
+    let metric = *policy.processor_metrics().first()?;
+    let value_of = |member: &Member| past.series(member.droplet.id, metric)?.at(step.at);
+    let Some(median) = quantile(observation.members.iter().filter_map(value_of), 50) else {
+        return Some(all);
+    };
+    let total = all.total.min(processor_share(metric, median) * step.serving?);
+    Some(Work { total, per_success: total / step.successes })
 }
 
 fn work(step: &Step, timeline: &Timeline<'_>) -> Option<Work> {
