@@ -173,6 +173,9 @@ impl Diagnosis {
     }
 
     pub(super) fn describe_small_steps(&self) -> String {
+        if self.visitors.has_recent_trouble {
+            return "visitors have suffered recently, so droplets leave a few at a time".to_owned();
+        }
         let good = format_load(self.visitors.known_good_load.unwrap_or(0.0));
         format!("only {good}/s for each droplet are known to be fine so far")
     }

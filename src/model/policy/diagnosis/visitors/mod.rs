@@ -56,6 +56,8 @@ pub struct Visitors {
     pub has_disproved_limit: bool,
     /// The fewest droplets that one removal may leave.
     pub fewest_after_removal: Option<usize>,
+    /// Whether removals are smaller because of a trouble that has ended.
+    pub has_recent_trouble: bool,
     /// The most requests per second for each droplet that were served without trouble.
     pub known_good_load: Option<f64>,
     /// Whether there are clearly more now.
@@ -114,6 +116,7 @@ impl Visitors {
             }
         }
         visitors.fewest_after_removal = removal::fewest_droplets(known_good, &timeline);
+        visitors.has_recent_trouble = removal::has_recent_trouble(&timeline);
         visitors.has_disproved_limit = limit::is_stored_one_disproved(&timeline);
         visitors.limit = learned.map(|learned| Limit::new(learned, &timeline));
         visitors
