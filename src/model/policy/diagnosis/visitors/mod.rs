@@ -111,7 +111,8 @@ impl Visitors {
 
         if let Some(trouble) = trouble {
             visitors.overload = Overload::find(trouble, known_good, learned.as_ref(), &timeline);
-            if visitors.overload.is_none() {
+            // Clones that are overrun at once never serve, so a removal may never be taken back.
+            if visitors.overload.is_none_or(|overload| overload.is_taken_back) {
                 visitors.trial = VisitorTrial::find(trouble, &timeline);
             }
         }
