@@ -222,3 +222,43 @@ fn a_removal_goes_a_quarter_beyond_the_known_good_load_or_takes_one_droplet() {
     assert_eq!(Story::new(3).fine(30, 30.0).desired(), 2);
     assert_eq!(Story::new(10).fine(30, 550.0).fine(40, 200.0).desired(), 4);
 }
+
+#[test]
+fn after_a_trouble_one_removal_takes_a_third_of_the_droplets_at_most() {
+    let story = Story::new(4).fine(30, 230.0).stalled(4, 230.0, 0.4);
+    let story = story.scaled_to(12, RecordedReason::trial_for_visitors()).stalled(8, 230.0, 0.4);
+    assert_eq!(story.clone().fine(8, 230.0).desired(), 8);
+    assert_eq!(story.fine(70, 230.0).desired(), 4);
+}
+
+#[test]
+fn a_failed_removal_is_not_repeated_even_if_a_stall_has_followed_it() {
+    let story = Story::new(4).fine(30, 160.0).scales_to(3).overloaded(1, 160.0, 10.0 / 160.0);
+    let story = story.scales_to(4).stalled(20, 160.0, 0.4).fine(12, 160.0);
+    assert!(story.desired() == 4 && !story.limit().unwrap().is_confirmed);
+
+    let only_stalled = Story::new(4).fine(30, 160.0).scales_to(3).stalled(1, 160.0, 0.4);
+    assert_eq!(only_stalled.scales_to(4).stalled(20, 160.0, 0.4).fine(12, 160.0).desired(), 3);
+}
+
+#[test]
+fn a_trouble_that_goes_on_at_a_good_load_teaches_nothing() {
+    let slow = |story: Story, samples| story.with_samples(samples, 170.0, 0.0, 2000.0);
+    let story = slow(slow(known_good(), 1).scales_to(4), 5);
+    let story = story.scaled_to(5, RecordedReason::trial_for_visitors());
+    assert_eq!(slow(story, 1).fine(8, 170.0).limit(), None);
+}
+
+#[test]
+fn an_overload_that_the_processors_explain_teaches_nothing() {
+    let story = known_good().overloaded(1, 330.0, 0.7).scales_to(6).fine(8, 330.0);
+    assert_eq!(story.limit(), None);
+}
+
+#[test]
+fn the_end_of_a_backup_is_no_sign_of_a_stall() {
+    let mut story = Story { base_job_percent: 80.0, ..Story::new(3) }.fine(30, 60.0);
+    story.base_job_percent = 0.0;
+    let story = story.overloaded(3, 60.0, 0.1);
+    assert!(story.diagnosis().has_harm() && !story.diagnosis().is_stall());
+}

@@ -1,5 +1,7 @@
 //! Judges what droplets that were added during a trouble have done for the visitors.
 
+use jiff::Timestamp;
+
 use super::Timeline;
 use super::step::{Step, whole_droplets};
 use super::trouble::{Symptom, Trouble};
@@ -189,7 +191,10 @@ fn first_step_with(
     let has_more = |step: &Step| step.serving.is_some_and(|it| it > serving_before + 0.01);
     let by_count = later.iter().position(has_more).map(|index| index + 1);
     let Some(shows_at) = clones.iter().map(|clone| timeline.effect_shows_at(clone)).max() else {
-        return by_count;
+        // The droplets are gone. Whatever began to serve after the next scaling is not one of them.
+        let next = timeline.evidence.past.records.iter().find(|other| other.at > record.at);
+        let end = next.map_or(Timestamp::MAX, |next| next.at + timeline.step_length());
+        return by_count.filter(|index| later[index - 1].at <= end);
     };
 
     // Droplets that fail and return make the count meaningless, so the time bounds it.

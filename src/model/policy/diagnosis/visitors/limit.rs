@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use super::effect::Addition;
+use super::effect::{Addition, Effect};
+use super::removal::MAX_LEAP;
 use super::step::{CLEARLY_MORE, LEAST_LOAD, Step, whole_droplets};
 use super::trouble::{Symptom, Trouble};
 use super::{Evidence, MEMORY, Timeline};
 use crate::model::cluster::{LearnedLimit, Metric, elapsed, last, quantile};
 use crate::model::policy::diagnosis::mean;
-use crate::model::policy::levels::CROWDED_PERCENT;
+use crate::model::policy::levels::{CROWDED_PERCENT, FULL_PERCENT};
 use crate::model::policy::target::round_up;
 
 /// A little more than a day, so that it still applies at the same time tomorrow.
@@ -40,10 +41,6 @@ const ENDING_STEPS: u32 = 4;
 
 /// The good steps that show how a trouble has ended.
 const STEPS_AFTER: usize = 4;
-
-/// A removal of several droplets has skipped the loads in between, and its trouble may be too short
-/// to measure in. Its limit is therefore at most this far above the load that was fine.
-const MAX_ROOM_AFTER_LEAP: f64 = 1.5;
 
 /// Traffic is steady if the halves of this many steps differ by at most the first share, and the
 /// newest differs from their mean by at most the second. Chance must not change the count after
@@ -165,7 +162,15 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
         let earlier_steps = &timeline.steps[..trouble.first];
         limit = limit.filter(|limit| !is_disproved(limit, earlier_steps));
         suspected = suspected.filter(|limit| !is_disproved(limit, earlier_steps));
-        let Some(lesson) = Lesson::find(trouble, limit.as_ref(), timeline) else { continue };
+        let Some(lesson) = Lesson::find(trouble, limit.as_ref(), timeline) else {
+            let load = load_of_failed_removal(trouble, timeline);
+            if let Some(load) = load
+                && limit.as_ref().is_none_or(|limit| load * NOISE < limit.load)
+            {
+                limit = Some(LearnedLimit::new(first.at, lifetime, load, false, size));
+            }
+            continue;
+        };
 
         let is_similar = |other: &LearnedLimit| {
             other.load.max(lesson.load) <= other.load.min(lesson.load) * SIMILAR
@@ -235,8 +240,10 @@ pub(super) fn disproves_earlier_loads(trouble: &Trouble, timeline: &Timeline<'_>
 
 /// The end of a trouble that came with more droplets. Loads are per droplet.
 struct Ending {
-    /// What the first good samples would have meant for the droplets of the start. Unlike the
-    /// samples of the trouble, they have no retries or bots, and no visitors are missing.
+    /// The requests per second of the first good samples. Unlike the samples of the trouble, they
+    /// have no retries or bots, and no visitors are missing.
+    rate: f64,
+    /// What they would have meant for the droplets of the start.
     demanded_load: f64,
     load_after: f64,
 }
@@ -267,7 +274,32 @@ impl Ending {
 
         // Retries take a while to end, and visitors to return.
         let rate = last(after, 2).iter().map(|step| step.rate).reduce(f64::min)?;
-        Some(Self { demanded_load: rate / at_start, load_after: rate / droplets_after })
+        Some(Self { rate, demanded_load: rate / at_start, load_after: rate / droplets_after })
+    }
+
+    /// Returns true if droplets have brought the load back to a good one, and had no effect. The
+    /// trouble then had another cause, even if it ended after the next addition.
+    fn has_outlasted(&self, good_load: f64, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+        Addition::find_all(trouble, timeline).iter().any(|addition| {
+            let droplets = addition.droplets_before + addition.added() as f64;
+            addition.effect() == Effect::None && self.rate / droplets <= good_load
+        })
+    }
+
+    /// Returns true if droplets have eased the trouble. Quick errors for requests that vanished
+    /// afterwards are those of bots, and their share says nothing about the droplets.
+    fn was_eased(&self, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+        Addition::find_all(trouble, timeline).iter().any(|addition| {
+            let is_flood = addition.before.rate > self.rate * CLEARLY_MORE
+                && !trouble.is_slow(addition.before, timeline.target_ms());
+            addition.has_eased_trouble() && !is_flood
+        })
+    }
+
+    /// Returns true if the processors would have been full, so that nothing else has to be.
+    fn has_filled_processors(&self, timeline: &Timeline<'_>) -> bool {
+        cpu_per_request(timeline)
+            .is_some_and(|percent| percent * self.demanded_load >= FULL_PERCENT)
     }
 
     /// Overloaded droplets get slow, fail their check, or at least serve as much as before. Quick
@@ -306,6 +338,21 @@ fn load_before(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
     Some(timeline.steps[index].rate / trouble.droplets_before?)
 }
 
+/// Returns a limit that keeps a removal from being repeated, if requests queued and failed right
+/// after it. Something else may have kept the trouble going when the droplets returned.
+fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
+    trouble.removal?;
+    let has_timed_out = |step: &Step| {
+        step.symptom == Some(Symptom::Errors) && trouble.is_slow(step, timeline.target_ms())
+    };
+    let mut first_steps = timeline.steps_of(trouble).iter().take(2);
+    if !trouble.is_over || !first_steps.any(|step| has_timed_out(step) && !step.is_in_release) {
+        return None;
+    }
+    let load = load_before(trouble, timeline)? / PLANNED_SHARE;
+    (load >= LEAST_LOAD).then_some(load)
+}
+
 /// What one trouble says about the limit.
 struct Lesson {
     load: f64,
@@ -329,12 +376,14 @@ impl Lesson {
         let start_load = (start_rate / trouble.droplets_at_start()?).min(ending.demanded_load);
         let known_good = timeline.known_good_load(trouble.first, limit);
         let exceeded_load = known_good.filter(|good| start_load > *good);
+        if known_good.is_some_and(|good| ending.has_outlasted(good, trouble, timeline)) {
+            return None;
+        }
 
         // After a removal, it must be the droplets that have returned, and not the traffic that left.
         let removed_at_load = trouble.removal.and(load_before(trouble, timeline));
         let removed_at_load = removed_at_load.filter(|load| ending.demanded_load > *load);
-        let was_eased =
-            Addition::find_all(trouble, timeline).iter().any(Addition::has_eased_trouble);
+        let was_eased = ending.was_eased(trouble, timeline);
         if exceeded_load.is_none() && removed_at_load.is_none() && !was_eased {
             return None;
         }
@@ -342,6 +391,9 @@ impl Lesson {
         // The load before a removal is the newer proof. The application may have changed since the other.
         let fine = removed_at_load.or(exceeded_load).unwrap_or(0.0).max(ending.load_after);
         let served = served_load(trouble, fine, timeline);
+        if served.is_none() && trouble.removal.is_none() && ending.has_filled_processors(timeline) {
+            return None;
+        }
         let mut assumed = ending.demanded_load.clamp(fine, fine * ASSUMED_ROOM);
         if is_only_slow(trouble, timeline) {
             assumed = assumed.max(start_load / queue_growth(trouble, timeline));
@@ -352,8 +404,10 @@ impl Lesson {
             Some(served) => served.max(fine),
             None => assumed,
         };
+        // Such a removal has skipped the loads in between, and its trouble may be too short to
+        // measure in.
         if trouble.removal.is_some_and(|removal| removal.droplets > 1) {
-            load = load.min(fine * MAX_ROOM_AFTER_LEAP);
+            load = load.min(fine * MAX_LEAP);
         }
         let is_far_above = exceeded_load.is_some_and(|good| start_load > good * CLEARLY_MORE);
         let is_clear = served.is_some() || is_far_above || was_eased;
