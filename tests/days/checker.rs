@@ -24,6 +24,12 @@ const BLAME_MINUTES: u32 = 6;
 /// Droplets that have shown a limit of workers may be planned for as little as this share of it.
 const SHARE_OF_LIMIT: f64 = 0.7;
 
+/// Retries keep an overload going until a doubling ends it, and then no sample shows the limit.
+const SHARE_OF_HIDDEN_LIMIT: f64 = 0.5;
+
+/// From this share of its limit on, a droplet's responses take several times as long as usual.
+const QUEUEING: f64 = 0.87;
+
 type IsKind = fn(Kind) -> bool;
 
 pub fn check(day: &Day, outcome: &Outcome) -> Vec<String> {
@@ -46,6 +52,12 @@ fn is_overloaded(day: &Day, outcome: &Outcome, minute: u32) -> bool {
     is_failing && !day.has(Kind::is_beyond_scaling, minute, minute + 1)
 }
 
+/// Returns true if requests queue for a droplet's workers in a minute, even if none fails.
+fn is_near_limit(day: &Day, outcome: &Outcome, minute: u32) -> bool {
+    let busiest = outcome.minutes.get(minute as usize).map(|truth| truth.busiest);
+    busiest.zip(day.full_at(minute)).is_some_and(|(busiest, limit)| busiest >= limit * QUEUEING)
+}
+
 /// Returns true if an application with a limit of workers is overloaded in a minute. No metric
 /// shows that limit beforehand.
 fn shows_limit(day: &Day, outcome: &Outcome, minute: u32) -> bool {
@@ -53,10 +65,16 @@ fn shows_limit(day: &Day, outcome: &Outcome, minute: u32) -> bool {
 }
 
 /// After an hour without a change in traffic or trouble, only trials change the count, once the
-/// reserve has ended. Finding the limit of the workers counts as a change.
+/// reserve has ended. Reaching the limit of the droplets counts as a change.
 fn check_rest(day: &Day, outcome: &Outcome, scaling: &Scaling) -> Option<String> {
     let Scaling { minute, from, to, .. } = *scaling;
-    let last_at_limit = (0..=minute).rfind(|earlier| shows_limit(day, outcome, *earlier));
+    // Thresholds allow for no noise. If a late removal was wrong, the next addition fails this check.
+    if day.rule == Rule::DefaultThresholds && to < from {
+        return None;
+    }
+    let is_at_limit =
+        |at: &u32| is_overloaded(day, outcome, *at) || is_near_limit(day, outcome, *at);
+    let last_at_limit = (0..=minute).rfind(is_at_limit);
     let calm_minutes = minute - day.last_change(minute).max(last_at_limit.unwrap_or(0));
     let limit = if to > from { REST_MINUTES } else { RESERVE_MINUTES };
     (calm_minutes > limit && !scaling.is_trial())
@@ -163,7 +181,10 @@ fn check_recovery(day: &Day, outcome: &Outcome) -> Option<String> {
     let extra = if day.has(is_lasting, minute, minute) { 2.0 } else { 0.0 };
     let noise =
         if day.has(|kind| matches!(kind, Kind::Noise(_)), minute, minute) { 0.25 } else { 0.15 };
-    let safe_share = day.full_at(minute).map_or(1.0, |limit| limit * SHARE_OF_LIMIT);
+    let limit = day.full_at(minute).or_else(|| limit_of_processors(outcome));
+    let has_retries = day.has(|kind| matches!(kind, Kind::Retries(_)), minute, minute);
+    let share_of_limit = if has_retries { SHARE_OF_HIDDEN_LIMIT } else { SHARE_OF_LIMIT };
+    let safe_share = limit.map_or(1.0, |limit| limit * share_of_limit);
     let most = (truth.total * (1.0 + noise) / planned_share.min(safe_share)).ceil() + extra;
     let fewest = (truth.total / planned_share / 1.1).min(day.max as f64);
     let count = truth.droplets as f64;
@@ -171,6 +192,14 @@ fn check_recovery(day: &Day, outcome: &Outcome) -> Option<String> {
     ((count > most && can_spare_one) || count < fewest).then(|| {
         format!("not calm: {count} droplets for the work of {:.2} at {minute}m", truth.total)
     })
+}
+
+/// Returns the share at which a slow droplet has made visitors wait after a removal. That teaches a
+/// limit, as busy workers do.
+fn limit_of_processors(outcome: &Outcome) -> Option<f64> {
+    let taken_back = outcome.scalings.iter().filter(|scaling| scaling.is_taken_back());
+    let shares = taken_back.map(|scaling| outcome.minutes[scaling.minute as usize].busiest);
+    shares.filter(|share| *share >= QUEUEING * OVERLOAD).reduce(f64::min)
 }
 
 /// Every stated cause is marked as a guess, and those that warn are true.

@@ -136,6 +136,14 @@ fn random_days_come_to_rest_without_overload() {
     try_seeds(sample(21, 0..42).collect(), try_seed, "thousands_of_random_days");
 }
 
+/// Each of these has found a fault in what is learned from the visitors, or in what is said about it.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn days_with_two_troubles_in_a_row_come_to_rest() {
+    let seeds = vec![267, 286, 298, 1119, 1132, 1156, 1265, 1485, 1549, 1563, 1630];
+    try_seeds(seeds, try_seed, "thousands_of_random_days");
+}
+
 #[test]
 #[ignore = "takes many minutes"]
 fn thousands_of_random_days() {

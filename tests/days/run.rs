@@ -50,6 +50,10 @@ pub struct Scaling {
 }
 
 impl Scaling {
+    pub fn is_taken_back(&self) -> bool {
+        matches!(&self.reason, RecordedReason::Word(word) if word == "removal-taken-back")
+    }
+
     /// Returns true if it starts or ends the trial of a clone.
     pub fn is_trial(&self) -> bool {
         match &self.reason {
