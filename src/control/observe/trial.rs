@@ -294,7 +294,8 @@ fn summarize(
     before_release: Vec<Responses>,
     during_release: Vec<Responses>,
 ) -> Trial {
-    let first_joined_at = new_clones.iter().filter_map(|clone| passing_since(health, clone)).min();
+    // A later failure must not make the version's own errors a part of the baseline.
+    let first_joined_at = new_clones.iter().filter_map(|clone| first_pass(health, clone)).min();
     let (before_joining, after_joining): (Vec<_>, Vec<_>) = during_release
         .into_iter()
         .partition(|step| first_joined_at.is_none_or(|joined_at| step.at < joined_at));
@@ -325,6 +326,11 @@ fn passed_checks<'a>(health: &'a HealthChecks, droplet: &Droplet) -> &'a [Sample
     let results = health.results(droplet).map(Series::samples).unwrap_or_default();
     let passed = results.iter().rev().take_while(|result| result.value > 0.0).count();
     last(results, passed)
+}
+
+fn first_pass(health: &HealthChecks, droplet: &Droplet) -> Option<Timestamp> {
+    let results = health.results(droplet)?.samples();
+    results.iter().find(|result| result.value > 0.0).map(|result| result.at)
 }
 
 fn passing_since(health: &HealthChecks, droplet: &Droplet) -> Option<Timestamp> {
