@@ -126,6 +126,20 @@ fn a_late_list_ends_no_release() {
     assert_eq!(try_seed(1943), None);
 }
 
+/// The workers stay full for long, and in most of these the droplets fail their check in turns.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_lasting_overload_of_the_workers_rejects_no_version() {
+    try_seeds(vec![106, 171, 341, 471, 491, 1641, 1791], try_seed, "thousands_of_random_shifts");
+}
+
+/// 62% of the requests failed before the canary, and 8% once the surge was over.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn an_earlier_overload_of_the_workers_hides_no_broken_version() {
+    assert_eq!(try_seed(1866), None);
+}
+
 #[test]
 #[ignore = "takes many minutes"]
 fn thousands_of_random_shifts() {

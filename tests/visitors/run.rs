@@ -86,6 +86,10 @@ impl Outcome {
         counts
     }
 
+    pub fn has_said_by(&self, last_second: u64, text: &str) -> bool {
+        self.said.iter().any(|(second, line)| *second <= last_second && line.contains(text))
+    }
+
     pub fn says(&self, text: &str) -> bool {
         self.said.iter().any(|(_, line)| line.contains(text))
     }

@@ -5,6 +5,7 @@ use dropscale::worker::ReleaseError;
 use super::releases::{minutes, passes};
 use super::run::{Outcome, run};
 use super::shift::{Ramp, Shift, Surge, Task};
+use crate::days::day::{Kind, Workers};
 
 const TOO_BUSY: &str = "too busy for a comparison";
 
@@ -114,4 +115,56 @@ fn a_version_that_fills_its_own_droplet_is_rejected_while_the_traffic_rises() {
         let outcome = run(&shift);
         assert!(is_rejected(&outcome) && minutes(&outcome) < 16, "{outcome}");
     }
+}
+
+/// Four droplets whose workers are full at 70% CPU, and whose checks wait in the same queue.
+fn with_queued_checks(task: Task, successors: usize) -> Shift {
+    let surge = Surge { successors, cpu_percent: 90.0, minutes: 20 };
+    Shift {
+        surge: Some(surge),
+        troubles: vec![
+            Kind::Workers(Workers::full_at(0.7)).settings(),
+            Kind::QueuedCheck.settings(),
+        ],
+        full_at: 0.7,
+        ..Shift::new(4, 40.0, 6, task)
+    }
+}
+
+#[test]
+fn checks_that_fail_in_an_overload_reject_no_version() {
+    for successors in [1, 2] {
+        let outcome = passes(&with_queued_checks(Task::Release, successors));
+        assert!(outcome.says("runs on all clones"), "{outcome}");
+    }
+}
+
+#[test]
+fn old_droplets_stay_while_the_workers_are_full() {
+    let mut shift = with_queued_checks(Task::Release, 2);
+    shift.troubles = vec![Kind::Workers(Workers::full_at(0.4)).settings()];
+    shift.surge = Some(Surge { successors: 2, cpu_percent: 50.0, minutes: 30 });
+    let outcome = passes(&Shift { full_at: 0.4, cpu_percent: 25.0, ..shift });
+    assert!(outcome.says("requests queue and fail. In "), "{outcome}");
+
+    let overloaded = outcome.ticks.iter().filter(|tick| tick.is_overloaded);
+    assert_eq!(overloaded.map(|tick| tick.serving.len()).min(), Some(6), "{outcome}");
+}
+
+#[test]
+fn checks_that_fail_in_an_overload_hide_no_broken_version() {
+    for seed in 1..=4 {
+        let outcome = run(&Shift { seed, ..with_queued_checks(Task::BadRelease, 1) });
+        assert!(is_rejected(&outcome), "{outcome}");
+    }
+}
+
+/// Retries raise the requests as an overload would, but none of them succeeds.
+#[test]
+fn a_canary_that_takes_all_droplets_down_is_rejected_at_once() {
+    let crash = format!("{}\nfrom = '7m'", Kind::Crash.settings());
+    let mut shift = with_queued_checks(Task::Release, 99);
+    shift.troubles.extend([crash, Kind::Retries(3).settings()]);
+    let outcome = run(&shift);
+    assert!(outcome.has_said_by(11 * 60, "is rejected"), "{outcome}");
 }

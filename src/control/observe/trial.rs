@@ -305,9 +305,10 @@ fn summarize(
     let new_sum = Responses::sum(last(&after_joining, SUMMED_STEPS));
 
     let canaries = || observation.replacements().map(|member| &member.droplet);
+    let droplets = observation.members.iter().map(|member| &member.droplet);
     Trial {
-        passed_checks: canaries()
-            .map(|canary| (canary.id, passed_checks(health, canary).len()))
+        passed_checks: droplets
+            .map(|droplet| (droplet.id, passed_checks(health, droplet).len()))
             .collect(),
         joined_at: canaries().filter_map(|canary| passing_since(health, canary)).max(),
         errors_before: old_sum.as_ref().map(Responses::error_share),

@@ -34,6 +34,10 @@ const RISEN_LOAD: f64 = 1.1;
 /// From this share of a load on, the difference is noise.
 const SAME_LOAD: f64 = 0.95;
 
+/// Droplets that fail their check in turns still give this share of the usual successful responses.
+/// If a version breaks what all droplets share, hardly any request succeeds.
+const LEAST_SERVED_WHILE_OVERRUN: f64 = 0.2;
+
 /// A queue of requests makes responses at least this many times slower.
 const QUEUEING_SLOWDOWN: f64 = 3.0;
 
@@ -181,16 +185,19 @@ pub(super) fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
     (sample.error_share() - errors_before) / (1.0 - errors_before)
 }
 
-/// Returns the responses of a sample for each droplet that served. The nearest known count stands
+/// Returns the responses of a sample for each droplet that served. The nearest known counts stand
 /// in for an unknown one.
 fn load_of(sample: &Responses, observation: &Observation) -> f64 {
     let history = measured_history(observation);
     let next = history.partition_point(|load| load.at < sample.at);
-    let droplets = match history.get(next).or(history.last()) {
-        Some(load) => load.serving,
-        None => observation.serving().count() as f64,
+    let is_older = history.first().is_some_and(|oldest| sample.at < oldest.at);
+    let droplets = if is_older {
+        // The oldest count alone may be that of a moment in which droplets were missing.
+        quantile(history.iter().take(LEVEL_SAMPLES).map(|load| load.serving), 50)
+    } else {
+        history.get(next).or(history.last()).map(|load| load.serving)
     };
-    sample.all / droplets.max(1.0)
+    sample.all / droplets.unwrap_or_else(|| observation.serving().count() as f64).max(1.0)
 }
 
 /// Leaves out the older counts. Only some machines read those, and all must reach the same verdict.
@@ -211,11 +218,11 @@ fn known_good_load_of(samples: &[Responses], observation: &Observation) -> Optio
         samples.iter().filter(is_good).map(|sample| load_of(sample, observation)).collect()
     };
 
-    // The counts of older samples are guesses, which only a long release has to rely on.
+    // The counts of older samples are guesses, which only a long release or overload relies on.
     let recent = last(samples, LOOKBACK_STEPS as usize);
     let oldest_count_at = measured_history(observation).first().map(|sample| sample.at);
     let counted = &recent[recent.partition_point(|sample| Some(sample.at) < oldest_count_at)..];
-    known_good_load(loads(counted)).or_else(|| known_good_load(loads(recent)))
+    [counted, recent, samples].into_iter().find_map(|samples| known_good_load(loads(samples)))
 }
 
 /// Returns the response time of good moments. The cluster may have been overloaded for long.
@@ -246,10 +253,14 @@ pub(super) struct Baseline<'a> {
     /// The share of the traffic that the new version gets.
     pub share: f64,
     errors: Option<UsualValue>,
+    /// The errors without those of an overload that lasted until the new version served.
+    errors_before_overload: Option<UsualValue>,
     client_errors: Option<UsualValue>,
     p95_ms: Option<UsualValue>,
     /// Successful responses per sample.
     successes: Option<f64>,
+    /// Responses per sample, right before the release.
+    requests: Option<f64>,
     /// Responses per sample for each droplet.
     load: Option<f64>,
     /// The most of those that were fine, unless they are so few that one scanner multiplies them.
@@ -272,28 +283,38 @@ impl<'a> Baseline<'a> {
         let no_chance = |_| 0.0;
         let observation = rollout.observation;
         let loads = last(&samples.calm, LEVEL_SAMPLES).iter().map(|it| load_of(it, observation));
-        // A new droplet that fails its check moves samples of the release among the earlier ones.
         let until_start = samples.calm.partition_point(|sample| sample.at <= rollout.record.at);
         let before_release = &samples.calm[..until_start];
-        Self {
+        let mut baseline = Self {
             observation,
             limits: &rollout.policy.release,
             is_trial: rollout.is_trial(),
             share,
             errors: samples.usual(|step| Some(step.error_share()), chance_of_share),
+            errors_before_overload: None,
             client_errors: samples
                 .usual(|step| Some(step.client_errors / step.all), chance_of_share),
             p95_ms: samples.usual(|step| step.p95_ms, no_chance),
             successes: samples
                 .usual(|step| Some(step.successes()), no_chance)
                 .map(|usual| usual.level),
+            requests: quantile(last(before_release, LEVEL_SAMPLES).iter().map(|it| it.all), 50),
             load: quantile(loads, 50),
             known_good_load: known_good_load_of(before_release, observation)
                 .filter(|load| *load >= rollout.spec.timing.metrics_step.as_secs_f64()),
             quick_ms: quick_time_ms(before_release),
             times: times_at_loads(&samples.calm, observation),
             total: Responses::sum(&samples.calm),
+        };
+
+        if samples.latest.iter().any(|sample| baseline.is_overloaded(sample)) {
+            let mut unqueued = samples;
+            unqueued.calm.retain(|sample| !baseline.have_queued(sample));
+            unqueued.latest.clear();
+            baseline.errors_before_overload =
+                unqueued.usual(|step| Some(step.error_share()), chance_of_share);
         }
+        baseline
     }
 
     /// The share of server errors among all earlier responses. On a quiet site, most samples have
@@ -354,30 +375,45 @@ impl<'a> Baseline<'a> {
     /// Returns true if requests have queued and failed at more requests for each droplet than are
     /// known to be fine. Quick errors come from the version at any load.
     pub fn is_overloaded(&self, step: &Responses) -> bool {
-        let Some(factor) = self.queueing_load_factor(step) else { return false };
+        if !self.have_queued(step) {
+            return false;
+        }
+        let Some(factor) = self.load_factor(step) else { return false };
         // Just above that load, only the requests beyond it may fail.
         let is_only_rest_failing = factor > 1.0 && factor * (1.0 - step.error_share()) >= SAME_LOAD;
         step.server_errors >= FEW_ERRORS && (factor > RISEN_LOAD || is_only_rest_failing)
     }
 
-    /// Returns true if the queue of an overload can still be there, although nothing fails.
-    pub fn is_still_queueing(&self, step: &Responses) -> bool {
-        self.queueing_load_factor(step).is_some_and(|factor| factor >= SAME_LOAD)
+    /// Returns true if an overload can still be going on. Its queue may remain although nothing fails,
+    /// and once most droplets fail their check, the errors are quick.
+    pub fn is_still_overloaded(&self, step: &Responses) -> bool {
+        let least_factor = if self.have_queued(step) { SAME_LOAD } else { RISEN_LOAD };
+        self.load_factor(step).is_some_and(|factor| factor >= least_factor)
     }
 
-    /// Returns the load of a sample as a multiple of the known-good one, if its requests have queued.
-    fn queueing_load_factor(&self, step: &Responses) -> Option<f64> {
-        // If no droplet passes its check, no response has a time.
-        let have_queued = match step.p95_ms.zip(self.quick_ms) {
+    /// Returns true if a sample has so many requests that health checks may wait in their queue.
+    pub fn has_too_many_requests(&self, step: &Responses) -> bool {
+        // The mean of the step in which an overload starts or ends is below the known-good load.
+        let have_requests_risen = self.requests.is_some_and(|usual| step.all > usual * RISEN_LOAD);
+        have_requests_risen || self.is_still_overloaded(step)
+    }
+
+    pub fn still_serves(&self, step: &Responses) -> bool {
+        self.traffic(step.successes()) >= LEAST_SERVED_WHILE_OVERRUN
+    }
+
+    pub fn have_queued(&self, step: &Responses) -> bool {
+        match step.p95_ms.zip(self.quick_ms) {
             Some((p95_ms, quick_ms)) => is_far_slower(p95_ms, quick_ms),
+            // If no droplet passes its check, no response has a time.
             None => {
                 step.successes() <= 0.0 && (self.are_checks_failing() || self.lacks_droplets(step))
             }
-        };
-        if !have_queued {
-            return None;
         }
+    }
 
+    /// Returns the load of a sample as a multiple of the known-good one.
+    fn load_factor(&self, step: &Responses) -> Option<f64> {
         // Droplets that fail their check still count, or a broken canary would raise the load.
         let load = if self.are_checks_failing() {
             let in_rotation = self.observation.members.iter().filter(|it| it.is_in_rotation());
@@ -441,11 +477,19 @@ impl<'a> Baseline<'a> {
 
     fn check_errors(&self, sum: &Responses) -> Option<ReleaseFailure> {
         // Without earlier requests, every error counts.
-        let usual = self.errors.unwrap_or_default();
+        let usual = self.errors_beside_overload(sum).or(self.errors).unwrap_or_default();
         if self.have_errors_risen(sum, usual) || self.exceeds_max_errors(sum, usual.level) {
             return Some(ReleaseFailure::Errors { before: usual.level, since: sum.error_share() });
         }
         None
+    }
+
+    /// An overload that has ended must not hide a broken canary. Other errors may be those of a version
+    /// that came during the overload, so nothing is known to compare them with.
+    fn errors_beside_overload(&self, sum: &Responses) -> Option<UsualValue> {
+        let usual = self.errors_before_overload?;
+        let is_share_failing = (newly_failing(sum, usual.level) / self.share - 1.0).abs() <= MATCH;
+        (self.is_trial && is_share_failing && !self.have_queued(sum)).then_some(usual)
     }
 
     /// Returns true if errors rose by more than is usual, and by more than `error_rise` allows.

@@ -24,6 +24,7 @@ mod evidence;
 mod named_rollback;
 mod outline;
 mod overload;
+mod overrun;
 mod pace;
 mod progress;
 mod quiet;

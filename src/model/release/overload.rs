@@ -19,7 +19,7 @@ const ROOMY_CPU_PERCENT: f64 = BUSY_PERCENT;
 const STALE_CPU_STEPS: u32 = 3;
 
 /// An hour of samples. A release does not wait longer for samples that count.
-const LONGEST_OVERLOAD_STEPS: usize = 30;
+pub(super) const LONGEST_OVERLOAD_STEPS: usize = 30;
 
 /// The samples of a trial, divided by what they say about the version.
 #[derive(Debug, Default)]
@@ -85,7 +85,7 @@ impl<'a> TrialLoad<'a> {
             let was_overloaded = sorted.ends_with_overload();
 
             let is_explained = || {
-                let goes_on = was_overloaded && self.baseline.is_still_queueing(sample);
+                let goes_on = was_overloaded && self.baseline.is_still_overloaded(sample);
                 self.explains(sample) || (goes_on && !self.points_to_version(sample))
             };
             if is_good || sorted.is_share_failing || !is_explained() {
@@ -119,7 +119,8 @@ impl<'a> TrialLoad<'a> {
 
     fn is_good(&self, sample: &Responses) -> bool {
         let are_old_full = self.old_usage_around(sample.at).is_some_and(is_full);
-        if are_old_full && self.baseline.may_hide_failing_share(sample) {
+        let is_overloaded = are_old_full || self.baseline.is_overloaded(sample);
+        if is_overloaded && self.baseline.may_hide_failing_share(sample) {
             return false;
         }
         // Several samples that are hardly worse can be suspicious together.
@@ -135,6 +136,13 @@ impl<'a> TrialLoad<'a> {
         }
         // A droplet with a job of its own is the first to fail when it gets more requests.
         if self.has_full_old_droplet && self.baseline.has_load_risen(sample) {
+            return true;
+        }
+        // Once droplets fail their check in turns, even a load that was fine overruns the others.
+        if self.baseline.has_too_many_requests(sample)
+            && self.baseline.have_queued(sample)
+            && self.rollout.have_old_ones_failed(sample.at)
+        {
             return true;
         }
         // Many applications are full before their processors are.

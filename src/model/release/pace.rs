@@ -50,6 +50,8 @@ enum HeldStep {
     Verdict,
     /// These droplets have been replaced, and the first of them would leave this load behind.
     Departure { droplets: Vec<DropletId>, load: RemainingLoad },
+    /// These droplets have been replaced, but requests already fail with them.
+    DepartureInOverload { droplets: Vec<DropletId> },
 }
 
 /// Like [`next_step`], for those who make the step or announce it.
@@ -92,7 +94,10 @@ impl From<PacedStep> for NextStep {
             PacedStep::Forced(action, _) => Self::Do(action),
             PacedStep::Held(hold) => match hold.held {
                 HeldStep::Verdict => Self::Wait(Waiting::Verdict),
-                HeldStep::Departure { droplets, .. } => Self::Wait(Waiting::Removal(droplets)),
+                HeldStep::Departure { droplets, .. }
+                | HeldStep::DepartureInOverload { droplets } => {
+                    Self::Wait(Waiting::Removal(droplets))
+                }
             },
         }
     }
@@ -109,6 +114,11 @@ impl LoadHold {
             HeldStep::Departure { droplets, load } => format!(
                 "Waiting for less load before taking out {}: {load}. In {time_left}, the release \
                  goes on anyway",
+                droplet_names(droplets, observation),
+            ),
+            HeldStep::DepartureInOverload { droplets } => format!(
+                "Waiting for less load before taking out {}: requests queue and fail. In \
+                 {time_left}, the release goes on anyway",
                 droplet_names(droplets, observation),
             ),
         };
@@ -155,6 +165,9 @@ impl Rollout<'_> {
         leaving: &[DropletId],
         depart: fn(Vec<DropletId>) -> StepAction,
     ) -> PacedStep {
+        if let Some(hold) = self.hold_in_overload(leaving) {
+            return PacedStep::Held(hold);
+        }
         let spared = self.spared(leaving);
         if !spared.is_empty() {
             return PacedStep::Go(NextStep::Do(depart(spared)));
@@ -184,6 +197,26 @@ impl Rollout<'_> {
         PacedStep::Forced(StepAction::Keep(kept), load)
     }
 
+    /// Covers the overload that the CPU usage does not show.
+    fn hold_in_overload(&self, leaving: &[DropletId]) -> Option<LoadHold> {
+        // A droplet that fails its check in an overload soon serves again, so it is needed too.
+        let is_needed = |id: &DropletId| {
+            let member = self.observation.member(*id);
+            member.is_some_and(|member| member.is_in_rotation() && !self.is_untried(member))
+        };
+        let is_for_processors = self.shortage_without(leaving).is_some() || self.is_marked_busy();
+        if is_for_processors || self.droplets_beyond_limits() > 0 || !leaving.iter().all(is_needed)
+        {
+            return None;
+        }
+
+        let time_left = self.time_left_in_overload().min(self.time_left_to_wait());
+        if time_left.is_zero() {
+            return None;
+        }
+        Some(self.hold(HeldStep::DepartureInOverload { droplets: leaving.to_vec() }, time_left))
+    }
+
     /// Returns those of the droplets that may leave now.
     fn spared(&self, leaving: &[DropletId]) -> Vec<DropletId> {
         if self.shortage_without(leaving).is_none() {
@@ -206,9 +239,12 @@ impl Rollout<'_> {
     /// Returns true for a droplet that gets no requests, and for a canary that is no longer wanted.
     fn is_never_held(&self, id: DropletId) -> bool {
         let Some(member) = self.observation.member(id) else { return true };
-        let is_untried = member.replaces.is_some()
-            && self.observation.image_of(member) != Some(self.release.in_use.image);
-        !member.serves() || is_untried
+        !member.serves() || self.is_untried(member)
+    }
+
+    fn is_untried(&self, member: &Member) -> bool {
+        member.replaces.is_some()
+            && self.observation.image_of(member) != Some(self.release.in_use.image)
     }
 
     /// Returns how many droplets have to leave whatever the load, such as the one of `--extra`.

@@ -22,7 +22,7 @@ const COMPARED: [(Metric, f64); 3] =
     [(Metric::Cpu, 10.0), (Metric::Load, 0.2), (Metric::Memory, 10.0)];
 
 /// Responses can arrive this many samples later than health checks.
-const RESPONSE_LAG: usize = 2;
+pub(super) const RESPONSE_LAG: usize = 2;
 
 /// This long after its boot, a droplet has failed if only the health of others is reported.
 const LONGEST_TRIAL_S: u64 = 3600;
@@ -70,12 +70,12 @@ fn describe_difference(metric: Metric, value: f64, usual: f64) -> String {
     format!("{} {} instead of {}", metric.title(), metric.format(value), metric.format(usual))
 }
 
-/// Returns how many health checks in a row a new droplet has passed.
-pub(super) fn passed_checks(new: &Member, observation: &Observation) -> usize {
+/// Returns how many health checks in a row a droplet has passed during the release.
+pub(super) fn passed_checks(member: &Member, observation: &Observation) -> usize {
     observation
         .trial
         .as_ref()
-        .and_then(|trial| trial.passed_checks.get(&new.droplet.id))
+        .and_then(|trial| trial.passed_checks.get(&member.droplet.id))
         .copied()
         .unwrap_or_default()
 }
@@ -160,7 +160,7 @@ impl Rollout<'_> {
         let name = || clone.droplet.name.clone();
         let failure = if !clone.is_in_rotation() {
             ReleaseFailure::Stopped { name: name() }
-        } else if clone.health == Health::Unhealthy {
+        } else if clone.health == Health::Unhealthy && !self.is_overrun(clone) {
             ReleaseFailure::Unhealthy { name: name() }
         } else if self.is_health_overdue(clone) {
             ReleaseFailure::HealthUnknown { name: name() }
@@ -191,11 +191,15 @@ impl Rollout<'_> {
     /// Judges new droplets whose responses have raised no suspicion. `None` if it is too early.
     pub(super) fn judge(&self, successors: &[&Member]) -> Option<Verdict> {
         let observation = self.observation;
+        let samples = self.sorted_samples();
+        // During an overload, a droplet may never pass several checks in a row.
+        let needed_checks = if samples.is_overload_lasting() { 1 } else { CHECKS };
+
         let mut is_health_pending = false;
         for clone in successors {
             // Checks that could not be read say nothing about the droplet.
             let is_proven =
-                observation.trial.is_none() || passed_checks(clone, observation) >= CHECKS;
+                observation.trial.is_none() || passed_checks(clone, observation) >= needed_checks;
             match self.check_health(clone, is_proven) {
                 CheckResult::Failed(failure) => return Some(Verdict::Fails(failure)),
                 CheckResult::Pending => is_health_pending = true,
@@ -207,16 +211,16 @@ impl Rollout<'_> {
         }
 
         let trial = observation.trial.as_ref()?;
+        if samples.is_overload_lasting() {
+            return self.judge_responses(trial, &[]);
+        }
         if self.awaits_responses(trial, since_joining(&trial.since, trial), successors) {
             return None;
         }
-
-        let samples = self.sorted_samples();
         if self.awaits_end_of_overload(&samples, trial) {
             return None;
         }
-        let counted = if samples.is_overload_lasting() { &[] } else { &samples.counted[..] };
-        self.judge_responses(trial, since_joining(counted, trial))
+        self.judge_responses(trial, since_joining(&samples.counted, trial))
     }
 
     /// Returns true if there are too few samples, and more can be expected.
@@ -248,7 +252,6 @@ impl Rollout<'_> {
             |sample: &Responses| elapsed(sample.at, self.observation.at) < longest_silence;
         self.is_trial()
             && !samples.overloaded.is_empty()
-            && !samples.is_overload_lasting()
             && samples.counted.len() < self.samples_needed()
             && trial.since.last().is_some_and(is_recent)
     }
