@@ -3,10 +3,12 @@
 //!
 //! `step` joins the responses with the number of droplets, and `trouble` finds the times in which
 //! visitors suffered. `effect` judges what added droplets did. The rules build on those: `overload`
-//! returns to a load that was fine, `trial` tries a clone, `limit` learns where the application is
-//! full, and `removal` keeps each removal near what is known. `stall` only chooses words.
+//! returns to a load that was fine, `trial` tries a clone, `lesson` learns where the application is
+//! full, `limit` stays below that, and `removal` keeps each removal near what is known. `stall` only
+//! chooses words.
 
 mod effect;
+mod lesson;
 mod limit;
 mod overload;
 mod removal;
@@ -226,7 +228,7 @@ impl<'a> Timeline<'a> {
 
         // If droplets were missing at a load that used to be fine, the application has changed.
         for trouble in self.troubles.iter().filter(|trouble| trouble.last < until) {
-            if limit::disproves_earlier_loads(trouble, self) {
+            if lesson::disproves_earlier_loads(trouble, self) {
                 start = start.max(self.steps[trouble.last].at);
             }
         }

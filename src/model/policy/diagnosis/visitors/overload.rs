@@ -1,7 +1,8 @@
 //! Visitors suffer at a load that these droplets have not served before, or right after a removal.
 //! The cluster then returns to a load that was fine, whatever the CPU says.
 
-use super::limit::{PLANNED_SHARE, is_only_slow, served_load};
+use super::lesson::{is_only_slow, served_load};
+use super::limit::PLANNED_SHARE;
 use super::step::{CLEARLY_MORE, LEAST_LOAD};
 use super::trouble::Trouble;
 use super::{MEMORY, Timeline};

@@ -1,0 +1,240 @@
+//! What one trouble says about the load at which the application is full. A stall that ends by
+//! itself must teach nothing, so a lesson needs all of this: added droplets ended the trouble, it
+//! looked like overload, and the load or a removal explains its start.
+
+use super::effect::{Addition, Effect};
+use super::limit::{NOISE, PLANNED_SHARE, cpu_per_request};
+use super::removal::MAX_LEAP;
+use super::step::{CLEARLY_MORE, LEAST_LOAD, Step, whole_droplets};
+use super::trouble::{Symptom, Trouble};
+use super::{MEMORY, Timeline};
+use crate::model::cluster::{LearnedLimit, elapsed, last, quantile};
+use crate::model::policy::levels::FULL_PERCENT;
+
+/// Full droplets serve at least this share of what they served when they were fine. Stalled ones
+/// serve less.
+const STILL_SERVED: f64 = 0.95;
+
+/// If the trouble does not show the limit, it is assumed this far above the load that was fine.
+const ASSUMED_ROOM: f64 = 1.1;
+
+/// Droplets have ended a trouble if they joined within this many steps. Full queues take time.
+const ENDING_STEPS: u32 = 4;
+
+/// The good steps that show how a trouble has ended.
+const STEPS_AFTER: usize = 4;
+
+/// Returns the successful responses per second for each droplet while requests failed, unless the
+/// droplets served less than at a load that was `fine`. That is the most that they can take.
+pub(super) fn served_load(trouble: &Trouble, fine: f64, timeline: &Timeline<'_>) -> Option<f64> {
+    let mut droplets = trouble.droplets_at_start()?;
+    let mut loads = Vec::new();
+    for (index, step) in timeline.steps_of(trouble).iter().enumerate() {
+        // The first step may still count droplets that were just removed.
+        if (index > 0 || trouble.removal.is_none())
+            && let Some(serving) = step.serving
+        {
+            droplets = droplets.max(whole_droplets(serving));
+        }
+        if step.symptom == Some(Symptom::Errors) {
+            loads.push(step.successes / droplets / (1.0 - trouble.usual_error_share()));
+        }
+    }
+    // Once there are more droplets than the successful requests need, each serves less.
+    let at_first = loads.iter().copied().take(2).reduce(f64::min)?;
+    quantile(loads, 50)
+        .map(|usual| usual.max(at_first))
+        .filter(|served| *served >= fine * STILL_SERVED)
+}
+
+/// Returns true if the droplets have answered every request of a trouble, only late.
+pub(super) fn is_only_slow(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let mut symptoms = timeline.steps_of(trouble).iter().filter_map(|step| step.symptom);
+    symptoms.all(|symptom| symptom == Symptom::SlowResponses)
+}
+
+/// Returns true if droplets have ended a trouble at a load that had been fine before.
+pub(super) fn disproves_earlier_loads(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let Some(ending) = Ending::find(trouble, timeline) else { return false };
+    let start = timeline.steps[trouble.first].at - timeline.evidence.policy.paced(MEMORY);
+    let good_load = timeline.good_load_between(start, trouble.first);
+    ending.looks_like_overload(trouble, timeline)
+        && good_load.is_some_and(|good| ending.demanded_load <= good * NOISE)
+}
+
+/// The end of a trouble that came with more droplets. Loads are per droplet.
+struct Ending {
+    /// The requests per second of the first good samples. Unlike the samples of the trouble, they
+    /// have no retries or bots, and no visitors are missing.
+    rate: f64,
+    /// What they would have meant for the droplets of the start.
+    demanded_load: f64,
+    load_after: f64,
+}
+
+impl Ending {
+    fn find(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<Self> {
+        let later = &timeline.steps[trouble.last + 1..];
+        let good_steps = later.iter().take(STEPS_AFTER).take_while(|step| step.symptom.is_none());
+        let after = &later[..good_steps.count()];
+        let during = timeline.steps_of(trouble);
+        if !trouble.is_over || during.iter().chain(after).any(|step| step.is_in_release) {
+            return None;
+        }
+
+        let at_start = trouble.droplets_at_start()?;
+        let droplets_after = after.iter().filter_map(|step| step.serving).reduce(f64::max)?;
+        let droplets_after = whole_droplets(droplets_after);
+        let observation = timeline.evidence.observation;
+        let joining_time =
+            observation.creation_time.unwrap_or_default() + observation.preparation_time();
+        let last_addition = Addition::find_all(trouble, timeline).pop()?;
+        let time_until_end = elapsed(last_addition.record.at, during.last()?.at);
+        if droplets_after <= at_start
+            || time_until_end > joining_time + timeline.step_length() * ENDING_STEPS
+        {
+            return None;
+        }
+
+        // Retries take a while to end, and visitors to return.
+        let rate = last(after, 2).iter().map(|step| step.rate).reduce(f64::min)?;
+        Some(Self { rate, demanded_load: rate / at_start, load_after: rate / droplets_after })
+    }
+
+    /// Returns true if droplets have brought the load back to a good one, and had no effect. The
+    /// trouble then had another cause, even if it ended after the next addition.
+    fn has_outlasted(&self, good_load: f64, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+        Addition::find_all(trouble, timeline).iter().any(|addition| {
+            let droplets = addition.droplets_before + addition.added() as f64;
+            addition.effect() == Effect::None && self.rate / droplets <= good_load
+        })
+    }
+
+    /// Returns true if droplets have eased the trouble. Quick errors for requests that vanished
+    /// afterwards are those of bots, and their share says nothing about the droplets.
+    fn was_eased(&self, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+        Addition::find_all(trouble, timeline).iter().any(|addition| {
+            let is_flood = addition.before.rate > self.rate * CLEARLY_MORE
+                && !trouble.is_slow(addition.before, timeline.target_ms());
+            addition.has_eased_trouble() && !is_flood
+        })
+    }
+
+    /// Returns true if the processors would have been full, so that nothing else has to be.
+    fn has_filled_processors(&self, timeline: &Timeline<'_>) -> bool {
+        cpu_per_request(timeline)
+            .is_some_and(|percent| percent * self.demanded_load >= FULL_PERCENT)
+    }
+
+    /// Overloaded droplets get slow, fail their check, or at least serve as much as before. Quick
+    /// errors in place of responses are something else.
+    fn looks_like_overload(&self, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+        let is_slow = |step: &Step| trouble.is_slow(step, timeline.target_ms());
+        let fine = self.load_after.max(load_before(trouble, timeline).unwrap_or(0.0));
+        timeline.steps_of(trouble).iter().any(is_slow)
+            || have_droplets_failed(trouble, timeline)
+            || served_load(trouble, fine, timeline).is_some()
+    }
+}
+
+fn have_droplets_failed(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let at_start = trouble.droplets_at_start().unwrap_or(0.0);
+    timeline.steps_of(trouble).iter().any(|step| {
+        // The history has no sample of a step in which no droplet served.
+        step.serving.map_or(step.successes <= 0.0, |serving| serving < at_start - 0.01)
+    })
+}
+
+/// Returns by which factor the requests of a trouble's first steps exceeded what was served. Without
+/// errors, the rest has gone into a queue, whose length is the response time.
+fn queue_growth(trouble: &Trouble, timeline: &Timeline<'_>) -> f64 {
+    let times_ms = timeline.steps_of(trouble).iter().take(2).filter_map(Step::p95_ms);
+    let queue_s = times_ms.fold(0.0, f64::max) / 1000.0;
+    1.0 + queue_s / timeline.step_length().as_secs_f64()
+}
+
+/// Returns the load right before a trouble, and before the removal that may have caused it.
+fn load_before(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
+    let index = match trouble.removal {
+        Some(removal) => removal.step_before,
+        None => trouble.first.checked_sub(1)?,
+    };
+    Some(timeline.steps[index].rate / trouble.droplets_before?)
+}
+
+/// Returns a limit that keeps a removal from being repeated, if requests queued and failed right
+/// after it. Something else may have kept the trouble going when the droplets returned.
+pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
+    trouble.removal?;
+    let has_timed_out = |step: &Step| {
+        step.symptom == Some(Symptom::Errors) && trouble.is_slow(step, timeline.target_ms())
+    };
+    let mut first_steps = timeline.steps_of(trouble).iter().take(2);
+    if !trouble.is_over || !first_steps.any(|step| has_timed_out(step) && !step.is_in_release) {
+        return None;
+    }
+    let load = load_before(trouble, timeline)? / PLANNED_SHARE;
+    (load >= LEAST_LOAD).then_some(load)
+}
+
+/// What one trouble says about the limit.
+pub(super) struct Lesson {
+    pub load: f64,
+    /// Otherwise it may be a stall in growing traffic, and only counts if it happens again.
+    pub is_clear: bool,
+}
+
+impl Lesson {
+    pub fn find(
+        trouble: &Trouble,
+        limit: Option<&LearnedLimit>,
+        timeline: &Timeline<'_>,
+    ) -> Option<Self> {
+        let ending = Ending::find(trouble, timeline)?;
+        if !ending.looks_like_overload(trouble, timeline) {
+            return None;
+        }
+
+        let first_steps = timeline.steps_of(trouble).iter().take(2);
+        let start_rate = first_steps.map(|step| step.rate).fold(0.0, f64::max);
+        let start_load = (start_rate / trouble.droplets_at_start()?).min(ending.demanded_load);
+        let known_good = timeline.known_good_load(trouble.first, limit);
+        let exceeded_load = known_good.filter(|good| start_load > *good);
+        if known_good.is_some_and(|good| ending.has_outlasted(good, trouble, timeline)) {
+            return None;
+        }
+
+        // After a removal, it must be the droplets that have returned, and not the traffic that left.
+        let removed_at_load = trouble.removal.and(load_before(trouble, timeline));
+        let removed_at_load = removed_at_load.filter(|load| ending.demanded_load > *load);
+        let was_eased = ending.was_eased(trouble, timeline);
+        if exceeded_load.is_none() && removed_at_load.is_none() && !was_eased {
+            return None;
+        }
+
+        // The load before a removal is the newer proof. The application may have changed since the other.
+        let fine = removed_at_load.or(exceeded_load).unwrap_or(0.0).max(ending.load_after);
+        let served = served_load(trouble, fine, timeline);
+        if served.is_none() && trouble.removal.is_none() && ending.has_filled_processors(timeline) {
+            return None;
+        }
+        let mut assumed = ending.demanded_load.clamp(fine, fine * ASSUMED_ROOM);
+        if is_only_slow(trouble, timeline) {
+            assumed = assumed.max(start_load / queue_growth(trouble, timeline));
+        }
+        let mut load = match served {
+            // Droplets that rest serve less than they could.
+            Some(served) if have_droplets_failed(trouble, timeline) => served.max(assumed),
+            Some(served) => served.max(fine),
+            None => assumed,
+        };
+        // Such a removal has skipped the loads in between, and its trouble may be too short to
+        // measure in.
+        if trouble.removal.is_some_and(|removal| removal.droplets > 1) {
+            load = load.min(fine * MAX_LEAP);
+        }
+        let is_far_above = exceeded_load.is_some_and(|good| start_load > good * CLEARLY_MORE);
+        let is_clear = served.is_some() || is_far_above || was_eased;
+        (load >= LEAST_LOAD).then_some(Self { load, is_clear })
+    }
+}
