@@ -153,9 +153,9 @@ fn compile(pattern: &str) -> Regex {
     RegexBuilder::new(&pattern).unicode(false).build().expect("a valid pattern")
 }
 
-/// Removes colour codes, also as JSON writes them.
+/// Removes colour codes, also as JSON and rsyslog write them.
 pub fn without_colors(text: &str) -> Cow<'_, str> {
-    static COLOR: LazyLock<Regex> = LazyLock::new(|| compile(r"(?:\x1b|\\u001b)\[[\d;]*m"));
+    static COLOR: LazyLock<Regex> = LazyLock::new(|| compile(r"(?:\x1b|\\u001b|#033)\[[\d;:]*m"));
     match COLOR.replace_all(text.as_bytes(), b"") {
         Cow::Borrowed(_) => text.into(),
         Cow::Owned(bytes) => String::from_utf8_lossy(&bytes).into_owned().into(),

@@ -90,7 +90,7 @@ impl LogOrigin {
     }
 }
 
-/// A line of a log. Control characters in it are escaped.
+/// A line of a log. Its colours are dropped, and other control characters are escaped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
     /// Its time stamp, or else the time of its arrival.

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::formats::without_colors;
 use super::script::{JOURNAL_DENIED, MARK};
 use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
@@ -201,7 +202,8 @@ impl LineParser {
     fn parse_journal(&self, text: &str) -> Option<Vec<LogLine>> {
         let fields: JournalFields = serde_json::from_str(text).ok()?;
         let at = Timestamp::from_microsecond(fields.microseconds.parse().ok()?).ok()?;
-        let message = field_text(&fields.message);
+        let colored_message = field_text(&fields.message);
+        let message = without_colors(&colored_message);
         let program = field_text(&fields.syslog_identifier);
 
         // All output of a service has the same priority, so the text counts as well.
@@ -211,6 +213,7 @@ impl LineParser {
     }
 
     fn parse_text(&mut self, path: Option<&str>, text: &str) -> LogLine {
+        let text: &str = &without_colors(text);
         let severity = Severity::of_text(text);
         let zone = self.zones.get(path.unwrap_or(&self.file)).copied().unwrap_or(self.zone);
         let arrival = Instant::now();
@@ -330,6 +333,21 @@ mod tests {
             parse(LogSource::default(), &entry.to_string()),
             ["7 shop Error a\\x1b", "7 shop Error b"]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn colours_are_dropped_and_other_codes_are_escaped() {
+        for (output, expected) in [
+            ("1970-01-01T00:00:07Z \x1b[1;31mERROR\x1b[m x", "7  Error ERROR x"),
+            ("\x1b[2m1970-01-01T00:00:07Z\x1b[0m \x1b[38:5:2mpaid\x1b[0m", "7  Info paid"),
+            ("1970-01-01T00:00:07Z #033[33mWARN#033[0m x", "7  Warning WARN x"),
+            ("1970-01-01T00:00:07Z \x1b[32ma\x1b[2J [0m", r"7  Info a\x1b[2J [0m"),
+        ] {
+            assert_eq!(parse(LogSource::Command(String::new()), output), [expected]);
+        }
+
+        let entry = json!({ "__REALTIME_TIMESTAMP": "7000000", "MESSAGE": b"\x1b[32mpaid\x1b[0m" });
+        assert_eq!(parse(LogSource::default(), &entry.to_string()), ["7  Info paid"]);
     }
 
     proptest! {
