@@ -1,5 +1,5 @@
-//! How programs write times, levels and HTTP statuses. Each row is a pattern and an example, which
-//! the tests read.
+//! How programs write times, levels, HTTP statuses and stack traces. Each row is a pattern and an
+//! example, which the tests read.
 
 use std::borrow::Cow;
 use std::sync::{LazyLock, OnceLock};
@@ -86,6 +86,16 @@ pub static STATUSES: Formats = Formats::new(&[
         r#"[\s".](?i:(?:downstream|http_?)?status(?:_?code)?)\\?"?[:=] ?\\?"?([1-5]\d\d)\b"#,
         r#"{"res":{"statusCode":503}}"#,
     ),
+]);
+
+/// Lines inside a stack trace, which belong to the entry above them.
+pub static TRACE_LINES: Formats = Formats::new(&[
+    (
+        r"^(?:\S+ +\| )?#\d+ (?:/|\{main\}|\[internal function\])",
+        "#7 /app/Log.php(9): log('ERROR')",
+    ),
+    (r#"^(?:\S+ +\| )?(?:\[previous exception\] |"\})"#, "[previous exception] (PDOException)"),
+    (r"^(?:\S+ +\| )?(?:\s+at \S|Caused by: )", "shop-1  | \tat shop.Error.raise(Error.java:7)"),
 ]);
 
 /// The names of levels that are no problem, a warning, and an error.

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::formats::without_colors;
 use super::script::{JOURNAL_DENIED, MARK};
+use super::severity::{is_inside_trace, states_level};
 use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
@@ -59,6 +60,7 @@ pub struct LineParser {
 struct StampedLine {
     at: Timestamp,
     arrival: Instant,
+    severity: Severity,
 }
 
 #[derive(Deserialize)]
@@ -207,32 +209,47 @@ impl LineParser {
         let program = field_text(&fields.syslog_identifier);
 
         // All output of a service has the same priority, so the text counts as well.
-        let severity =
-            Severity::of_priority(&field_text(&fields.priority)).max(Severity::of_text(&message));
+        let mut severity = Severity::of_priority(&field_text(&fields.priority));
+        if !is_inside_trace(&message) {
+            severity = severity.max(Severity::of_text(&message));
+        }
         Some(message.lines().map(|text| self.line(at, &program, severity, text)).collect())
     }
 
     fn parse_text(&mut self, path: Option<&str>, text: &str) -> LogLine {
         let text: &str = &without_colors(text);
-        let severity = Severity::of_text(text);
         let zone = self.zones.get(path.unwrap_or(&self.file)).copied().unwrap_or(self.zone);
         let arrival = Instant::now();
         let now =
             self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
 
         let stamp = split_time(text, now, zone);
+        let mut severity = Severity::of_text(text);
         let (at, content) = match stamp {
             Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
-                self.previous = Some(StampedLine { at, arrival });
+                self.previous = Some(StampedLine { at, arrival, severity });
                 (at, without_stamp)
             }
             _ => (self.time_of_continued_line(arrival).unwrap_or(now), text),
         };
+        if severity != Severity::Info && self.is_part_of_entry(content, stamp.is_some()) {
+            severity = Severity::Info;
+        }
 
         let path = path.unwrap_or(&self.file);
         *self.has_times.entry(path.to_owned()).or_default() |= stamp.is_some();
         let file_name = path.rsplit('/').next().unwrap_or(path);
         self.line(at, file_name, severity, content)
+    }
+
+    /// Returns true if a line adds details to an earlier one, so that one problem counts once.
+    fn is_part_of_entry(&self, content: &str, has_time: bool) -> bool {
+        // Docker and syslog give each line of a stack trace a time.
+        if is_inside_trace(content) {
+            return true;
+        }
+        let follows_error = self.previous.is_some_and(|line| line.severity == Severity::Error);
+        follows_error && !has_time && !states_level(content)
     }
 
     /// A line without a time continues the last one that had a time, unless it comes too late.
@@ -321,6 +338,44 @@ mod tests {
         let expected =
             ["7 app Error ERROR x", "7 app Info   at y", "600 other Info due 1999-01-01 00:00:00"];
         assert_eq!(parse(LogSource::Files(Vec::new()), output), expected);
+    }
+
+    /// Returns the severities in the output of a command, without those that are no problem.
+    fn problems(output: &str) -> Vec<String> {
+        let lines = parse(LogSource::Command(String::new()), output);
+        let severities = lines.iter().filter_map(|line| line.split_whitespace().nth(1));
+        severities.filter(|severity| *severity != "Info").map(str::to_owned).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_entry_with_a_stack_trace_counts_once() {
+        const LARAVEL: &str = "[stacktrace]\n#0 /app/Handler.php(9): Error->report()\n#1 {main}\n\n\
+            [previous exception] [object] (PDOException(code: 7): ERROR: no table)\n\
+            \"} {\"exception\":\"none\"}";
+        const PYTHON: &str = "Traceback (most recent call last):\n  File \"a.py\"\nKeyError: 'id'";
+        const JAVA: &str = "java.io.IOException: x\n\tat a.B(B.java)\nCaused by: a.SQLException";
+
+        for trace in [LARAVEL, PYTHON, JAVA] {
+            let entry = format!("[1970-01-01 00:00:07] production.ERROR: no stock\n{trace}\n");
+            assert_eq!(problems(&entry.repeat(2)), ["Error"; 2], "{trace}");
+        }
+
+        let warning = format!("[1970-01-01 00:00:07] production.WARNING: slow\n{LARAVEL}");
+        assert_eq!(problems(&warning), ["Warning"]);
+        let from_docker = warning.replace('\n', "\n1970-01-01T00:00:07Z ");
+        assert_eq!(problems(&from_docker), ["Warning"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_problem_without_a_time_still_counts() {
+        for (output, errors) in [
+            ("1970-01-01 00:00:07 INFO ready\nUncaught TypeError: x\njob 2 failed", 2),
+            ("1970-01-01 00:00:07 ERROR x\npanic: no memory\nGET /cart 503", 3),
+            ("1970-01-01 00:00:07 ERROR x\n1970-01-01 00:00:07 payment failed", 2),
+            ("job 1 failed\njob 2 failed", 2),
+        ] {
+            assert_eq!(problems(output), vec!["Error"; errors], "{output}");
+        }
     }
 
     #[test]

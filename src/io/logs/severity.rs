@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, without_colors};
+use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, TRACE_LINES, without_colors};
 
 /// How serious a line is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -72,6 +72,16 @@ fn decode_rsyslog(text: &str) -> Cow<'_, str> {
         return text.into();
     }
     text.replace("#011", "\t").replace("#033", "\x1b").into()
+}
+
+/// Returns true for a line inside a stack trace, whose words say nothing about its entry's level.
+pub(super) fn is_inside_trace(text: &str) -> bool {
+    TRACE_LINES.find(text).next().is_some()
+}
+
+/// Returns true if a line has a level or an HTTP status, which makes it an entry of its own.
+pub(super) fn states_level(text: &str) -> bool {
+    LEVELS.first(text).is_some() || STATUSES.first(text).is_some()
 }
 
 impl Severity {
@@ -151,6 +161,14 @@ mod tests {
             for example in formats.examples() {
                 assert_eq!(Severity::of_text(example), expected, "{example}");
             }
+        }
+    }
+
+    #[test]
+    fn a_trace_is_told_from_lines_that_resemble_one() {
+        assert!(TRACE_LINES.examples().all(is_inside_trace));
+        for line in ["#5 ERROR: failed to solve", "at=error code=H12", "failed at 12:00"] {
+            assert!(!is_inside_trace(line), "{line}");
         }
     }
 
