@@ -293,6 +293,37 @@ fn requests_in_an_access_log_are_counted() {
     assert_eq!(read(&format!("{text}{next_year}")).unwrap().samples.len(), 5, "a part is missing");
 }
 
+#[test]
+fn requests_in_json_are_counted_although_their_headers_are_lists() {
+    const CADDY: &str = r#"{"ts":@.25,"logger":"http.log.access","request":{"method":"GET","uri":"/","headers":{"Accept":["*/*"]}},"status":200,"resp_headers":{"Content-Length":["5"]}}"#;
+    const OTHER: &str = r#"{"time":@,"method":"GET","path":"/","tags":["a","b"],"status":200}"#;
+    let started = "{\"ts\":1772440000.5,\"logger\":\"tls\",\"msg\":\"cleaning\"}\n".repeat(20);
+    let failure = CADDY.replace("http.log.access", "http.log.error");
+
+    for (start, line) in [
+        ("", CADDY.to_owned()),
+        ("", CADDY.replace("@.25", "@250.5")),
+        ("", CADDY.replace("@.25", "@250000000")),
+        (&started, format!("{failure}\n{CADDY}")),
+        ("", OTHER.to_owned()),
+    ] {
+        let lines = seconds("", |_| [line.as_str(); 3].join("\n"));
+        let trace = read(&format!("{start}{}", lines.trim_start())).unwrap();
+        assert_eq!(rates(&trace), [3.0; 2], "{line}");
+    }
+}
+
+#[test]
+fn a_report_in_json_is_no_access_log() {
+    let report = seconds("", |_| r#"{"ts":@,"uri":"/","status":200,"count":20}"#.into());
+    assert_eq!(rates(&read(report.trim_start()).unwrap()), [20.0; 120]);
+
+    let lists = r#"{"exported":"2026-03-03","times":["1772445600","1772445660"],"rps":["2","3"]}"#;
+    assert_eq!(rates(&read(lists).unwrap()), [2.0, 3.0]);
+
+    assert!(refusal(r#"{"data":{"result":[]}}"#).starts_with("the JSON has no rows"));
+}
+
 /// Returns twelve hours of a table, with these cells after each time.
 fn hours(titles: &str, cells: &[&str]) -> String {
     let rows = (0..12).flat_map(|hour| {

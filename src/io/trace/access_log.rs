@@ -1,10 +1,13 @@
-//! Counts the requests in the access logs of nginx and Apache.
+//! Counts the requests in the access logs of nginx, Apache and Caddy.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::Number;
 
 use super::options::TraceError;
 use super::{Trace, TraceUnit, TraceZone};
@@ -18,29 +21,60 @@ const MAX_SILENT_MINUTES: i64 = 7 * 24 * 60;
 /// Ten years.
 const MAX_MINUTES: usize = 5_000_000;
 
+/// A record of Caddy, which writes the time as a number.
+#[derive(Deserialize)]
+struct CaddyRecord {
+    #[serde(rename = "ts")]
+    time: Number,
+    /// Reports also have numbers as times, but no object that describes a request.
+    #[serde(rename = "request")]
+    _request: BTreeMap<String, IgnoredAny>,
+}
+
 /// Returns true for a log with a line for each request, which can be a JSON object.
 pub fn is_access_log(head: &str) -> bool {
-    head.lines().take(10).any(|line| may_be_request(line) && minute(line).is_some())
+    // A log in JSON may start with any number of other messages of the server.
+    let lines_to_try = if head.starts_with('{') { usize::MAX } else { 10 };
+    head.lines().take(lines_to_try).any(|line| request_minute(line).is_some())
 }
 
-fn may_be_request(line: &str) -> bool {
-    let is_json = line.starts_with('{');
-    if !is_json {
-        return true;
-    }
+/// Returns the minute since 1970 in which a request was logged. `None` for any other line.
+fn request_minute(line: &str) -> Option<i64> {
+    let second =
+        if line.starts_with('{') { second_of_record(line) } else { find_second(line, '[') };
+    Some(second?.div_euclid(60))
+}
+
+fn second_of_record(line: &str) -> Option<i64> {
     let request_keys = ["\"request\"", "\"uri\"", "\"request_uri\""];
-    line.contains("\"status\"") && request_keys.iter().any(|key| line.contains(key))
+    let is_request =
+        line.contains("\"status\"") && request_keys.iter().any(|key| line.contains(key));
+    // Caddy logs a request that has failed twice.
+    let is_repetition = line.contains("\"http.log.error");
+    if !is_request || is_repetition {
+        return None;
+    }
+    second_of_caddy(line).or_else(|| find_second(line, '"'))
 }
 
-/// Returns the minute of a request. Its time is in brackets, such as
-/// `[02/Mar/2026:13:05:00 +0100]`, or a string in JSON.
-fn minute(line: &str) -> Option<i64> {
+fn second_of_caddy(line: &str) -> Option<i64> {
+    const DIGITS_OF_SECONDS: usize = 10;
+
+    if !line.contains("\"ts\"") {
+        return None;
+    }
+    let record: CaddyRecord = serde_json::from_str(line).ok()?;
+    // Milliseconds and nanoseconds start with the same digits.
+    record.time.to_string().get(..DIGITS_OF_SECONDS)?.parse().ok()
+}
+
+/// Finds a time after this character, as in `[02/Mar/2026:13:05:00 +0100]` or in a string of JSON.
+fn find_second(line: &str, start: char) -> Option<i64> {
     let parse = |part: &str| {
         let time = part.split(']').next()?;
         Timestamp::strptime("%d/%b/%Y:%H:%M:%S %z", time).or_else(|_| time.parse()).ok()
     };
-    let start = if line.starts_with('{') { '"' } else { '[' };
-    line.split(start).skip(1).find_map(parse).map(|at| at.as_second().div_euclid(60))
+    line.split(start).skip(1).find_map(parse).map(Timestamp::as_second)
 }
 
 /// Returns the requests in each minute. Lines without a time are no requests.
@@ -49,7 +83,7 @@ pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
     let mut reader = BufReader::new(reader);
     let mut line = Vec::new();
     while reader.read_until(b'\n', &mut line)? > 0 {
-        if let Some(minute) = minute(&String::from_utf8_lossy(&line)) {
+        if let Some(minute) = request_minute(&String::from_utf8_lossy(&line)) {
             requests.add(minute);
         }
         line.clear();

@@ -5,6 +5,7 @@ use std::io::Read;
 
 use serde_json::{Deserializer, Value};
 
+use super::number::is_number;
 use super::options::TraceError;
 use super::time::is_time;
 
@@ -56,6 +57,9 @@ pub fn json_to_csv(reader: impl Read) -> Result<Vec<u8>, TraceError> {
         // Other parts of a GoAccess report have no dates.
         table.add_rows(document.pointer("/visitors/data").unwrap_or(&document), "")?;
     }
+    if table.titles.is_empty() {
+        return Err(TraceError::new("the JSON has no rows with a time and a number of requests"));
+    }
     table.csv.into_inner().map_err(|error| TraceError::new(error.to_string()))
 }
 
@@ -97,6 +101,11 @@ impl JsonTable {
         collect(object, "", &mut fields, &mut lists);
         let cells: Vec<(&str, String)> =
             fields.iter().map(|(name, value)| (name.as_str(), text(value))).collect();
+
+        // An object with a time is a row, even if it has lists such as headers or tags.
+        if cells.iter().any(|(_, cell)| is_time(cell)) {
+            lists.retain(|(_, list)| !is_attribute(list));
+        }
 
         // An object without lists is one row.
         if lists.is_empty() && cells.len() > 1 {
@@ -160,6 +169,14 @@ fn collect<'a>(
         Value::Array(list) if list.is_empty() => {}
         Value::Array(list) => lists.push((name.to_owned(), list)),
         _ => fields.push((name.to_owned(), value)),
+    }
+}
+
+/// Returns true for a list of texts that cannot be a column of times or numbers.
+fn is_attribute(list: &[Value]) -> bool {
+    match list {
+        [only] => only.is_string(),
+        _ => list.iter().all(|item| item.as_str().is_some_and(|it| !is_time(it) && !is_number(it))),
     }
 }
 
