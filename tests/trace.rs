@@ -496,6 +496,39 @@ fn a_rate_is_read_rather_than_the_running_total_beside_it() {
 }
 
 #[test]
+fn rising_traffic_is_not_dropped_for_a_rate_that_does_not_explain_it() {
+    let per_row = TraceOptions { unit: Some(RequestUnit::Row), ..TraceOptions::default() };
+    for titles in ["time,requests,bot req/s", "time,Total requests,bot req/s"] {
+        let morning = seconds(titles, |second| format!("@,{},2", 100 + second * 7));
+        let refusal = refusal(&morning);
+        assert!(refusal.contains(r#"not at the rate in "bot req/s""#), "{refusal}");
+        assert!(refusal.ends_with("--unit row"), "{refusal}");
+        assert_eq!(rates(&read_with(&morning, &per_row).unwrap())[..2], [100.0, 107.0]);
+    }
+
+    let morning = seconds("time,requests,bot req/s", |second| format!("@,{},2", 100 + second * 7));
+    assert_eq!(rates(&read_with(&morning, &per_second()).unwrap())[..2], [100.0, 107.0]);
+
+    let waves = seconds("time,requests,bot req/s", |second| format!("@,{},2", 100 + second % 3));
+    assert_eq!(rates(&read(&waves).unwrap())[..2], [100.0, 101.0]);
+}
+
+#[test]
+fn a_total_is_proven_by_rates_in_any_unit_and_by_smoothed_ones() {
+    for (titles, rates_in_file) in
+        [("time,web req/min,count", "1200"), ("time,eu req/s,us req/s,count", "15,5")]
+    {
+        let text = seconds(titles, |second| format!("@,{rates_in_file},{}", second * 20));
+        assert_eq!(rates(&read(&text).unwrap()), [20.0; 120], "{titles}");
+    }
+
+    let bursts =
+        |titles| seconds(titles, |second| format!("@,20,{}", second * 20 + second % 2 * 9));
+    assert_eq!(rates(&read(&bursts("time,web req/s,Total requests")).unwrap()), [20.0; 120]);
+    assert!(refusal(&bursts("time,web req/s,requests")).contains("like a running total"));
+}
+
+#[test]
 fn the_history_of_locust_is_read() {
     let titles = "Timestamp,User Count,Type,Name,Requests/s,Failures/s,50%,100%,Total Request \
                   Count,Total Failure Count,Total Median Response Time,Total Average Content Size";

@@ -14,6 +14,7 @@ use super::number::{is_missing, is_number};
 use super::options::{RequestUnit, TraceError, TraceOptions};
 use super::time::{ClockFormat, is_time};
 use super::title::{Meaning, Measures, ends_with_any, is_general};
+use super::totals::RowKeys;
 
 /// How many cells show what a column contains.
 const SAMPLE_CELLS: usize = 50;
@@ -230,7 +231,7 @@ impl<'a> TraceTable<'a> {
 
         // An exported chart has requests per droplet, and the number of droplets under "serving".
         let droplets = others.iter().copied().find(|column| self.title(*column) == "serving");
-        let values = self.value_columns(&others, &time)?;
+        let values = self.value_columns(&others, &time, options)?;
         let labels: Vec<usize> = others
             .into_iter()
             .filter(|column| !values.contains(column) && Some(*column) != droplets)
@@ -332,7 +333,12 @@ impl<'a> TraceTable<'a> {
 
     /// Returns the columns with requests: those whose titles say so, or else those that may be
     /// servers.
-    fn value_columns(&self, others: &[usize], time: &[usize]) -> Result<Vec<usize>, TraceError> {
+    fn value_columns(
+        &self,
+        others: &[usize],
+        time: &[usize],
+        options: &TraceOptions,
+    ) -> Result<Vec<usize>, TraceError> {
         let is_value = |cell: &str| is_number(cell) && !is_time(cell);
         let mut by_rank: BTreeMap<TitleRank, Vec<usize>> = BTreeMap::new();
         let mut candidates = Vec::new();
@@ -353,7 +359,7 @@ impl<'a> TraceTable<'a> {
             Some(last) if best_rank == TitleRank::Untitled => vec![*last],
             _ => columns,
         };
-        Ok(self.prefer_rates(chosen, &candidates, &labels))
+        self.prefer_rates(chosen, &candidates, RowKeys { time, labels: &labels }, options)
     }
 
     /// Returns true for text, and for codes that repeat while times do.

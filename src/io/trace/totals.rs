@@ -2,16 +2,22 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::kinds::UnitOrigin;
 use super::number::{parse, parse_any};
 use super::options::DecimalMark::Comma;
-use super::options::TraceError;
+use super::options::{RequestUnit, TraceError, TraceOptions, UNIT};
 use super::table::{TraceRow, TraceTable};
 use super::title::{Meaning, is_general_rate, is_traffic_rate, names_total};
 
 /// Traffic itself can rise for a while, but hardly in this many rows without a fall.
 const LEAST_RISES_OF_TOTAL: usize = 30;
+
+/// The share by which the growth of a total may differ from its rate, which is rounded or smoothed.
+const GROWTH_TOLERANCE: f64 = 0.15;
+
+const SECOND: Duration = Duration::from_secs(1);
 
 /// The titles and cells that mark the rows with all requests in the files of Locust and k6.
 const MAIN_ROWS: [(&str, &str); 2] = [("Name", "Aggregated"), ("metric_name", "http_reqs")];
@@ -46,35 +52,162 @@ struct Trend {
     against: usize,
 }
 
+/// The columns that tell the rows of a table apart.
+#[derive(Clone, Copy)]
+pub struct RowKeys<'a> {
+    pub time: &'a [usize],
+    /// The names of series in rows.
+    pub labels: &'a [usize],
+}
+
+/// A count that may be a running total, and the requests per second in its row.
+#[derive(Clone, Copy)]
+struct Reading {
+    at_ms: i64,
+    count: f64,
+    rate: f64,
+}
+
+/// How much a count has grown, and how much it would have grown as the total of a rate.
+struct Growth {
+    actual: f64,
+    expected: f64,
+}
+
+impl Growth {
+    /// Returns `None` unless the count has grown. It stands still without traffic, and starts again
+    /// with each run of a test.
+    fn between(one: Reading, other: Reading) -> Option<Self> {
+        if other.at_ms < one.at_ms {
+            return Self::between(other, one);
+        }
+        if other.count <= one.count {
+            return None;
+        }
+        let seconds = other.at_ms.abs_diff(one.at_ms) as f64 / 1000.0;
+        Some(Self { actual: other.count - one.count, expected: other.rate * seconds })
+    }
+
+    fn fits(&self) -> bool {
+        (self.actual - self.expected).abs() < self.actual * GROWTH_TOLERANCE
+    }
+}
+
 impl TraceTable<'_> {
     /// Returns the columns to read in place of `chosen`, which have the best titles of all
-    /// `candidates`. `labels` name the series in rows.
+    /// `candidates`. Fails if they may be running totals, but nothing proves that.
     pub(super) fn prefer_rates(
         &self,
         chosen: Vec<usize>,
         candidates: &[usize],
-        labels: &[usize],
-    ) -> Vec<usize> {
-        let is_rate = |column: &usize| {
-            is_traffic_rate(&self.title(*column))
-                || matches!(self.first_cell_meaning(*column), Some(Meaning::Rate(_)))
-        };
-        let rates: Vec<usize> = candidates.iter().copied().filter(is_rate).collect();
+        keys: RowKeys<'_>,
+        options: &TraceOptions,
+    ) -> Result<Vec<usize>, TraceError> {
+        let rates: Vec<usize> =
+            candidates.iter().copied().filter(|column| self.is_rate(*column)).collect();
         if rates.is_empty() {
-            return chosen;
+            return Ok(chosen);
         }
         let general: Vec<usize> =
             rates.iter().copied().filter(|column| is_general_rate(&self.title(*column))).collect();
 
-        let mut counts = chosen.iter().filter(|column| !is_rate(column));
-        if counts.any(|column| self.is_running_total(*column, labels)) {
-            return if general.is_empty() { rates } else { general };
+        let counts = chosen.iter().copied().filter(|column| !rates.contains(column));
+        let rising: Vec<usize> = counts.filter(|column| self.rises(*column, keys.labels)).collect();
+        if let Some(first) = rising.first() {
+            // The rate of all requests is the traffic, whatever the count beside it is.
+            if !general.is_empty() && options.unit != Some(RequestUnit::Row) {
+                return Ok(general);
+            }
+            if rising.iter().any(|column| self.is_total_of(*column, &rates, keys, options)) {
+                return Ok(rates);
+            }
+            if options.unit.is_none() {
+                return Err(self.unproven_total(*first, rates[0]));
+            }
         }
 
         // `Requests/s` is the traffic beside `Failures/s` or `User Count`.
         let is_mixed = self.check_columns(&chosen, UnitOrigin::File).is_err()
             || self.common_title_meaning(&chosen).is_err();
-        if is_mixed && general.len() == 1 { general } else { chosen }
+        Ok(if is_mixed && general.len() == 1 { general } else { chosen })
+    }
+
+    fn is_rate(&self, column: usize) -> bool {
+        is_traffic_rate(&self.title(column))
+            || matches!(self.first_cell_meaning(column), Some(Meaning::Rate(_)))
+    }
+
+    fn unproven_total(&self, count: usize, rate: usize) -> TraceError {
+        let problem = format!(
+            "the numbers in {:?} grow like a running total, but not at the rate in {:?}. Remove \
+             that column if it is a total, or else name the unit of its numbers",
+            self.title(count),
+            self.title(rate)
+        );
+        TraceError::new(problem).with_choices(UNIT)
+    }
+
+    /// Returns true if a column grows as fast as these rates say.
+    fn is_total_of(
+        &self,
+        column: usize,
+        rates: &[usize],
+        keys: RowKeys<'_>,
+        options: &TraceOptions,
+    ) -> bool {
+        let steps = self.growth(column, rates, keys, options);
+        let fitting = steps.iter().filter(|step| step.fits()).count();
+        if fitting * 3 > steps.len() * 2 {
+            return true;
+        }
+
+        // A smoothed rate only fits in the long run. Traffic can do that by chance, so it also
+        // takes a title that names a total.
+        let overall = Growth {
+            actual: steps.iter().map(|step| step.actual).sum(),
+            expected: steps.iter().map(|step| step.expected).sum(),
+        };
+        names_total(&self.title(column)) && overall.fits()
+    }
+
+    /// Compares a column with the rates, from each row to the next one of its series.
+    fn growth(
+        &self,
+        column: usize,
+        rates: &[usize],
+        keys: RowKeys<'_>,
+        options: &TraceOptions,
+    ) -> Vec<Growth> {
+        let has_series = !keys.labels.is_empty();
+        let Ok(mut clock) = self.detect_clock(keys.time, has_series, Some(SECOND), options) else {
+            return Vec::new();
+        };
+        let periods: Vec<Duration> = rates.iter().map(|rate| self.period_of(*rate)).collect();
+
+        let mut latest: BTreeMap<Vec<&str>, Reading> = BTreeMap::new();
+        let mut steps = Vec::new();
+        for row in self.rows {
+            let Some(at_ms) = clock.read(&row.time_cell(keys.time)) else { continue };
+            let Some(count) = whole_number(row.cell(column)) else { continue };
+            let per_second = |(rate, period): (&usize, &Duration)| {
+                Some(parse_any(row.cell(*rate))? / period.as_secs_f64())
+            };
+            let rate = rates.iter().zip(&periods).filter_map(per_second).sum();
+
+            let reading = Reading { at_ms, count, rate };
+            if let Some(previous) = latest.insert(row.cells_in(keys.labels), reading) {
+                steps.extend(Growth::between(previous, reading));
+            }
+        }
+        steps
+    }
+
+    /// Returns the time in which a column of rates counts requests.
+    fn period_of(&self, rate: usize) -> Duration {
+        match (Meaning::of(&self.title(rate)), self.first_cell_meaning(rate)) {
+            (Meaning::Rate(period), _) | (_, Some(Meaning::Rate(period))) => period,
+            _ => SECOND,
+        }
     }
 
     /// Fails if a column is called a total and rises like a running one.
@@ -99,7 +232,7 @@ impl TraceTable<'_> {
         Err(TraceError::new(problem).with_choices(&[("unit", "row")]))
     }
 
-    fn is_running_total(&self, column: usize, labels: &[usize]) -> bool {
+    fn rises(&self, column: usize, labels: &[usize]) -> bool {
         let trend = self.trend(column, labels);
         // A total starts again with each run of a test.
         trend.against * 4 < trend.along
