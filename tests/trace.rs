@@ -605,6 +605,20 @@ fn the_rows_of_a_table_of_requests_are_counted() {
 }
 
 #[test]
+fn a_unit_makes_numbers_at_irregular_times_rates() {
+    let rows = [0, 30, 40, 95, 101, 160, 230, 241].map(|second| {
+        let at = 1_772_445_600 + second;
+        format!("{at},GET,200,120\n{at},POST,200,24\n")
+    });
+    let text = format!("time,method,status,web\n{}", rows.concat());
+    assert_eq!(rates(&read_with(&text, &per_second()).unwrap()), [144.0; 8]);
+
+    let requests = text.replace("web", "duration_ms");
+    assert_eq!(read_with(&requests, &per_second()), read(&requests));
+    assert!(read(&requests).is_ok());
+}
+
+#[test]
 fn rows_of_measurements_are_not_counted() {
     let minutes = |titles: &str, rows: &str| {
         seconds(titles, |minute| rows.replace('@', &(1_772_445_600 + minute * 60).to_string()))

@@ -164,6 +164,29 @@ fn the_columns_that_were_read_are_named() {
     }
 }
 
+/// Returns the exit code and the messages of a backtest of this file.
+fn replay(text: &str, flags: &[&str]) -> (i32, String) {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("requests.csv");
+    std::fs::write(&file, text).unwrap();
+    let arguments = [&["--trace", file.to_str().unwrap()], flags].concat();
+    let (code, _, err) = program(home.path(), None, &arguments);
+    (code, err)
+}
+
+#[test]
+fn numbers_and_units_are_not_ignored_in_silence() {
+    let rows = "1772445601,GET,/,7\n1772445630,GET,/,9\n1772445641,GET,/,4\n1772445735,GET,/,8\n";
+    let (_, err) = replay(&format!("at,method,path,web\n{rows}"), &[]);
+    assert!(err.contains(r#"If the numbers in "web" count requests, pass --unit"#), "{err}");
+
+    let requests = format!("at,method,path,bytes\n{rows}");
+    let (_, err) = replay(&requests, &["--unit", "second"]);
+    assert!(err.contains("--unit has no effect"), "{err}");
+    let (code, err) = replay(&requests, &[]);
+    assert!(code == 0 && !err.contains("--unit"), "{err}");
+}
+
 #[test]
 fn the_text_says_when_a_higher_target_would_change_nothing() {
     let home = tempfile::tempdir().unwrap();

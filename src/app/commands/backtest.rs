@@ -153,9 +153,7 @@ async fn replay_file(
     let (trace, source) = read_file(file, &args.trace_options)?;
     console.note(&format!("{}: {trace}", file.display()));
     console.note(&source.to_string());
-    if trace.is_unit_assumed {
-        console.note("The file names no unit, so that one is assumed. --unit chooses another");
-    }
+    report_assumptions(&trace, &source, &args.trace_options, console);
 
     let (earlier, traffic) = split(&trace.samples, args.days);
     let Some(traffic) = traffic.filter(|traffic| traffic.peak() > 0.0) else {
@@ -188,6 +186,24 @@ async fn replay_file(
         BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
     let report = Report::with_imbalance(input, &imbalance, &args.targets, &cluster.spec, &policy);
     Ok(Backtest { report, imbalance })
+}
+
+/// Says what was guessed about a file, so that a wrong guess can be corrected.
+fn report_assumptions(
+    trace: &Trace,
+    source: &TraceSource,
+    options: &TraceOptions,
+    console: Console,
+) {
+    if trace.is_unit_assumed {
+        console.note("The file names no unit, so that one is assumed. --unit chooses another");
+    }
+    if let Some(column) = &source.ignored_numbers {
+        console.note(&format!("If the numbers in {column} count requests, pass --unit"));
+    }
+    if options.unit.is_some() && source.has_counted_lines() {
+        console.warn("--unit has no effect, because no column counts requests");
+    }
 }
 
 fn has_config(global: &Global, environment: &Environment) -> bool {

@@ -59,6 +59,8 @@ enum Evidence {
 
 pub struct RequestTable {
     pub time: Vec<usize>,
+    /// The first column whose numbers may count requests, although the rows are counted.
+    pub ignored_numbers: Option<usize>,
     clock: ClockFormat,
     counts: RequestCounts,
 }
@@ -78,7 +80,13 @@ impl RequestTable {
         };
 
         let details = those(Evidence::Detail);
-        let may_have_counts = !those(Evidence::MaybeCount).is_empty();
+        let ignored_numbers = those(Evidence::MaybeCount).first().copied();
+        let may_have_counts = ignored_numbers.is_some();
+        // Whoever names the unit of the numbers wants them to be read.
+        if may_have_counts && options.unit.is_some() {
+            return Ok(None);
+        }
+
         let has_gauges = !those(Evidence::Gauge).is_empty();
         if !those(Evidence::Count).is_empty()
             || (has_gauges && details.len() < 2)
@@ -99,7 +107,7 @@ impl RequestTable {
         if may_have_counts && details.len() == 1 && !timing.repeats(2) {
             return Ok(None);
         }
-        Ok(Some(Self { time, clock, counts: RequestCounts::default() }))
+        Ok(Some(Self { time, ignored_numbers, clock, counts: RequestCounts::default() }))
     }
 
     /// Counts a row. Rows without a time, such as repeated titles, are no requests.

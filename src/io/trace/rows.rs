@@ -60,7 +60,7 @@ pub fn read(
         for row in rest {
             requests.add(&row?);
         }
-        let source = TraceSource::of_lines(&table, &requests.time, filter);
+        let source = TraceSource::of_lines(&table, &requests, filter);
         return Ok((requests.into_trace(options)?, source));
     }
 

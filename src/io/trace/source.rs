@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::request_table::RequestTable;
 use super::table::{Columns, TraceTable};
 use super::totals::RowFilter;
 
@@ -16,11 +17,22 @@ pub(crate) struct TraceSource {
     values: Vec<String>,
     droplets: Option<String>,
     filter: Option<RowFilter>,
+    /// A column that may count requests, although each line was counted as one.
+    pub ignored_numbers: Option<String>,
 }
 
 impl TraceSource {
-    pub(super) fn of_lines(table: &TraceTable, time: &[usize], filter: Option<RowFilter>) -> Self {
-        Self { time: names(table, time), filter, ..Self::default() }
+    pub(super) fn of_lines(
+        table: &TraceTable,
+        requests: &RequestTable,
+        filter: Option<RowFilter>,
+    ) -> Self {
+        Self {
+            time: names(table, &requests.time),
+            filter,
+            ignored_numbers: requests.ignored_numbers.map(|column| name(table, column)),
+            ..Self::default()
+        }
     }
 
     pub(super) fn of_columns(
@@ -33,7 +45,13 @@ impl TraceSource {
             values: names(table, &columns.values),
             droplets: columns.droplets.map(|column| name(table, column)),
             filter,
+            ..Self::default()
         }
+    }
+
+    /// Returns true if each line was counted as one request.
+    pub fn has_counted_lines(&self) -> bool {
+        self.values.is_empty()
     }
 }
 
