@@ -56,20 +56,18 @@ impl Recording {
 
         let options = TraceOptions { rows_are_minutes: true, ..trace.format.clone() };
         let format_setting = |name: &str, value: &str| format!("format = {{ {name} = {value:?} }}");
-        let recorded = trace::read(file, &options)
+        let (recorded, source) = trace::read_with_source(file, &options)
             .map_err(|error| format!("the trace {shown}: {}", error.explain(format_setting)))?;
 
         let start = recorded.samples.first().map(|sample| sample.at).unwrap_or_default();
         let since_start = |sample: &Sample| (elapsed(start, sample.at).as_secs_f64(), sample.value);
         let samples: Vec<(f64, f64)> = recorded.samples.iter().map(since_start).collect();
         let length = samples.last().map_or(0.0, |(end, _)| end + recorded.step.as_secs_f64());
-        Ok(Self {
-            samples,
-            length,
-            speed: trace.speed,
-            scale: trace.scale,
-            summary: format!("{shown}: {recorded}"),
-        })
+        let summary = match source.describe_missing_numbers() {
+            Some(remark) => format!("{shown}: {recorded}; {remark}"),
+            None => format!("{shown}: {recorded}"),
+        };
+        Ok(Self { samples, length, speed: trace.speed, scale: trace.scale, summary })
     }
 
     /// Interpolates between the samples, and repeats the trace at its end.

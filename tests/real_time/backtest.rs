@@ -188,6 +188,20 @@ fn numbers_and_units_are_not_ignored_in_silence() {
 }
 
 #[test]
+fn numbers_that_a_sum_lacks_are_counted_but_gaps_are_not() {
+    let columns = "time,a,b\n0,5,5\n60,5,\n120,5,NaN\n180,5,n/a\n240,,\n300,5,5\n";
+    let (code, err) = replay(columns, &[]);
+    assert!(code == 0 && err.contains("warning: counted 3 cells without a number as 0"), "{err}");
+
+    let rows = "time,host,rps\n1772445600,a,5\n1772445600,b,5\n1772445660,a,5\n1772445660,b,NaN\n";
+    let (code, err) = replay(rows, &[]);
+    assert!(code == 0 && err.contains("warning: counted 1 cell without a number as 0"), "{err}");
+
+    let (code, err) = replay("time,a,b\n0,5,5\n60,5,0\n120,,\n180,5,5\n240,5,5\n", &[]);
+    assert!(code == 0 && !err.contains("warning"), "{err}");
+}
+
+#[test]
 fn the_text_says_when_a_higher_target_would_change_nothing() {
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name).to_str().unwrap().to_owned();

@@ -204,6 +204,9 @@ fn report_assumptions(
     if options.unit.is_some() && source.has_counted_lines() {
         console.warn("--unit has no effect, because no column counts requests");
     }
+    if let Some(warning) = source.describe_missing_numbers() {
+        console.warn(&warning);
+    }
 }
 
 fn has_config(global: &Global, environment: &Environment) -> bool {

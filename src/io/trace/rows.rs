@@ -66,7 +66,7 @@ pub fn read(
 
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
-    let source = TraceSource::of_columns(&table, &format.columns, filter);
+    let mut source = TraceSource::of_columns(&table, &format.columns, filter);
 
     // The rows that revealed the format come first, then the rest of the file.
     let mut points = Vec::new();
@@ -83,7 +83,10 @@ pub fn read(
             return Err(TraceError::new("there are more than 5 million rows"));
         }
     }
-    Ok((to_trace(points, &format, options)?, source))
+
+    let samples = combine(points, format.clock.trace_zone(options))?;
+    source.missing_numbers = format.count_missing_numbers(&samples);
+    Ok((to_trace(samples, &format, options)?, source))
 }
 
 fn next_row(reader: &mut csv::Reader<impl Read>) -> Result<Option<TraceRow>, TraceError> {
@@ -107,12 +110,10 @@ fn read_head(reader: &mut csv::Reader<impl Read>) -> Result<Vec<TraceRow>, Trace
 }
 
 fn to_trace(
-    points: Vec<Point>,
+    samples: Vec<Sample>,
     format: &RowFormat,
     options: &TraceOptions,
 ) -> Result<Trace, TraceError> {
-    let zone = format.clock.trace_zone(options);
-    let samples = combine(points, zone)?;
     let step = match usual_step(&samples) {
         Some(step) => step,
         None if options.rows_are_minutes => Duration::from_secs(60),
@@ -135,7 +136,7 @@ fn to_trace(
         unit: format.unit,
         is_unit_assumed: options.unit.is_none() && !is_unit_in_file,
         columns: format.columns.values.len(),
-        zone,
+        zone: format.clock.trace_zone(options),
     })
 }
 
@@ -172,6 +173,13 @@ struct RowFormat {
     /// The first row with a number but no time. It is a mistake, unless it is a sum below the
     /// table.
     deferred_error: Option<TraceError>,
+    /// The rows in which a series has no number.
+    incomplete_rows: Vec<IncompleteRow>,
+}
+
+struct IncompleteRow {
+    at_ms: i64,
+    missing_numbers: usize,
 }
 
 /// What a row has in its columns of requests.
@@ -205,13 +213,17 @@ impl RowFormat {
             }
             None => find_unit(columns.meaning, &numbers)?,
         };
-        Ok(Self { columns, clock, mark, unit, deferred_error: None })
+        Ok(Self { columns, clock, mark, unit, deferred_error: None, incomplete_rows: Vec::new() })
     }
 
     /// Reads a row. Returns `None` if it has no value.
     fn read(&mut self, row: &TraceRow) -> Result<Option<Point>, TraceError> {
         let time = row.time_cell(&self.columns.time);
         let at_ms = self.clock.read(&time);
+        if let Some(at_ms) = at_ms {
+            self.note_missing_numbers(row, at_ms);
+        }
+
         let value = match self.requests(row) {
             RowRequests::Number(value) => value,
             RowRequests::InvalidCell(cell) if at_ms.is_some() => {
@@ -237,6 +249,21 @@ impl RowFormat {
 
         let line = u32::try_from(row.line).unwrap_or(u32::MAX);
         Ok(Some(Point { at_ms, value, series: self.series_hash(row), line }))
+    }
+
+    fn note_missing_numbers(&mut self, row: &TraceRow, at_ms: i64) {
+        let missing_numbers = self.columns.values.len() - self.filled_value_columns(row).count();
+        if missing_numbers > 0 && self.incomplete_rows.len() < MAX_ROWS {
+            self.incomplete_rows.push(IncompleteRow { at_ms, missing_numbers });
+        }
+    }
+
+    /// Counts the numbers that the sums lack. A time without any number is a gap instead.
+    fn count_missing_numbers(&self, sums: &[Sample]) -> usize {
+        let has_sum = |row: &&IncompleteRow| {
+            sums.binary_search_by_key(&row.at_ms, |sum| sum.at.as_millisecond()).is_ok()
+        };
+        self.incomplete_rows.iter().filter(has_sum).map(|row| row.missing_numbers).sum()
     }
 
     fn requests<'a>(&self, row: &'a TraceRow) -> RowRequests<'a> {

@@ -5,6 +5,7 @@ use std::fmt;
 use super::request_table::RequestTable;
 use super::table::{Columns, TraceTable};
 use super::totals::RowFilter;
+use crate::model::cluster::plural;
 
 /// More names would fill the screen.
 const MAX_NAMES: usize = 20;
@@ -19,6 +20,8 @@ pub(crate) struct TraceSource {
     filter: Option<RowFilter>,
     /// A column that may count requests, although each line was counted as one.
     pub ignored_numbers: Option<String>,
+    /// How many cells were empty while another series had a number.
+    pub(super) missing_numbers: usize,
 }
 
 impl TraceSource {
@@ -47,6 +50,18 @@ impl TraceSource {
             filter,
             ..Self::default()
         }
+    }
+
+    /// Says that the sum of the series may be too low. Such times are not left out, because a
+    /// server that does not exist yet has empty cells too.
+    pub fn describe_missing_numbers(&self) -> Option<String> {
+        if self.missing_numbers == 0 {
+            return None;
+        }
+        let cells = plural(self.missing_numbers, "cell");
+        Some(format!(
+            "counted {cells} without a number as 0, so the sum of the series may be too low"
+        ))
     }
 
     /// Returns true if each line was counted as one request.
