@@ -202,6 +202,20 @@ fn numbers_that_a_sum_lacks_are_counted_but_gaps_are_not() {
 }
 
 #[test]
+fn traffic_that_is_too_short_is_not_called_missing() {
+    let k6 = "metric_name,timestamp,metric_value,method,status\n".to_owned()
+        + &"http_reqs,1772445601,1,GET,200\nhttp_reqs,1772445622,1,GET,200\n".repeat(3);
+    for (text, expected) in [
+        (k6.as_str(), "the traffic is too short to replay, because it covers at most 1m"),
+        ("time,rps\n0,5\n60,5\n120,5\n180,5\n9000000,5\n", "the last 7 days is too short"),
+        ("time,rps\n0,0\n60,0\n", "there are no requests in the last 7 days"),
+    ] {
+        let (code, err) = replay(text, &[]);
+        assert!(code == 2 && err.contains(expected), "{err}");
+    }
+}
+
+#[test]
 fn the_text_says_when_a_higher_target_would_change_nothing() {
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name).to_str().unwrap().to_owned();

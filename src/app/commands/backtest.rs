@@ -156,11 +156,8 @@ async fn replay_file(
     report_assumptions(&trace, &source, &args.trace_options, console);
 
     let (earlier, traffic) = split(&trace.samples, args.days);
-    let Some(traffic) = traffic.filter(|traffic| traffic.peak() > 0.0) else {
-        let days = plural(args.days as usize, "day");
-        let text = format!("{}: there are no requests in the last {days}", file.display());
-        return Err(Failure::new(Exit::Usage, text));
-    };
+    let traffic = require_requests(traffic, &trace, args.days)
+        .map_err(|problem| Failure::new(Exit::Usage, format!("{}: {problem}", file.display())))?;
 
     let has_config = has_config(global, environment);
     let config = if has_config {
@@ -186,6 +183,24 @@ async fn replay_file(
         BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
     let report = Report::with_imbalance(input, &imbalance, &args.targets, &cluster.spec, &policy);
     Ok(Backtest { report, imbalance })
+}
+
+/// Returns the traffic of a file's last days, or why it cannot be replayed.
+fn require_requests(traffic: Option<Traffic>, trace: &Trace, days: u32) -> Result<Traffic, String> {
+    let days = plural(days as usize, "day");
+    let step = format_duration(trace.step);
+    match traffic {
+        Some(traffic) if traffic.peak() > 0.0 => Ok(traffic),
+        Some(_) => Err(format!("there are no requests in the last {days}")),
+        None if trace.samples.len() > 1 => Err(format!(
+            "the traffic of the last {days} is too short to replay, because it only covers {step}. \
+             Pass more --days, or check the last date in the file"
+        )),
+        None => Err(format!(
+            "the traffic is too short to replay, because it covers at most {step}. Record a \
+             longer period"
+        )),
+    }
 }
 
 /// Says what was guessed about a file, so that a wrong guess can be corrected.

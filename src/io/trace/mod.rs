@@ -137,7 +137,9 @@ impl fmt::Display for Trace {
             None => format!("every {}", format_duration(self.step)),
         };
 
-        write!(f, "{} rows, one {step}, requests {}", group_digits(self.samples.len()), self.unit)?;
+        let count = self.samples.len();
+        let rows = if count == 1 { "row" } else { "rows" };
+        write!(f, "{} {rows}, one {step}, requests {}", group_digits(count), self.unit)?;
         if self.columns > 1 {
             write!(f, " in {} columns", self.columns)?;
         }
