@@ -10,7 +10,7 @@ use super::cluster::{CLUSTER, DAY, seconds};
 use super::field::{Section, count, duration, flag, one_of, percent_or_off, threshold};
 use super::input::Input;
 use super::metrics::read_metrics;
-use super::schedule::{schedule, time_zone};
+use super::schedule::{describe_unused_entries, schedule, time_zone};
 use crate::model::cluster::{Busy, Metric, Timing, Unit};
 use crate::model::policy::{ForecastMode, Policy, ScalingMode, Schedule, Thresholds};
 
@@ -210,6 +210,9 @@ fn read_schedule(input: &mut Input<'_>) -> Schedule {
          starts. Without days, it starts every day. An entry for a date takes precedence, such as \
          `{ at = \"2026-11-27\", until = \"2026-11-28 06:00\", max = 20 }`.",
     );
+    for warning in describe_unused_entries(&entries) {
+        input.warn("schedule", warning);
+    }
     Schedule { time_zone, entries }
 }
 

@@ -1,6 +1,6 @@
 //! The setting `schedule`: limits for certain days and times.
 
-use jiff::civil::{DateTime, Weekday};
+use jiff::civil::{DateTime, Time, Weekday};
 use jiff::tz::{self, TimeZone};
 use toml::{Table, Value};
 
@@ -44,6 +44,49 @@ pub fn schedule(name: &'static str, zone: TimeZone) -> Field<Vec<ScheduleEntry>>
     tables(name, "a list of entries such as { at = \"Mon-Fri 08:00\", min = 4 }", move |value| {
         parse_entry(value, &zone)
     })
+}
+
+/// Describes the entries that have no effect, because later ones take precedence.
+pub fn describe_unused_entries(entries: &[ScheduleEntry]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        let number = index + 1;
+        let later = &entries[number..];
+        let why = match &entry.period {
+            SchedulePeriod::Weekly { days, time }
+                if days.iter().all(|day| has_start(later, *day, *time)) =>
+            {
+                format!("a later one also starts at {}", time.strftime("%H:%M"))
+            }
+            SchedulePeriod::Dates { .. } if later.iter().any(|other| overrides(other, entry)) => {
+                "a later one sets the same limits for its whole period".to_owned()
+            }
+            _ => continue,
+        };
+        warnings.push(format!(
+            "entry {number} of the schedule never applies, because {why}. Combine them, or put the \
+             exception last"
+        ));
+    }
+    warnings
+}
+
+fn has_start(entries: &[ScheduleEntry], wanted_day: Weekday, wanted_time: Time) -> bool {
+    entries.iter().any(|entry| match &entry.period {
+        SchedulePeriod::Weekly { days, time } => *time == wanted_time && days.contains(&wanted_day),
+        SchedulePeriod::Dates { .. } => false,
+    })
+}
+
+/// Returns true if an entry for dates leaves nothing of an earlier one. Unlike weekly entries, they
+/// keep each other's limits.
+fn overrides(later: &ScheduleEntry, earlier: &ScheduleEntry) -> bool {
+    let SchedulePeriod::Dates { from: start, until: end } = later.period else { return false };
+    let SchedulePeriod::Dates { from, until } = earlier.period else { return false };
+
+    let keeps_min = earlier.min.is_some() && later.min.is_none();
+    let keeps_max = earlier.max.is_some() && later.max.is_none();
+    start <= from && until <= end && !keeps_min && !keeps_max
 }
 
 /// Parses an entry, and replaces it by the text that `info` shows.

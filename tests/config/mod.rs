@@ -104,6 +104,43 @@ fn mistakes_in_settings_of_the_interface_are_only_warnings() {
 }
 
 #[test]
+fn an_entry_of_the_schedule_that_never_applies_is_a_warning() {
+    const DAY: &str = "at = '2026-11-27', until = '2026-11-28'";
+    const WEEK: &str = "at = '2026-11-23', until = '2026-11-30'";
+    let text = fs::read_to_string(folder("valid/minimal.toml")).unwrap();
+    let warnings = |entries: &[&str]| {
+        let entries = entries.join(" }, { ").replace("DAY", DAY).replace("WEEK", WEEK);
+        parse_str(&format!("{text}\nschedule = [{{ {entries} }}]"), "my.toml").unwrap().warnings
+    };
+
+    for entries in [
+        &["at = '08:00', min = 2", "at = '8am', max = 4"][..],
+        &["at = 'Sat 08:00', min = 2", "at = '08:00', min = 4"],
+        &[
+            "at = 'Sat,Sun 08:00', min = 2",
+            "at = 'Sat 08:00', min = 3",
+            "at = 'Sun 08:00', min = 4",
+        ],
+        &["DAY, min = 4", "WEEK, min = 2"],
+    ] {
+        let warnings = warnings(entries);
+        assert_eq!(warnings.len(), 1, "{entries:?}");
+        assert!(warnings[0].starts_with("my.toml:"), "{warnings:?}");
+        assert!(warnings[0].contains("entry 1 of the schedule never applies"), "{warnings:?}");
+    }
+
+    for entries in [
+        ["at = '08:00', min = 4", "at = 'Sat 08:00', min = 2"],
+        ["at = 'Mon-Fri 08:00', min = 4", "at = 'Sat,Sun 08:00', min = 2"],
+        ["at = '08:00', min = 4", "at = '08:01', min = 2"],
+        ["WEEK, min = 2", "DAY, min = 4"],
+        ["DAY, min = 4", "DAY, max = 5"],
+    ] {
+        assert_eq!(warnings(&entries), [""; 0], "{entries:?}");
+    }
+}
+
+#[test]
 fn a_setting_can_be_given_without_those_that_must_fit_it() {
     let text = fs::read_to_string(folder("valid/minimal.toml")).unwrap();
     let timing = |more: &str| {
