@@ -1,4 +1,4 @@
-//! Failed connections name the proxy, and never its password.
+//! Failed connections name the proxy or the file of certificates, and never a password.
 
 use std::fs;
 
@@ -86,4 +86,50 @@ fn prometheus_only_uses_the_proxy_for_other_machines() {
 
     let text = status("prometheus.invalid");
     assert!(text.contains("through the proxy 127.0.0.1:"), "{text}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_of_certificates_that_cannot_be_used_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).display().to_string();
+    fs::write(path("text.pem"), "no certificate").unwrap();
+    let api = format!("https://localhost:{}", closed_port());
+
+    for (file, expected) in [
+        (path("missing.pem"), "cannot read FILE (SSL_CERT_FILE): No such file"),
+        (path(""), "cannot read FILE (SSL_CERT_FILE): Is a directory"),
+        (path("text.pem"), "FILE (SSL_CERT_FILE) has no certificate in PEM format"),
+        (String::new(), "SSL_CERT_FILE is set but empty"),
+    ] {
+        let text = error(&api, &[("SSL_CERT_FILE", &file)]);
+        assert!(text.contains(&expected.replacen("FILE (", &format!("{file} ("), 1)), "{text}");
+        assert!(text.contains("Correct SSL_CERT_FILE") && !text.contains("network"), "{text}");
+    }
+
+    // A connection without TLS needs no certificates.
+    let text = error(&api.replace("https", "http"), &[("SSL_CERT_FILE", &path("missing.pem"))]);
+    assert!(text.contains("Check the network") && !text.contains("SSL_CERT_FILE"), "{text}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn receivers_and_prometheus_name_that_file_too() {
+    let api = Api::new(0, 0.1);
+    let home = tempfile::tempdir().unwrap();
+    let config = home.path().join("config.toml");
+    let missing = home.path().join("missing.pem");
+    let url = format!("https://localhost:{}", closed_port());
+
+    let metric = format!("prometheus = '{url}', query = 'up', per_droplet = 1");
+    for (settings, arguments) in [
+        (format!("[[notify]]\nwebhook = '{url}'"), &["doctor", "--notify"][..]),
+        (format!("[clusters.web]\nmetrics.jobs = {{ {metric} }}"), &["status"]),
+    ] {
+        fs::write(&config, settings).unwrap();
+        let mut command = program(home.path(), &api.url, arguments);
+        command.arg("--config").arg(&config).env("SSL_CERT_FILE", &missing);
+        let text = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        assert!(text.contains("missing.pem (SSL_CERT_FILE): No such file"), "{text}");
+    }
 }

@@ -8,6 +8,7 @@ use reqwest::{Client, StatusCode, Url};
 use serde_json::{Value, json};
 
 use crate::config::{Receiver, SecretUrl};
+use crate::io::cloud::authorities::explain_client_error;
 use crate::io::cloud::digitalocean::{
     Headers, careful_client, cause, explain_connection, is_loopback,
 };
@@ -124,7 +125,8 @@ async fn build_client(url: &Url) -> Result<Client, SendError> {
     let build = move || careful_client(is_local, is_encrypted).timeout(TIMEOUT).build();
 
     match unless_hanging("the certificates".to_owned(), TIMEOUT, build).await {
-        Ok(result) => result.map_err(|error| no_response(&error)),
+        Ok(Ok(client)) => Ok(client),
+        Ok(Err(error)) => Err(SendError::Temporary(explain_client_error(&cause(&error)))),
         Err(error) => Err(SendError::Temporary(format!("cannot read the certificates: {error}"))),
     }
 }

@@ -2,6 +2,7 @@
 //! HTTP, and `simulator` in memory. `consistent` wraps either, so that reads show the writes before
 //! them. The program uses them as trait objects (`dynamic`).
 
+pub(crate) mod authorities;
 mod certificates;
 mod clock;
 mod consistent;

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::{SampleSource, SourceError, SourceValue, TIMEOUT, parse_value, quote};
 use crate::io::cloud::Window;
+use crate::io::cloud::authorities::explain_client_error;
 use crate::io::cloud::digitalocean::{cause as innermost_cause, is_loopback, name_proxy};
 use crate::model::cluster::{Sample, ServerAccess};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
@@ -63,7 +64,7 @@ impl Prometheus {
 
         let client = builder
             .build()
-            .map_err(|_| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
+            .map_err(|error| SourceError::Failed(explain_client_error(&innermost_cause(&error))))?;
         Ok(self.client.get_or_init(|| client))
     }
 

@@ -17,6 +17,8 @@ use super::ApiUrl;
 use super::failure::{self, FailedRequest};
 use super::options::ClientOptions;
 use super::proxy::explain_connection;
+use crate::io::cloud::authorities::explain_client_error;
+use crate::io::cloud::error::NO_REQUEST;
 use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind};
 use crate::model::cluster::format_duration;
 
@@ -90,7 +92,7 @@ impl Http {
     pub fn new(options: &ClientOptions) -> Result<Self, CloudError> {
         let error = |kind, message: String| CloudError {
             kind,
-            request: "no request".to_owned(),
+            request: NO_REQUEST.to_owned(),
             status: None,
             message,
         };
@@ -104,7 +106,7 @@ impl Http {
         let url = options.api_url.clone();
         let timeout = options.timeout;
         Self::with_clients(move || client_builder(&url, timeout).build())
-            .map_err(|e| error(CloudErrorKind::Unreachable, cause(&e)))
+            .map_err(|e| error(CloudErrorKind::Unreachable, explain_client_error(&cause(&e))))
     }
 
     fn with_clients(

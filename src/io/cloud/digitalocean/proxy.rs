@@ -6,6 +6,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::Url;
 
 use super::is_loopback;
+use crate::io::cloud::authorities::describe_unreadable_file;
 
 /// The variables that name a proxy, in order of precedence. Each has two spellings.
 const PROXY_VARIABLES: [[&str; 2]; 2] =
@@ -35,7 +36,13 @@ enum Route {
 pub fn explain_connection(error: &reqwest::Error, cause: &str) -> String {
     let text = name_proxy(error, cause);
     // The TLS library has no type that survives the wrapping of its error.
-    if cause.contains("UnknownIssuer") { format!("{text}. {TRUST_ADVICE}") } else { text }
+    if !cause.contains("UnknownIssuer") {
+        return text;
+    }
+    match describe_unreadable_file() {
+        Some(problem) => format!("{text}, and {problem}"),
+        None => format!("{text}. {TRUST_ADVICE}"),
+    }
 }
 
 /// Adds the proxy, if there is one, to the cause of a failed request.

@@ -10,12 +10,16 @@ use std::time::Duration;
 
 pub(super) use reason::Reason;
 
+use super::authorities::advise_on_certificates;
 use crate::model::cluster::{FailureClass, Reply, seconds_left};
 
 const SETTLE_BILL: &str =
     "Check your balance and payment method at https://cloud.digitalocean.com/account/billing";
 const ASK_SUPPORT: &str =
     "Look for a notice in the control panel, or ask https://cloudsupport.digitalocean.com";
+
+/// The request of an error that has kept the client from being created.
+pub(super) const NO_REQUEST: &str = "no request";
 
 /// Errors do not know where their token came from, but the program only ever has one source.
 static TOKEN_ADVICE: OnceLock<String> = OnceLock::new();
@@ -219,6 +223,9 @@ impl CloudError {
             }
             CloudErrorKind::Rejected => {
                 "If the message names a setting, correct it in the configuration"
+            }
+            CloudErrorKind::Unreachable if self.request == NO_REQUEST => {
+                return advise_on_certificates();
             }
             CloudErrorKind::Unreachable => "Check the network and the API URL, if you have set one",
             CloudErrorKind::LoginPage | CloudErrorKind::InvalidResponse => {
