@@ -9,6 +9,7 @@ use directories::BaseDirs;
 use super::env_file::{parse_env_file, unquote};
 use super::file::read_text;
 use super::load::{MAX_FILE_BYTES, fields};
+use super::service_files::ServiceFiles;
 use crate::io::cloud::TOKEN_VARIABLES;
 
 /// Environment variables and the user's folders.
@@ -20,6 +21,8 @@ pub struct Environment {
     native_config: Option<PathBuf>,
     /// The platform's folder for state, such as logs.
     native_state: Option<PathBuf>,
+    /// The folder in which the service has its configuration, if it is installed.
+    service_folder: Option<PathBuf>,
 }
 
 impl Environment {
@@ -27,8 +30,9 @@ impl Environment {
         let text = |text: OsString| text.to_string_lossy().into_owned();
         let variables =
             std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
+        let service_folder = Some(PathBuf::from(ServiceFiles::FOLDER));
         let Some(folders) = BaseDirs::new() else {
-            return Self { variables, ..Self::default() };
+            return Self { variables, service_folder, ..Self::default() };
         };
 
         // Only Linux distinguishes state from data.
@@ -38,6 +42,7 @@ impl Environment {
             home: Some(folders.home_dir().to_owned()),
             native_config: Some(folders.config_dir().to_owned()),
             native_state: Some(state_folder.to_owned()),
+            service_folder,
         }
     }
 
@@ -49,7 +54,13 @@ impl Environment {
             home: Some(home.to_owned()),
             native_config: Some(home.join(".config")),
             native_state: Some(home.join(".local/state")),
+            service_folder: None,
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn with_service_folder(self, folder: &Path) -> Self {
+        Self { service_folder: Some(folder.to_owned()), ..self }
     }
 
     /// Reads an `.env` file. Such an environment has no folders. Mistakes in variables that are not
@@ -121,6 +132,11 @@ impl Environment {
     /// Returns the path of the configuration file without `--config`. The file may not exist.
     pub fn default_config_path(&self) -> Option<PathBuf> {
         self.config_folders().first().map(|folder| folder.join("dropscale").join("config.toml"))
+    }
+
+    /// Returns the files of the service, if it is set up on this machine.
+    pub(crate) fn service_files(&self) -> Option<ServiceFiles> {
+        ServiceFiles::find(self.service_folder.as_ref()?)
     }
 }
 

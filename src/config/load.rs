@@ -321,6 +321,12 @@ fn configures_cluster(environment: &Environment) -> bool {
 }
 
 fn no_cluster(path: Option<&Path>, environment: &Environment) -> ConfigError {
+    if path.is_none()
+        && let Some(service) = environment.service_files()
+    {
+        return ConfigError::general(service.explain_missing_config());
+    }
+
     ConfigError::general(match (path, environment.default_config_path()) {
         (Some(path), _) => {
             format!("{} configures no cluster. Add a table [clusters.web]", path.display())

@@ -36,6 +36,7 @@ mod release;
 mod released;
 mod renamed;
 mod schedule;
+mod service_files;
 mod structure;
 mod token;
 mod when;

@@ -56,6 +56,9 @@ impl Opened {
     ) -> Result<Self, Failure> {
         let cluster_flag = global.flags.cluster.as_deref();
         if let Some(account) = Unconfigured::open(global, environment, console)? {
+            if matches!(wanted, Lookup::Cluster) && cluster_flag.is_none() {
+                return Err(missing_cluster(&account, environment));
+            }
             let group = find_in_account(account, wanted, cluster_flag, console).await?;
             return Ok(Self::Group(Box::new(group)));
         }
@@ -86,19 +89,24 @@ impl Opened {
     }
 }
 
+fn missing_cluster(account: &Unconfigured, environment: &Environment) -> Failure {
+    if account.config.file.is_none()
+        && let Some(service) = environment.service_files()
+    {
+        return Failure::new(Exit::Usage, service.explain_missing_config());
+    }
+    usage(
+        "no configuration found. Name a droplet or a group: `dropscale status` lists them. \
+         `dropscale init` sets up a cluster",
+    )
+}
+
 async fn find_in_account(
     account: Unconfigured,
     wanted: Lookup<'_>,
     cluster: Option<&str>,
     console: Console,
 ) -> Result<WatchedGroup, Failure> {
-    if matches!(wanted, Lookup::Cluster) && cluster.is_none() {
-        return Err(usage(
-            "no configuration found. Name a droplet or a group: `dropscale status` lists them. \
-             `dropscale init` sets up a cluster",
-        ));
-    }
-
     let listing = account.list(console).await?;
     let chosen = cluster.map(|name| listing.find_group(name)).transpose()?;
     let group = match wanted {

@@ -49,7 +49,8 @@ impl Unconfigured {
         let Some(config) = config::load_without_cluster(&global.flags, environment) else {
             return Ok(None);
         };
-        let token = config::token(&global.flags, environment).map_err(explain_token_error)?;
+        let token = config::token(&global.flags, environment)
+            .map_err(|error| explain_token_error(error, &config, environment))?;
         let (client, _) = connect(&config, token, &global.flags, environment, console)?;
         let command_flags = ClusterFlags::with_cluster(global, None);
         Ok(Some(Self { config, client, hides_clusters: false, command_flags }))
@@ -96,11 +97,18 @@ impl Unconfigured {
     }
 }
 
-/// Someone with neither a configuration nor a token is probably new, and needs the ways to start.
-fn explain_token_error(error: TokenError) -> Failure {
+/// Someone with neither a configuration nor a token is probably new, and needs the ways to start,
+/// unless this is the server of the service.
+fn explain_token_error(error: TokenError, config: &Config, environment: &Environment) -> Failure {
     if !matches!(error, TokenError::Missing { .. }) {
         return error.into();
     }
+    if config.file.is_none()
+        && let Some(service) = environment.service_files()
+    {
+        return Failure::new(Exit::Usage, service.explain_missing_config());
+    }
+
     let text = format!(
         "no configuration found, and no API token.\n\
          To try it without an account:  dropscale demo\n\
