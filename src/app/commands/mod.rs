@@ -73,7 +73,7 @@ pub use status::StatusArgs;
 pub use top::TopArgs;
 pub use unlock::UnlockArgs;
 
-use crate::app::program::cluster_flags::ClusterFlags;
+use crate::app::program::cluster_flags::{ClusterFlags, LogFlags};
 pub use crate::app::program::console::{Console, Style};
 pub use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::{Lookup, Opened};
@@ -164,7 +164,11 @@ impl Invocation<'_> {
     /// Runs the command, with a log file if there is one.
     fn run_logged(self, command: Option<&CliCommand>) -> Result<Exit, Failure> {
         let log_file = match &self.global.log_file {
-            Some(path) => Some(diagnostics::start_file(path, self.global, self.console)?),
+            Some(path) => {
+                let has_all_clusters = matches!(command, Some(CliCommand::Auto(args)) if args.all);
+                let flags = LogFlags::new(self.global, self.environment, has_all_clusters);
+                Some(diagnostics::start_file(path, self.global, flags, self.console)?)
+            }
             None => None,
         };
         let exit = match command {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use crate::app::program::options::Global;
-use crate::config::Config;
+use crate::config::{Config, Environment};
 use crate::util::advice::{self, add_flags};
 
 /// Command-line flags that select a cluster and its account, quoted for a shell.
@@ -50,6 +50,36 @@ impl ClusterFlags {
     }
 }
 
+/// The flags for the commands that a log suggests, which a person runs later in a shell.
+pub(crate) struct LogFlags {
+    global: Global,
+    /// Whether the log is about all clusters, so that each command has to name its own.
+    has_all_clusters: bool,
+}
+
+impl LogFlags {
+    pub fn new(global: &Global, environment: &Environment, has_all_clusters: bool) -> Self {
+        let mut global = global.clone();
+        // systemd passes a copy of the token, which only the service can rely on.
+        if let Some(credentials) = environment.variable("CREDENTIALS_DIRECTORY")
+            && global.flags.token_file.as_ref().is_some_and(|file| file.starts_with(credentials))
+        {
+            global.flags.token_file = environment.service_files().and_then(|files| files.token);
+        }
+        Self { global, has_all_clusters }
+    }
+
+    /// Adds the flags to the commands in a message, which may be about one cluster.
+    pub fn complete(&self, message: &str, cluster: Option<&str>) -> String {
+        let flags = if self.has_all_clusters {
+            ClusterFlags::with_cluster(&self.global, cluster.map(str::to_owned))
+        } else {
+            ClusterFlags::as_given(&self.global)
+        };
+        flags.complete(message)
+    }
+}
+
 impl fmt::Display for ClusterFlags {
     /// Writes each word after a space.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,7 +90,7 @@ impl fmt::Display for ClusterFlags {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Environment, Flags, load, parse_str};
+    use crate::config::{Flags, load, parse_str};
 
     const ONE: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
                        'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
@@ -87,6 +117,25 @@ mod tests {
             ClusterFlags::new(&global, &two).command("down web001"),
             format!("dropscale down web001 --config '{file}' --cluster staging")
         );
+    }
+
+    #[test]
+    fn the_log_of_the_service_names_the_token_that_a_person_can_read() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["config.toml", "token"] {
+            std::fs::write(folder.path().join(name), "").unwrap();
+        }
+        let environment = Environment::new(folder.path(), [("CREDENTIALS_DIRECTORY", "/run/unit")])
+            .with_service_folder(folder.path());
+        let advice = |token_file: &str| {
+            let flags = Flags { token_file: Some(token_file.into()), ..Flags::default() };
+            let global = Global { flags, ..Global::default() };
+            let text =
+                LogFlags::new(&global, &environment, true).complete("`dropscale up`", Some("a"));
+            text.replace(folder.path().to_str().unwrap(), "/etc")
+        };
+        assert_eq!(advice("/run/unit/token"), "`dropscale up --cluster a --token-file /etc/token`");
+        assert_eq!(advice("/srv/token"), "`dropscale up --cluster a --token-file /srv/token`");
     }
 
     #[test]

@@ -17,6 +17,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use super::cluster_flags::LogFlags;
 use super::console::Console;
 use super::exit::Failure;
 use super::printer::{Printer, Stream};
@@ -35,14 +36,20 @@ pub fn start(global: &Global, console: Console) {
 }
 
 /// Starts the log of a service. It goes to standard output, unless documents are printed there.
-pub fn start_service(global: &Global, console: Console) {
+pub fn start_service(global: &Global, flags: LogFlags, console: Console) {
     let stream = if console.format == OutputFormat::Json { Stream::Err } else { Stream::Out };
-    start_to(LogWriter { console, stream }, global.verbose, Lines::on(stream, console.format));
+    let lines = Lines { flags: Some(flags), ..Lines::on(stream, console.format) };
+    start_to(LogWriter { console, stream }, global.verbose, lines);
 }
 
 /// Starts a log that is appended to a file. The file is opened for each line, so that it can be
 /// renamed at any time.
-pub fn start_file(path: &Path, global: &Global, console: Console) -> Result<Console, Failure> {
+pub fn start_file(
+    path: &Path,
+    global: &Global,
+    flags: LogFlags,
+    console: Console,
+) -> Result<Console, Failure> {
     let path = path.to_owned();
     let open = move || OpenOptions::new().create(true).append(true).open(&path);
     // A full or read-only disk must not stop a service.
@@ -56,7 +63,7 @@ pub fn start_file(path: &Path, global: &Global, console: Console) -> Result<Cons
     start_to(
         LogWriter { console: file_console, stream: Stream::Out },
         global.verbose,
-        Lines { format, journal: None },
+        Lines { format, journal: None, flags: Some(flags) },
     );
     Ok(file_console)
 }
@@ -97,11 +104,13 @@ struct Lines {
     format: OutputFormat,
     /// The stream, if it leads to the journal of systemd.
     journal: Option<Stream>,
+    /// `None` beside the output of a command, which has the advice itself.
+    flags: Option<LogFlags>,
 }
 
 impl Lines {
     fn on(stream: Stream, format: OutputFormat) -> Self {
-        Self { format, journal: stream.is_journal().then_some(stream) }
+        Self { format, journal: stream.is_journal().then_some(stream), flags: None }
     }
 }
 
@@ -118,6 +127,9 @@ where
     ) -> fmt::Result {
         let mut fields = Fields::default();
         event.record(&mut fields);
+        if let Some(flags) = &self.flags {
+            fields.complete_advice(flags);
+        }
 
         let level = *event.metadata().level();
         let priority = self.journal.map_or("", |stream| stream.priority(level));
@@ -185,6 +197,15 @@ fn unquoted(value: Value) -> String {
 #[derive(Default)]
 struct Fields {
     values: Map<String, Value>,
+}
+
+impl Fields {
+    fn complete_advice(&mut self, flags: &LogFlags) {
+        let text = |name: &str| self.values.get(name).and_then(Value::as_str);
+        let Some(message) = text("message") else { return };
+        let completed = flags.complete(message, text("cluster"));
+        self.values.insert("message".to_owned(), completed.into());
+    }
 }
 
 impl Visit for Fields {

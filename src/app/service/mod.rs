@@ -39,6 +39,7 @@ pub use self::feed::NotificationFeed;
 use self::notify::Notifier;
 pub(crate) use self::send::send_test;
 use self::supervisor::{Heartbeat, ReloadRequests};
+use crate::app::program::cluster_flags::LogFlags;
 use crate::app::program::config_watch::{ConfigWatch, keep_identity};
 use crate::app::program::console::Console;
 use crate::app::program::diagnostics;
@@ -68,7 +69,7 @@ pub async fn run(
     // A core dump would contain the token.
     #[cfg(target_os = "linux")]
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
-    diagnostics::start_service(global, console);
+    diagnostics::start_service(global, LogFlags::new(global, environment, args.all), console);
 
     let session = if args.all {
         Session::open_all(global, environment, console)

@@ -507,3 +507,19 @@ fn the_doctor_sends_a_test_and_shows_the_error_of_a_command() {
     assert_eq!((output.status.code(), receiver.asked().len()), (Some(1), 1));
     assert!(receiver.asked()[0].body.contains(r#""event":"test""#));
 }
+
+#[test]
+fn the_commands_that_the_log_suggests_reach_its_cluster() {
+    let api = Api::new(1, 0.25);
+    let clone = api.id("web001");
+    api.world.with(|world| world.power_off(clone));
+
+    for (arguments, cluster_flag) in [(&["--all"][..], " --cluster web"), (&[], "")] {
+        let config = format!("read_only = true\n{}", cluster("web", "web"));
+        let mut service = Service::start(&api, &config, arguments);
+        let home = service.home.path().display().to_string();
+        let line = service.wait_for("`dropscale power-on");
+        let flags = format!("--config {home}/config.toml{cluster_flag} --token-file {home}/token`");
+        assert!(line["message"].as_str().unwrap().contains(&flags), "{line}");
+    }
+}
