@@ -15,7 +15,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationState, Outcome, Plan, PlanOptions, Selection,
+    Change, Kind, Operation, OperationState, Outcome, Plan, PlanLine, PlanOptions, Selection,
     change_to_count, has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
@@ -355,7 +355,7 @@ pub(super) fn add_time(
         && let Some(time) = steps::expected_duration(plan, observation, session.spec())
         && time > MOMENT
     {
-        plan.add_line(&format!("Time: about {}.", format_duration(time)));
+        plan.text.push(PlanLine::Time(format!("about {}.", format_duration(time))));
     }
 }
 
@@ -376,9 +376,8 @@ fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
 
 /// Makes the commands that a plan suggests reach the session's cluster.
 pub(super) fn add_command_flags(plan: &mut Plan, session: &Session) {
-    plan.text = session.command_flags.complete(&plan.text);
-    for warning in &mut plan.warnings {
-        *warning = session.command_flags.complete(warning);
+    for text in plan.text.texts_mut().chain(&mut plan.warnings) {
+        *text = session.command_flags.complete(text);
     }
 }
 

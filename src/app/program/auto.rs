@@ -42,7 +42,7 @@ impl AutoResult {
             Self::NoChange => return json::auto(status, ScalingAction::NoChange, Value::Null),
             Self::Planned(plan) => {
                 let mut planned = json::planned(plan);
-                planned["plan"]["text"] = plan.text.as_str().into();
+                planned["plan"]["text"] = plan.text.to_string().into();
                 (plan.change.kind().direction, planned)
             }
             Self::Refused(refusal) => (action, json::refused(&refusal.to_string())),

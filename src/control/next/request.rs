@@ -60,7 +60,10 @@ pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {
     let operation = finish::recovery(observation, None)
         .unwrap_or_else(|| Operation::requested(Change::Roll(task)));
     match situation.plan(&operation) {
-        Ok(plan) => Next::Do(NextOperation { announcement: Some(plan.text), ..operation.into() }),
+        Ok(plan) => Next::Do(NextOperation {
+            announcement: Some(plan.text.to_string()),
+            ..operation.into()
+        }),
         Err(refusal) => Next::Blocked(refusal.into()),
     }
 }

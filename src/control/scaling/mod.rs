@@ -17,6 +17,7 @@ mod old_snapshots;
 mod operation;
 mod operations;
 mod plan;
+mod plan_text;
 mod progress;
 mod release_tags;
 mod replacement;
@@ -42,6 +43,7 @@ pub use operations::{
     unfinished_clones,
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
+pub use plan_text::{PlanLine, PlanText};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
 pub(crate) use replacement::{NotReplaced, ReplacementOrder, ReplacementPlan, after_addition};
 pub use resize::Resize;

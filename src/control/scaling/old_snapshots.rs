@@ -203,7 +203,7 @@ impl Plan {
         };
 
         if let Some(sentence) = UnneededSnapshot::describe_deletion(&deleted) {
-            self.add_line(&sentence);
+            self.text.push(sentence);
         }
         for snapshot in &deleted {
             self.requests.push(ApiRequest::delete_snapshot(snapshot.image.id));

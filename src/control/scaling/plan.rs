@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::Change;
+use super::{Change, PlanText};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, plural, short_list,
@@ -17,7 +17,7 @@ pub struct Plan {
     pub change: Change,
     /// Describes the effect and the price, for a person who has to confirm it.
     #[serde(skip)]
-    pub text: String,
+    pub text: PlanText,
     /// The droplets that it works on.
     #[serde(flatten)]
     pub droplets: PlannedDroplets,
@@ -72,7 +72,7 @@ impl Plan {
     pub(crate) fn followed_by(mut self, next: Self) -> Self {
         self.droplets =
             PlannedDroplets::Existing { clones: [self.existing(), next.existing()].concat() };
-        self.add_line(&next.text);
+        self.text.lines.extend(next.text.lines);
         self.requests.extend(next.requests);
 
         let further_warnings: Vec<String> =
@@ -85,12 +85,6 @@ impl Plan {
     pub(crate) fn add_hold(&mut self) {
         self.requests.splice(..0, ApiRequest::add_tag("<series>", "<base>"));
         self.requests.push(ApiRequest::delete_tag("<series>"));
-    }
-
-    /// Adds a line to what it does, before the remarks that follow as a paragraph of their own.
-    pub(crate) fn add_line(&mut self, line: &str) {
-        let paragraph_end = self.text.find("\n\n").unwrap_or(self.text.len());
-        self.text.insert_str(paragraph_end, &format!("\n{line}"));
     }
 
     pub fn existing(&self) -> &[PlannedDroplet] {
@@ -235,12 +229,12 @@ impl<'a> PlanContext<'a> {
         &self,
         change: Change,
         member: &Member,
-        text: String,
+        text: impl Into<PlanText>,
         requests: Vec<ApiRequest>,
     ) -> Plan {
         Plan {
             change,
-            text,
+            text: text.into(),
             droplets: PlannedDroplets::Existing { clones: vec![PlannedDroplet::new(member)] },
             count_after: self.count_staying(),
             warnings: Vec::new(),

@@ -120,7 +120,7 @@ impl ReplacementPlan {
         };
 
         let mut plan = first.clone().followed_by(second.clone());
-        plan.text = format!("{heading}\n{}", plan.text);
+        plan.text.prepend(heading);
         plan.add_hold();
         plan.count_after = second.count_after;
         if let ReplacementOrder::RemoveFirst(no_room) = &self.order {

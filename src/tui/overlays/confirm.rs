@@ -396,7 +396,7 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     };
     Dialog {
         title: "Replace?".to_owned(),
-        text: context.complete(&summary.text),
+        text: context.complete(&summary.text.effect()),
         remarks: String::new(),
         warnings: warnings(context, summary.warnings),
         requests: summary.requests.iter().map(describe_request).collect(),
@@ -466,14 +466,14 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
     let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
     let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
 
-    let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
+    let remarks = plan.text.remarks.as_deref().unwrap_or_default();
     let run = Command::Run { cluster: context.settings.cluster, operation };
     let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
     let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
 
     Dialog {
         title: format!("{}?", change.title()),
-        text: context.complete(text),
+        text: context.complete(&plan.text.effect()),
         remarks: add_flags(remarks, &context.command_flags()),
         warnings: warnings(
             context,

@@ -270,7 +270,8 @@ impl DeployCommand<'_> {
             plan.warnings.push(ONLY_CONTINUED.to_owned());
             return false;
         }
-        plan.text += " Then renew all clones, since some of them are older than this command.";
+        plan.text
+            .add_sentence("Then renew all clones, since some of them are older than this command.");
         true
     }
 
@@ -422,7 +423,7 @@ impl DeployCommand<'_> {
         add_command_flags(&mut plan, self.session);
 
         let mut preview = Preview::new(&plan, self.console.style);
-        preview.document["plan"]["text"] = json!(plan.text);
+        preview.document["plan"]["text"] = json!(plan.text.to_string());
         preview.document["plan"]["version"] =
             json!({ "snapshot": name, "size": deployment.version().size });
         preview.document["requests"] = json!(plan.requests);

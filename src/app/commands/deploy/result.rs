@@ -155,7 +155,7 @@ impl DeployCommand<'_> {
 
         let empty_plan = Plan {
             change: Change::Deploy(deployment.clone()),
-            text: text.to_owned(),
+            text: text.to_owned().into(),
             droplets: PlannedDroplets::Existing { clones: Vec::new() },
             count_after: observation.count(),
             warnings: Vec::new(),

@@ -12,6 +12,7 @@ use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::config::NewCluster;
+use crate::control::scaling::{PlanLine, PlanText};
 use crate::control::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted, parse_domain};
 use crate::model::cluster::{Droplet, LoadBalancer, plural, short_list};
 use crate::model::findings::Level;
@@ -60,48 +61,46 @@ fn price_suffix(step: &SetupStep<'_>) -> String {
 impl SetupPlan {
     /// Describes what will be done, with prices.
     pub fn text(&self, style: Style) -> String {
-        let mut text: String = self
-            .describe_setup()
-            .lines()
-            .map(|line| plan_line(&safe(line, style), style))
-            .collect();
+        let mut text: String =
+            self.describe_setup().lines.iter().map(|line| plan_line(line, style)).collect();
         if !self.has_agent {
             text += &finding_line(Level::Warning, &self.agent_warning(), style);
         }
         text
     }
 
-    fn describe_setup(&self) -> String {
-        let base = &self.proposal.base;
-        let mut text = format!("To set up the cluster {}, dropscale will:\n", self.proposal.name);
+    fn describe_setup(&self) -> PlanText {
+        let cluster = &self.proposal.name;
+        let mut text = PlanText::from(format!("To set up the cluster {cluster}, dropscale will:"));
         if let Some(step) = self.certificate_step() {
-            let _ = writeln!(text, "  - {step}");
+            text.push(format!("  - {step}"));
         }
         for step in self.steps() {
-            let _ = writeln!(text, "  - {}{}", step.describe(), price_suffix(&step));
+            text.push(format!("  - {}{}", step.describe(), price_suffix(&step)));
         }
-        let _ = writeln!(text, "  - Write the configuration to {}", self.path.display());
+        text.push(format!("  - Write the configuration to {}", self.path.display()));
         if let Some(change) = &self.user_change {
-            let _ = writeln!(text, "  - Set {}", change.describe());
+            text.push(format!("  - Set {}", change.describe()));
         }
 
         if self.new_certificate().is_some() {
-            text.push_str(
-                "The load balancer redirects HTTP to HTTPS. Your domain stays where it points.\n",
-            );
+            let redirect =
+                "The load balancer redirects HTTP to HTTPS. Your domain stays where it points.";
+            text.push(redirect.to_owned());
         }
 
-        let _ =
-            write!(text, "Price: Autoscaling can then run 1 to {}", plural(self.max, "droplet"));
-        if let Some(price) = base.size.price {
-            let at_maximum = price.monthly * self.max as f64;
-            let _ = write!(text, ", for ${:.2} to ${at_maximum:.2} a month", price.monthly);
-        }
-        text += ".\n";
+        text.push(PlanLine::Price(self.describe_price()));
         if let Wanted::Missing(_) = &self.proposal.snapshot {
-            let _ = writeln!(text, "Time: The snapshot takes {}.", self.snapshot_time());
+            text.push(PlanLine::Time(format!("The snapshot takes {}.", self.snapshot_time())));
         }
         text
+    }
+
+    fn describe_price(&self) -> String {
+        let range = format!("Autoscaling can then run 1 to {}", plural(self.max, "droplet"));
+        let Some(price) = self.proposal.base.size.price else { return format!("{range}.") };
+        let at_maximum = price.monthly * self.max as f64;
+        format!("{range}, for ${:.2} to ${at_maximum:.2} a month.", price.monthly)
     }
 
     fn certificate_step(&self) -> Option<String> {

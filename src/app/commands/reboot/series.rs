@@ -125,7 +125,7 @@ fn plan(
 
     let is_checked = spec.has_load_balancer() || spec.has_own_checks();
     let promise = if is_checked { ", each healthy again before the next" } else { "" };
-    plan.text = format!("One at a time{promise}:\n{}", plan.text);
+    plan.text.prepend(format!("One at a time{promise}:"));
     plan.add_hold();
     for droplet in &series.skipped {
         plan.warnings.push(format!("{} is skipped: it {}", droplet.name, droplet.reason));

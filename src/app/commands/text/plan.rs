@@ -3,7 +3,7 @@
 
 use super::finding_line;
 use crate::app::program::console::{Ink, Style, safe};
-use crate::control::scaling::Plan;
+use crate::control::scaling::{Plan, PlanLine};
 use crate::model::cluster::short_list;
 use crate::model::findings::Level;
 
@@ -13,14 +13,10 @@ const MAX_NAMES: usize = 6;
 pub fn plan(plan: &Plan, style: Style) -> String {
     let mut text = String::new();
     if style.width.is_some() {
-        // The remarks after the first paragraph are for logs, and are repeated if they matter.
-        let effect = plan.text.split("\n\n").next().unwrap_or_default();
-        let new_names: Vec<&str> = plan.new_names().iter().map(String::as_str).collect();
-        for line in without_repetition(&shorten_names(effect, &new_names)) {
-            text += &plan_line(&safe(&line, style), style);
-        }
+        // The remarks are for logs, and are repeated if they matter.
+        text.extend(condense(&plan.text.lines).iter().map(|line| plan_line(line, style)));
     } else {
-        text.extend(plan.text.lines().map(|line| safe(line, style) + "\n"));
+        text.extend(plan.text.to_string().lines().map(|line| safe(line, style) + "\n"));
     }
 
     for warning in &plan.warnings {
@@ -30,16 +26,16 @@ pub fn plan(plan: &Plan, style: Style) -> String {
 }
 
 /// Sets the price and the time off from the other lines of a plan.
-pub fn plan_line(line: &str, style: Style) -> String {
-    match line.split_once(": ") {
-        Some((label @ ("Price" | "Time"), value)) if style.width.is_some() => {
-            style.wrap_after(&style.paint(Ink::Strong, &format!("  {label:7}")), value) + "\n"
-        }
-        _ => style.wrap(line) + "\n",
-    }
+pub fn plan_line(line: &PlanLine, style: Style) -> String {
+    let (label, value) = match line {
+        PlanLine::Price(value) if style.width.is_some() => ("Price", value),
+        PlanLine::Time(value) if style.width.is_some() => ("Time", value),
+        _ => return style.wrap(&safe(&line.to_string(), style)) + "\n",
+    };
+    style.wrap_after(&style.paint(Ink::Strong, &format!("  {label:7}")), &safe(value, style)) + "\n"
 }
 
-/// Shortens a long list of these names in a text.
+/// Shortens a long list of these names in the outcome of an operation.
 pub fn shorten_names(text: &str, names: &[&str]) -> String {
     if names.len() <= MAX_NAMES {
         return text.to_owned();
@@ -47,25 +43,74 @@ pub fn shorten_names(text: &str, names: &[&str]) -> String {
     text.replace(&names.join(", "), &short_list(names, |name| *name))
 }
 
-/// Says only once what happens alike to several droplets, each of which has a line.
-fn without_repetition(text: &str) -> Vec<String> {
-    let lines: Vec<(&str, Option<&str>)> = text
-        .lines()
-        .map(|line| {
-            line.split_once(". It ").map_or((line, None), |(start, rest)| (start, Some(rest)))
-        })
-        .collect();
-
-    let mut result = Vec::new();
-    for alike in lines.chunk_by(|left, right| left.1.is_some() && left.1 == right.1) {
+/// Shortens long lists of names, and says only once what happens alike to several droplets.
+fn condense(lines: &[PlanLine]) -> Vec<PlanLine> {
+    let mut condensed = Vec::new();
+    for alike in lines.chunk_by(have_same_course) {
         match alike {
-            [(line, None)] => result.push((*line).to_owned()),
-            [(start, Some(rest))] => result.push(format!("{start}. It {rest}")),
-            _ => {
-                result.extend(alike.iter().map(|(start, _)| format!("{start}.")));
-                result.extend(alike[0].1.map(|rest| format!("Each {rest}")));
+            [PlanLine::Addition { names, details }] if names.len() > MAX_NAMES => {
+                let names = short_list(names, String::clone);
+                condensed.push(format!("Add clones {names} {details}").into());
             }
+            [PlanLine::Droplet { course, .. }, _, ..] => {
+                condensed.extend(alike.iter().map(without_course));
+                condensed.push(format!("Each {course}").into());
+            }
+            _ => condensed.extend_from_slice(alike),
         }
     }
-    result
+    condensed
+}
+
+fn have_same_course(line: &PlanLine, next: &PlanLine) -> bool {
+    match (line, next) {
+        (PlanLine::Droplet { course, .. }, PlanLine::Droplet { course: next_course, .. }) => {
+            course == next_course
+        }
+        _ => false,
+    }
+}
+
+fn without_course(line: &PlanLine) -> PlanLine {
+    match line {
+        PlanLine::Droplet { action, .. } => format!("{action}.").into(),
+        other => other.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn on_terminal(lines: &[PlanLine]) -> String {
+        let style = Style { width: Some(80), ..Style::default() };
+        condense(lines).iter().map(|line| plan_line(line, style)).collect()
+    }
+
+    #[test]
+    fn a_terminal_gets_short_lists_and_no_repetition() {
+        let droplet = |action: &str, course: &str| PlanLine::Droplet {
+            action: action.to_owned(),
+            course: course.to_owned(),
+        };
+        let names = (1..=7).map(|number| format!("web{number}")).collect();
+        let lines = [
+            PlanLine::Addition { names, details: "to web.".to_owned() },
+            droplet("Remove a", "leaves."),
+            droplet("Remove b", "leaves."),
+            droplet("Remove c", "is off."),
+            PlanLine::Price("$6.00/mo.".to_owned()),
+        ];
+        assert_eq!(
+            on_terminal(&lines),
+            "Add clones web1, web2 … web7 to web.\nRemove a.\nRemove b.\nEach leaves.\nRemove c. \
+             It is off.\n  Price  $6.00/mo.\n"
+        );
+    }
+
+    #[test]
+    fn the_words_of_a_line_do_not_decide_its_layout() {
+        let lines = ["Price: a", "b. It is", "c. It is"].map(|text| text.to_owned().into());
+        assert_eq!(on_terminal(&lines), "Price: a\nb. It is\nc. It is\n");
+    }
 }

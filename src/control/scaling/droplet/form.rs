@@ -176,23 +176,21 @@ impl Form {
         }
     }
 
-    /// Describes what happens to a clone when it is removed.
+    /// Describes what happens to a clone when it is removed, in words that follow "It" or "Each".
     pub fn describe_removal(self, clone: &Member, spec: &ClusterSpec) -> &'static str {
         match self {
             Self::Balancer if clone.is_off() && clone.attached => {
-                "It is off. It leaves the load balancer and is deleted with its disk."
+                "is off. It leaves the load balancer and is deleted with its disk."
             }
-            _ if clone.is_off() => "It is off. It is deleted with its disk.",
-            Self::Jobs if spec.lacks_drain() => "It is shut down and deleted with its disk.",
-            Self::Jobs => {
-                "It finishes its jobs, and then it is shut down and deleted with its disk."
-            }
+            _ if clone.is_off() => "is off. It is deleted with its disk.",
+            Self::Jobs if spec.lacks_drain() => "is shut down and deleted with its disk.",
+            Self::Jobs => "finishes its jobs, and then it is shut down and deleted with its disk.",
             Self::Balancer if clone.attached => {
-                "It leaves the load balancer, its connections end, and then it is shut down and \
+                "leaves the load balancer, its connections end, and then it is shut down and \
                  deleted with its disk."
             }
             Self::Balancer => {
-                "It is not behind the load balancer. It is shut down and deleted with its disk."
+                "is not behind the load balancer. It is shut down and deleted with its disk."
             }
         }
     }

@@ -80,7 +80,7 @@ pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
 
     let count = plural(clones.len(), "clone");
-    let text = format!("Put {count} ({}) behind {}.", names(&clones), balancer.name);
+    let text = format!("Put {count} ({}) behind {}.", names(&clones), balancer.name).into();
     let requests =
         with_lock(clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec)));
     let droplets =

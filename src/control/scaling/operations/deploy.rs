@@ -4,7 +4,7 @@
 use crate::control::scaling::plan::{PlanContext, format_price};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Phase, Plan, host_name, release_tags};
+use crate::control::scaling::{Change, Phase, Plan, PlanLine, PlanText, host_name, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     Droplet, Member, Observation, Release, ReleaseKind, Role, SnapshotProof, Verdict,
@@ -72,8 +72,7 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
 
     if deployment.lacks_snapshot() {
         let name = &deployment.snapshot;
-        plan.text =
-            format!("Take snapshot {name} of {} while it runs.\n{}", base.droplet.name, plan.text);
+        plan.text.prepend(format!("Take snapshot {name} of {} while it runs.", base.droplet.name));
         plan.requests = vec![ApiRequest::take_snapshot(base.droplet.id, name)];
     }
     Ok(plan)
@@ -93,13 +92,12 @@ fn requests(rollout: &Rollout<'_>, base: &Droplet) -> Vec<ApiRequest> {
     requests
 }
 
-fn describe(rollout: &Rollout<'_>, base: &Member) -> String {
-    let goal = describe_goal(rollout) + &describe_base(rollout, base);
-    let remarks = remarks(rollout);
-    match describe_effort(rollout) {
-        Some(effort) => format!("{goal}\n{effort}\n\n{remarks}"),
-        None => format!("{goal}\n\n{remarks}"),
-    }
+fn describe(rollout: &Rollout<'_>, base: &Member) -> PlanText {
+    let mut lines: Vec<PlanLine> =
+        describe_goal(rollout).into_iter().map(PlanLine::Plain).collect();
+    lines.extend(describe_base(rollout, base).map(PlanLine::Plain));
+    lines.extend(describe_effort(rollout));
+    PlanText { lines, remarks: Some(remarks(rollout)) }
 }
 
 /// How long DigitalOcean takes for a snapshot.
@@ -117,7 +115,7 @@ fn running_tag(rollout: &Rollout<'_>) -> String {
     tag(&rollout.spec.clone_prefix, rollout.record.id, rollout.record.at)
 }
 
-fn describe_goal(rollout: &Rollout<'_>) -> String {
+fn describe_goal(rollout: &Rollout<'_>) -> Vec<String> {
     let target = rollout.target();
     let version =
         format!("snapshot {} ({})", rollout.observation.image_label(target.image), target.size);
@@ -132,28 +130,26 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
         _ => format!("{count} clones are replaced"),
     };
 
+    let cluster = &rollout.spec.name;
+    let canary = format!("{CANARY_FIRST} If it works, {replaced}.");
     match rollout.record.kind {
-        ReleaseKind::Release if rollout.is_renewal() => format!(
-            "Renew the clones of cluster {} from {version}.\n{CANARY_FIRST} If it works, {replaced}.",
-            rollout.spec.name
-        ),
-        ReleaseKind::Cancel if rollout.is_renewal() => {
+        ReleaseKind::Release if rollout.is_renewal() => {
+            vec![format!("Renew the clones of cluster {cluster} from {version}."), canary]
+        }
+        ReleaseKind::Cancel if rollout.is_renewal() => vec![
             "Stop the renewal: new droplets that have not replaced a clone yet are removed."
-                .to_owned()
-        }
-        ReleaseKind::Release => format!(
-            "Release {version} to cluster {}.\n{CANARY_FIRST} If it works, {replaced}.",
-            rollout.spec.name
-        ),
-        ReleaseKind::Cancel => {
-            format!("Stop the release: its new droplet is removed, and {version} stays in use.")
-        }
-        ReleaseKind::Undo => format!("Roll back: {replaced}, and {version} is in use again."),
-        ReleaseKind::Repair => format!("Keep {version} in use: {replaced}."),
+                .to_owned(),
+        ],
+        ReleaseKind::Release => vec![format!("Release {version} to cluster {cluster}."), canary],
+        ReleaseKind::Cancel => vec![format!(
+            "Stop the release: its new droplet is removed, and {version} stays in use."
+        )],
+        ReleaseKind::Undo => vec![format!("Roll back: {replaced}, and {version} is in use again.")],
+        ReleaseKind::Repair => vec![format!("Keep {version} in use: {replaced}.")],
     }
 }
 
-fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
+fn describe_base(rollout: &Rollout<'_>, base: &Member) -> Option<String> {
     let name = &base.droplet.name;
     let price = format_price(rollout.price());
     let retired = format!(
@@ -162,21 +158,20 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
     );
 
     if rollout.returned_bad_base().is_some() && !rollout.needs_lasting_clone() {
-        format!("\n{name} leaves the load balancer again, and keeps running.")
+        Some(format!("{name} leaves the load balancer again, and keeps running."))
     } else if rollout.must_retire_base() {
-        format!("\nOne more clone ({price}) {retired}")
+        Some(format!("One more clone ({price}) {retired}"))
     } else if rollout.record.returns_base {
-        format!("\nAs soon as the canary has passed, {name} returns to the load balancer.")
+        Some(format!("As soon as the canary has passed, {name} returns to the load balancer."))
     } else if rollout.record.retires_base && rollout.is_trial() && base.is_in_rotation() {
         let old_price =
             rollout.observation.size(&rollout.release.in_use.size).and_then(|size| size.price);
-        format!("\nIf it fails, one more clone ({}) {retired}", format_price(old_price))
+        Some(format!("If it fails, one more clone ({}) {retired}", format_price(old_price)))
     } else {
-        String::new()
+        None
     }
 }
 
-/// Returns what is good to know. It comes last, as a paragraph of its own.
 fn remarks(rollout: &Rollout<'_>) -> String {
     let continuation = format!("If dropscale stops here, {}.", rollout.continuation());
     if rollout.is_renewal() || !rollout.is_trial() {
@@ -187,23 +182,25 @@ fn remarks(rollout: &Rollout<'_>) -> String {
 }
 
 /// Says what it costs and how long it takes, unless there is nothing to do.
-fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
+fn describe_effort(rollout: &Rollout<'_>) -> Vec<PlanLine> {
     if rollout.successors_needed() == 0 && !rollout.is_trial() {
-        return None;
+        return Vec::new();
     }
     let Some(effort) = rollout.effort() else {
         let text = "There is no room for more droplets, so each clone is removed before its \
                     successor starts.";
-        return Some(text.to_owned());
+        return vec![PlanLine::Plain(text.to_owned())];
     };
-    Some(format!("{}\n{}", describe_price(effort, rollout), describe_time(effort, rollout)))
+    vec![
+        PlanLine::Price(describe_price(effort, rollout)),
+        PlanLine::Time(describe_time(effort, rollout)),
+    ]
 }
 
 fn describe_price(effort: Effort, rollout: &Rollout<'_>) -> String {
     let most = rollout.observation.count() + effort.additional;
     let price = format_price(rollout.price());
-    let peak =
-        format!("Price: at most {most} droplets at once, {} more than now", effort.additional);
+    let peak = format!("at most {most} droplets at once, {} more than now", effort.additional);
     match rollout.monthly_costs() {
         Some((_, total)) => {
             format!("{peak} ({price} each). Afterwards the cluster costs ${total:.2}/mo.")
@@ -213,7 +210,7 @@ fn describe_price(effort: Effort, rollout: &Rollout<'_>) -> String {
 }
 
 fn describe_time(effort: Effort, rollout: &Rollout<'_>) -> String {
-    let mut time = format!("Time: about {}", format_duration(effort.duration));
+    let mut time = format!("about {}", format_duration(effort.duration));
     if rollout.target().image == NOT_TAKEN {
         time = format!("{time}, plus {SNAPSHOT_TIME} for the snapshot");
     }

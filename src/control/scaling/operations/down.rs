@@ -7,7 +7,7 @@
 //! after ten minutes, or at once after an action such as a reboot.
 
 use std::borrow::Cow;
-use std::fmt::{Display, Write};
+use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::control::scaling::plan::{
 };
 use crate::control::scaling::result::{Done, DropletResult, OperationError, Outdated, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Plan, Selection};
+use crate::control::scaling::{Change, Plan, PlanLine, PlanText, Selection};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
@@ -197,23 +197,26 @@ fn find_removable<'a>(id: DropletId, context: &PlanContext<'a>) -> Result<&'a Me
     Err(Refusal::NotRemovable { name: member.droplet.name.clone(), why })
 }
 
-fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -> String {
-    let mut text = String::new();
+fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -> PlanText {
+    let mut text = PlanText::default();
     for clone in clones {
         let Droplet { name, id, size, .. } = &clone.droplet;
         let cluster = &context.spec.name;
         let price = format_price(size.price);
-        let what = Form::of(context.spec).describe_removal(clone, context.spec);
-        let _ =
-            writeln!(text, "Remove clone {name} (id {id}, {price}) from cluster {cluster}. {what}");
+        text.push(PlanLine::Droplet {
+            action: format!("Remove clone {name} (id {id}, {price}) from cluster {cluster}"),
+            course: Form::of(context.spec).describe_removal(clone, context.spec).to_owned(),
+        });
     }
 
     let prices = Cost::sum(clones.iter().map(|clone| clone.droplet.size.price));
     let total = context.describe_total(count_after, CostChange::Removed(prices));
     if prices.unknown > 0 {
-        return text + &total;
+        text.push(total);
+    } else {
+        text.push(PlanLine::Price(format!("${:.2}/mo less. {total}", prices.monthly)));
     }
-    format!("{text}Price: ${:.2}/mo less. {total}", prices.monthly)
+    text
 }
 
 /// The requests that remove a clone, which may not exist yet.

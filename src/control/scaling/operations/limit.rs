@@ -26,7 +26,7 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
     plan.requests.clear();
 
     if let Some(limits) = limits {
-        plan.text = describe(limits, context)?;
+        plan.text = describe(limits, context)?.into();
         plan.warnings = warnings(limits, context);
         plan.requests.extend(ApiRequest::add_tag(&limits.tag(&spec.clone_prefix), base.droplet.id));
     }

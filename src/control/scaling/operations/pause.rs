@@ -47,7 +47,7 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
     let clones = base.into_iter().map(PlannedDroplet::new).collect();
     Ok(Plan {
         change: Change::Pause(pause),
-        text: describe(pause, context),
+        text: describe(pause, context).into(),
         droplets: PlannedDroplets::Existing { clones },
         count_after: context.count_staying(),
         warnings,

@@ -15,7 +15,7 @@ use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText,
 };
 use crate::control::scaling::run::{DropletWork, Run};
-use crate::control::scaling::{Change, Phase, Plan};
+use crate::control::scaling::{Change, Phase, Plan, PlanLine};
 use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
@@ -75,20 +75,20 @@ fn check_may_reboot(member: &Member, context: &PlanContext<'_>) -> Result<(), Re
     context.check_unlocked()
 }
 
-fn describe(member: &Member, method: RebootMethod, observation: &Observation) -> String {
+fn describe(member: &Member, method: RebootMethod, observation: &Observation) -> PlanLine {
     let Droplet { id, name, .. } = &member.droplet;
     let verb = match method {
         RebootMethod::Graceful => "Reboot",
         RebootMethod::PowerCycle => "Power-cycle",
     };
     let course = if !is_in_service(member, observation) {
-        "It is out of service, and stays so.".to_owned()
+        "is out of service, and stays so.".to_owned()
     } else if let Some(balancer) = &observation.load_balancer {
-        format!("It leaves {} first, and returns afterwards.", balancer.name)
+        format!("leaves {} first, and returns afterwards.", balancer.name)
     } else {
-        "It takes jobs again as soon as it has booted.".to_owned()
+        "takes jobs again as soon as it has booted.".to_owned()
     };
-    format!("{verb} {name} (id {id}). {course}")
+    PlanLine::Droplet { action: format!("{verb} {name} (id {id})"), course }
 }
 
 fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Vec<String> {

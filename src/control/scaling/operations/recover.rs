@@ -65,7 +65,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let names: Vec<&str> = clones.iter().map(|clone| clone.name.as_str()).collect();
     Ok(Plan {
         change: Change::Recover,
-        text: format!("Finish or undo the operations on {}.", names.join(", ")),
+        text: format!("Finish or undo the operations on {}.", names.join(", ")).into(),
         count_after: observation.count(),
         warnings: Vec::new(),
         // What an addition needs is only known step by step.

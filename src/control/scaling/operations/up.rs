@@ -16,7 +16,7 @@ use crate::control::scaling::plan::{
 };
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch, lock};
-use crate::control::scaling::{Change, Plan, PlanOptions};
+use crate::control::scaling::{Change, Plan, PlanLine, PlanOptions, PlanText};
 use crate::io::cloud::{ApiRequest, DynCloud, NewDroplet};
 use crate::model::cluster::{
     ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation,
@@ -151,27 +151,28 @@ fn describe(
     example: &NewDroplet,
     count_after: usize,
     context: &PlanContext<'_>,
-) -> String {
+) -> PlanText {
     let PlanContext { observation, spec, .. } = *context;
     let NewDroplet { size, region, .. } = example;
 
-    let clones = if names.len() == 1 { "clone" } else { "clones" };
-    let mut addition = format!(
-        "Add {clones} {} to cluster {}: {size} in {region} from snapshot {}.",
-        names.join(", "),
+    let mut details = format!(
+        "to cluster {}: {size} in {region} from snapshot {}.",
         spec.name,
         snapshot_name(observation)
     );
     if observation.preparation_tag(spec).is_some() {
         let time = format_duration(observation.preparation_time());
-        addition = format!("{addition} Allow {time} for `clone.prepare`.");
+        details = format!("{details} Allow {time} for `clone.prepare`.");
     }
 
     let price = observation.clone_price(spec);
     let each = if names.len() == 1 { "" } else { " each" };
     let added_cost = Cost::sum(std::iter::repeat_n(price, names.len()));
     let total = context.describe_total(count_after, CostChange::Added(added_cost));
-    format!("{addition}\nPrice: {}{each}. {total}", format_price(price))
+    PlanText::from(vec![
+        PlanLine::Addition { names: names.to_vec(), details },
+        PlanLine::Price(format!("{}{each}. {total}", format_price(price))),
+    ])
 }
 
 /// The droplet that scaling up creates: like the base droplet, except for what is configured.

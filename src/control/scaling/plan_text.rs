@@ -1,0 +1,109 @@
+//! What a plan tells the person who confirms it, as lines that each output lays out in its own way.
+
+use std::fmt;
+
+/// The effect of an operation, in words.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PlanText {
+    pub lines: Vec<PlanLine>,
+    /// What is good to know. It comes last, as a paragraph of its own.
+    pub remarks: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum PlanLine {
+    Plain(String),
+    /// The clones to add. `details` follows their names.
+    Addition {
+        names: Vec<String>,
+        details: String,
+    },
+    /// What is done to one droplet. `course` says how, and lacks its subject, so that several
+    /// droplets can share it: "leaves the load balancer first."
+    Droplet {
+        action: String,
+        course: String,
+    },
+    Price(String),
+    Time(String),
+}
+
+impl PlanText {
+    /// Returns the lines without the remarks.
+    pub fn effect(&self) -> String {
+        self.lines.iter().map(PlanLine::to_string).collect::<Vec<_>>().join("\n")
+    }
+
+    pub fn push(&mut self, line: impl Into<PlanLine>) {
+        self.lines.push(line.into());
+    }
+
+    pub fn prepend(&mut self, line: impl Into<PlanLine>) {
+        self.lines.insert(0, line.into());
+    }
+
+    /// Adds a sentence to the remarks, or else to the last line.
+    pub fn add_sentence(&mut self, sentence: &str) {
+        if let Some(text) = self.texts_mut().last() {
+            *text = format!("{text} {sentence}");
+        }
+    }
+
+    /// Returns everything that can contain a sentence, in order.
+    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        let texts = self.lines.iter_mut().flat_map(|line| match line {
+            PlanLine::Plain(text) | PlanLine::Price(text) | PlanLine::Time(text) => vec![text],
+            PlanLine::Addition { details, .. } => vec![details],
+            PlanLine::Droplet { action, course } => vec![action, course],
+        });
+        texts.chain(&mut self.remarks)
+    }
+}
+
+impl From<Vec<PlanLine>> for PlanText {
+    fn from(lines: Vec<PlanLine>) -> Self {
+        Self { lines, remarks: None }
+    }
+}
+
+impl From<PlanLine> for PlanText {
+    fn from(line: PlanLine) -> Self {
+        vec![line].into()
+    }
+}
+
+impl From<String> for PlanText {
+    fn from(line: String) -> Self {
+        PlanLine::Plain(line).into()
+    }
+}
+
+impl From<String> for PlanLine {
+    fn from(line: String) -> Self {
+        Self::Plain(line)
+    }
+}
+
+impl fmt::Display for PlanText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.remarks {
+            Some(remarks) => write!(f, "{}\n\n{remarks}", self.effect()),
+            None => f.write_str(&self.effect()),
+        }
+    }
+}
+
+impl fmt::Display for PlanLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Plain(text) => f.write_str(text),
+            Self::Addition { names, details } => {
+                let clones = if names.len() == 1 { "clone" } else { "clones" };
+                write!(f, "Add {clones} {} {details}", names.join(", "))
+            }
+            Self::Droplet { action, course } => write!(f, "{action}. It {course}"),
+            Self::Price(text) => write!(f, "Price: {text}"),
+            Self::Time(text) => write!(f, "Time: {text}"),
+        }
+    }
+}
