@@ -5,6 +5,7 @@ pub(crate) mod advice;
 pub mod glossary;
 pub(crate) mod hang;
 pub(crate) mod input;
+pub(crate) mod message;
 pub(crate) mod month;
 pub(crate) mod sandbox;
 pub(crate) mod sort;

@@ -18,6 +18,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
 use crate::model::cluster::{DropletId, Observation};
+use crate::util::message::Message;
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
 const STOPPED_REMOVAL: &str =
@@ -40,6 +41,7 @@ pub struct Operator<'a> {
     was_denied: bool,
     /// Whether the last operation has kept a clone that it would usually have removed.
     has_kept_clone: bool,
+    last_result: Option<Message>,
     prints_phases: bool,
     session: &'a Session,
     console: Console,
@@ -60,6 +62,7 @@ impl<'a> Operator<'a> {
             observation: None,
             was_denied: false,
             has_kept_clone: false,
+            last_result: None,
             prints_phases: true,
             session,
             console,
@@ -227,6 +230,7 @@ impl<'a> Operator<'a> {
         self.observation = driver.observation.take();
         self.was_denied = driver.denial.is_some();
         self.has_kept_clone = driver.has_kept_clone;
+        self.last_result = driver.last_result.take();
         drop(driver);
 
         session.flush_journal(console);
@@ -253,6 +257,15 @@ impl<'a> Operator<'a> {
     /// Returns the exit code of a command that fails because of its last operation.
     pub fn failure_code(&self) -> Exit {
         if self.was_denied { Exit::Unauthorized } else { Exit::Failed }
+    }
+
+    /// Returns the text of an outcome with its headline, which the released type has no field for.
+    /// Unless it is that of the last operation, all of it is the headline.
+    pub fn message(&self, outcome: &str) -> Message {
+        match &self.last_result {
+            Some(result) if result.to_string() == outcome => result.clone(),
+            _ => Message::new(outcome),
+        }
     }
 
     /// Returns the cluster as the last goal has left it.

@@ -13,7 +13,7 @@ use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{NotReplaced, Outcome, Plan, ReplacementPlan};
 use crate::control::worker::{Driver, Evaluation, Replacement};
-use crate::model::cluster::{Droplet, DropletId, Observation, Role, start_sentence};
+use crate::model::cluster::{Droplet, DropletId, Role, start_sentence};
 
 pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
@@ -36,8 +36,7 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
         async |driver: &mut Driver<'_>| driver.replace_clone(&mut replacement, &begin).await;
     let failure = operator.drive(None, "interrupted", replace).await.err();
 
-    let observation = operator.observation();
-    report(&replacement, failure, observation.as_deref(), session, console)
+    report(&replacement, failure, &operator, session, console)
 }
 
 fn plan(
@@ -66,15 +65,20 @@ fn preview(plan: &ReplacementPlan, session: &Session, console: Console) -> Previ
 fn report(
     replacement: &Replacement,
     failure: Option<Failure>,
-    observation: Option<&Observation>,
+    operator: &Operator<'_>,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
     let exit = failure.as_ref().map_or(Exit::Done, |failure| failure.exit);
 
-    let mut sentences = Vec::from_iter(failure.and_then(|failure| failure.message));
-    sentences.push(replacement.describe(observation));
-    let text = session.command_flags.complete(&sentences.join(". "));
+    let observation = operator.observation();
+    let state = replacement.describe(observation.as_deref());
+    let message = match failure.and_then(|failure| failure.message) {
+        Some(failure) => operator.message(&failure).and(state),
+        None => state,
+    };
+    let mut message = message.map(|text| session.command_flags.complete(text));
+    let text = message.to_string();
 
     if console.is_live() {
         let end = match exit {
@@ -82,7 +86,8 @@ fn report(
             Exit::Refused => StepEnd::Incomplete,
             _ => steps::end_of(None),
         };
-        console.conclude(end, &start_sentence(&text, observation))?;
+        message.headline = start_sentence(&message.headline, observation.as_deref());
+        console.conclude(end, &message, &[])?;
         return Ok(exit);
     }
 

@@ -424,15 +424,17 @@ pub(super) fn conclude(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
+    let message =
+        operator.message(outcome(&state)).map(|text| session.command_flags.complete(text));
     if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) =
         &mut state.outcome
     {
         *text = session.command_flags.complete(text);
     }
     if console.is_live() {
-        let text = text::shorten_names(outcome(&state), &state.names());
-        let text = start_sentence(&text, operator.observation().as_deref());
-        console.conclude(steps::end_of(state.outcome.as_ref()), &text)?;
+        let mut message = message.map(|text| text::shorten_names(text, &state.names()));
+        message.headline = start_sentence(&message.headline, operator.observation().as_deref());
+        console.conclude(steps::end_of(state.outcome.as_ref()), &message, &[])?;
     } else {
         console.show(|| json::operation(&state), || result(&state, console.style))?;
     }

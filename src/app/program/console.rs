@@ -20,6 +20,7 @@ use super::yaml::to_yaml;
 use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::config::Environment;
 use crate::io::multiplexer::OuterTerminal;
+use crate::util::message::Message;
 use crate::util::text::{clean, is_utf8, to_ascii, visible_width, wrap_prose};
 
 /// The standard streams and their settings.
@@ -311,8 +312,13 @@ impl Console {
         }
     }
 
-    /// Ends the record of the steps with the result. Its first sentence stands out.
-    pub(crate) fn conclude(self, end: StepEnd, text: &str) -> Result<(), Failure> {
+    /// Ends the record of the steps with the result, whose headline stands out, and further lines.
+    pub(crate) fn conclude(
+        self,
+        end: StepEnd,
+        result: &Message,
+        lines: &[String],
+    ) -> Result<(), Failure> {
         self.close_board(end);
         let ink = match end {
             StepEnd::Done => Ink::Good,
@@ -320,12 +326,10 @@ impl Console {
             StepEnd::Failed => Ink::Bad,
         };
 
-        let mut lines = text.lines().map(|line| safe(line, self.style) + ".");
-        let first_line = lines.next().unwrap_or_default();
-        let (headline, rest) =
-            first_line.split_at(first_line.find(". ").map_or(first_line.len(), |dot| dot + 1));
-        let headline = self.style.paint(Ink::Strong, &self.style.paint(ink, headline));
-        let further: String = lines.map(|line| line + "\n").collect();
+        let headline = safe(&result.headline, self.style) + ".";
+        let headline = self.style.paint(Ink::Strong, &self.style.paint(ink, &headline));
+        let rest = safe(&result.after_headline(), self.style);
+        let further: String = lines.iter().map(|line| safe(line, self.style) + ".\n").collect();
         self.print(&self.style.wrap(&format!("{headline}{rest}\n{further}")))
     }
 

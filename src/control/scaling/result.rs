@@ -4,6 +4,7 @@ use super::{OperationState, Outcome};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass, plural};
 use crate::model::policy::Refusal;
+use crate::util::message::Message;
 
 /// Tells the user how to finish an operation that was interrupted.
 pub(super) const HOW_TO_FINISH: &str =
@@ -24,8 +25,8 @@ pub(crate) enum OperationError {
     Failed {
         /// The kind of failure, for the backoff.
         class: FailureClass,
-        /// What failed and what remains, as a clause without a full stop at the end.
-        text: String,
+        /// What failed and what remains.
+        text: Message,
         /// The error of the request that has failed, if that was the cause.
         cause: Option<Box<CloudError>>,
     },
@@ -51,7 +52,7 @@ pub(crate) enum Outdated {
 }
 
 impl OperationError {
-    pub fn failed(class: FailureClass, text: impl Into<String>) -> Self {
+    pub fn failed(class: FailureClass, text: impl Into<Message>) -> Self {
         Self::Failed { class, text: text.into(), cause: None }
     }
 
@@ -65,7 +66,7 @@ impl OperationError {
 
     /// Adds what remains, as another sentence.
     pub fn and(self, rest: &str) -> Self {
-        let text = format!("{}. {rest}", self.text());
+        let text = self.message().and(rest);
         match self {
             Self::Refused(_) | Self::Outdated(_) => Self::failed(FailureClass::Changed, text),
             Self::Failed { class, cause, .. } => Self::Failed { class, text, cause },
@@ -99,9 +100,13 @@ impl OperationError {
     }
 
     pub fn text(&self) -> String {
+        self.message().to_string()
+    }
+
+    fn message(&self) -> Message {
         match self {
-            Self::Refused(refusal) => refusal.to_string(),
-            Self::Outdated(why) => why.to_string(),
+            Self::Refused(refusal) => refusal.to_string().into(),
+            Self::Outdated(why) => why.to_string().into(),
             Self::Failed { text, .. } => text.clone(),
         }
     }
@@ -117,7 +122,7 @@ impl From<CloudError> for OperationError {
     fn from(error: CloudError) -> Self {
         Self::Failed {
             class: error.failure_class(),
-            text: error.explain(),
+            text: Message::new(error.to_string()).and(error.advice()),
             cause: Some(Box::new(error)),
         }
     }
@@ -212,6 +217,8 @@ pub(super) type DropletResult = Result<Done, OperationError>;
 /// An operation that has ended, with the cause that its released state has no field for.
 pub(crate) struct OperationEnd {
     pub state: OperationState,
+    /// The text of its outcome.
+    pub message: Message,
     /// Set if it has failed because the token is invalid or may not make a request.
     pub denial: Option<CloudError>,
     pub errors: Vec<OperationError>,
@@ -242,39 +249,39 @@ pub(super) fn find_denial(results: &[DropletResult]) -> Option<CloudError> {
 /// The result for a droplet or for an operation on several droplets: it is done only if everything
 /// is.
 pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
-    let mut summary = Summary::default();
-    let mut is_refused = false;
-    let mut is_failed = false;
-    for result in results {
-        match result {
-            Ok(done) if done.has_remark() => summary.add_text(done.text()),
-            Ok(done) => summary.add_to_group(done),
-            Err(stop) if stop.is_refusal() => {
-                is_refused = true;
-                summary.add_text(stop.text());
-            }
-            Err(stop) => {
-                is_failed = true;
-                summary.add_text(stop.text());
-            }
-        }
-    }
+    let results: Vec<&DropletResult> = results.into_iter().collect();
+    let text = describe_results(results.iter().copied()).to_string();
 
-    let text = summary.into_text();
-    if is_failed {
-        Outcome::Failed(text)
-    } else if is_refused {
+    let errors: Vec<&OperationError> =
+        results.iter().filter_map(|result| result.as_ref().err()).collect();
+    if errors.is_empty() {
+        Outcome::Done(text)
+    } else if errors.iter().all(|error| error.is_refusal()) {
         Outcome::Refused(text)
     } else {
-        Outcome::Done(text)
+        Outcome::Failed(text)
     }
+}
+
+pub(super) fn describe_results<'a>(
+    results: impl IntoIterator<Item = &'a DropletResult>,
+) -> Message {
+    let mut summary = Summary::default();
+    for result in results {
+        match result {
+            Ok(done) if done.has_remark() => summary.add_text(done.text().into()),
+            Ok(done) => summary.add_to_group(done),
+            Err(stop) => summary.add_text(stop.message()),
+        }
+    }
+    summary.into_message()
 }
 
 #[derive(Default)]
 struct Summary<'a> {
     groups: Vec<Group<'a>>,
     /// Errors, and results with a remark.
-    texts: Vec<String>,
+    texts: Vec<Message>,
 }
 
 /// Droplets with the same result, which share a clause.
@@ -294,23 +301,32 @@ impl<'a> Summary<'a> {
         }
     }
 
-    fn add_text(&mut self, text: String) {
+    fn add_text(&mut self, text: Message) {
         // Several clones can fail for the same reason.
         if !self.texts.contains(&text) {
             self.texts.push(text);
         }
     }
 
-    fn into_text(self) -> String {
+    fn into_message(self) -> Message {
         let groups =
             self.groups.iter().map(|group| group.what.describe(&group.names, group.version));
-        groups.chain(self.texts).collect::<Vec<_>>().join("; ")
+        groups.map(Message::new).chain(self.texts).reduce(Message::and_clause).unwrap_or_default()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_remains_after_a_failure_is_not_in_the_headline() {
+        let failure = OperationError::failed(FailureClass::Api, "interrupted").and(HOW_TO_FINISH);
+        let results = [Ok(Done::sentence("web001 is serving".to_owned())), Err(failure)];
+        let message = describe_results(&results);
+        assert_eq!(message.headline, "web001 is serving; interrupted");
+        assert_eq!(message.after_headline(), format!(" {HOW_TO_FINISH}."));
+    }
 
     #[test]
     fn a_summary_says_what_was_done_and_what_was_not() {

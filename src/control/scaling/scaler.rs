@@ -9,8 +9,8 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::droplet::leave::KEPT;
 use super::result::{
-    DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, find_denial,
-    summarize,
+    DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, describe_results,
+    find_denial, summarize,
 };
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState, WaitingResize, backoff};
@@ -177,6 +177,7 @@ impl ClusterScaler {
             has_judged: run.has_judged.load(Ordering::Relaxed),
             has_kept_clone: results.iter().flatten().any(|done| done.is(KEPT)),
             state: run.end(summarize(&results)),
+            message: describe_results(&results),
             denial: find_denial(&results),
             errors: results.into_iter().filter_map(Result::err).collect(),
         }

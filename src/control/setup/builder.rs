@@ -36,7 +36,7 @@ pub enum SetupError {
          init` again"
     )]
     BalancerFailed(String),
-    #[error("stopped. Run `dropscale init` again to continue")]
+    #[error("stopped. {}", Self::HOW_TO_CONTINUE)]
     Stopped,
     /// A droplet could not be powered on again.
     #[error(
@@ -44,6 +44,10 @@ pub enum SetupError {
          {id}`"
     )]
     StillOff { name: String, id: DropletId, error: CloudError },
+}
+
+impl SetupError {
+    pub(crate) const HOW_TO_CONTINUE: &str = "Run `dropscale init` again to continue";
 }
 
 /// The resources of a complete cluster.

@@ -14,6 +14,7 @@ use crate::model::cluster::{
     ReleaseState, Role, Verdict, Version, format_time_left, plural, short_list,
 };
 use crate::model::policy::{NotReleased, Policy};
+use crate::util::message::Message;
 
 /// Where the last release stands.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -200,7 +201,7 @@ impl NextStep {
             Self::Do(action) => describe_action(action, observation),
             Self::Wait(waiting) => describe_wait(waiting, observation),
             Self::Blocked(blockage) => format!("The release is blocked: {blockage}"),
-            Self::Ended => describe_end(observation, spec),
+            Self::Ended => describe_end(observation, spec).to_string(),
         }
     }
 }
@@ -318,23 +319,25 @@ pub(crate) fn describe_verdict(
 }
 
 /// Says how the last release has ended.
-pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> String {
+pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Message {
     let (Some(release), Some(record)) = (&observation.release, observation.release_record()) else {
-        return "no version has been released".to_owned();
+        return "no version has been released".into();
     };
 
     let mut text = describe_result(&release.in_use, &record, observation, spec);
     let caveats = observation.caveats(&record);
     match &record.verdict {
         Some(unchecked @ Verdict::NotChecked(_)) => {
-            text = format!("{text}, but is {}", unchecked.describe(caveats));
+            let why = unchecked.reason_with(caveats);
+            text = Message::new(format!("{text}, but is {}: {why}", unchecked.word()))
+                .with_remarks(&caveats.remarks());
         }
         Some(Verdict::Works { .. } | Verdict::Fails(ReleaseFailure::Strict)) => {
-            text += &caveats.remarks();
+            text = text.with_remarks(&caveats.remarks());
         }
         Some(Verdict::Fails(_)) | None => {}
     }
-    text + &remark_on_base(observation, spec)
+    text.with_remarks(&remark_on_base(observation, spec))
 }
 
 /// Like [`describe_end`], for a list of events in which the verdict stands already.
@@ -348,7 +351,7 @@ pub(crate) fn describe_end_briefly(observation: &Observation, spec: &ClusterSpec
         let base = remark_on_base(observation, spec);
         return format!("{in_use} is in use again, instead of {failed}{base}");
     }
-    describe_end(observation, spec)
+    describe_end(observation, spec).to_string()
 }
 
 /// Like [`describe_end`], without the reason. `None` unless this version was rejected.
@@ -356,7 +359,7 @@ pub(crate) fn describe_rejection(
     version: &Version,
     observation: &Observation,
     spec: &ClusterSpec,
-) -> Option<String> {
+) -> Option<Message> {
     let record = observation.release_record()?;
     if !record.has_failed() || record.version != *version || observation.renewal().is_some() {
         return None;
@@ -368,7 +371,8 @@ pub(crate) fn describe_rejection(
     } else {
         remark_on_share(&record, observation)
     };
-    Some(format!("{name} was rejected{remarks}{}", remark_on_base(observation, spec)))
+    let rejection = Message::new(format!("{name} was rejected")).with_remarks(&remarks);
+    Some(rejection.with_remarks(&remark_on_base(observation, spec)))
 }
 
 /// Says in further sentences which other version the base droplet serves. Otherwise it is empty.
@@ -392,19 +396,17 @@ fn describe_result(
     record: &ReleaseRecord,
     observation: &Observation,
     spec: &ClusterSpec,
-) -> String {
+) -> Message {
     let name = observation.version_name(in_use);
     let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
     let all = clones().count();
     let current = clones().filter(|clone| !observation.is_outdated(clone, spec)).count();
     let is_renewal = observation.renewal().is_some();
 
-    match (&record.verdict, record.kind) {
+    let headline = match (&record.verdict, record.kind) {
         (Some(Verdict::Fails(why)), _) if is_renewal => {
-            format!(
-                "the renewal has stopped: {why}. Check what has changed for new clones, since \
-                 scaling creates them alike"
-            )
+            return Message::new(format!("the renewal has stopped: {why}"))
+                .and("Check what has changed for new clones, since scaling creates them alike");
         }
         (_, ReleaseKind::Cancel) if is_renewal => {
             format!("the renewal was stopped, and {name} stays in use")
@@ -414,36 +416,43 @@ fn describe_result(
         }
         (Some(Verdict::Fails(why)), _) => {
             let failed = observation.version_name(&record.version);
-            format!(
-                "{failed} was rejected, so {name} is in use again: {why}{}",
-                remark_on_share(record, observation)
-            )
+            return Message::new(format!(
+                "{failed} was rejected, so {name} is in use again: {why}"
+            ))
+            .with_remarks(&remark_on_share(record, observation));
         }
         (_, ReleaseKind::Cancel | ReleaseKind::Undo) => format!("{name} is in use again"),
         _ if all == 0 => format!("{name} is in use"),
         _ if current == all => format!("{name} runs on all clones"),
         _ => format!("{name} runs on {current} of {}", plural(all, "clone")),
-    }
+    };
+    headline.into()
 }
 
 impl Deployment {
     /// Says why users do not get the version.
-    pub(crate) fn describe_failure(&self, observation: &Observation, spec: &ClusterSpec) -> String {
+    pub(crate) fn describe_failure(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Message {
         let name = &self.snapshot;
         let Some(record) = observation.release_record() else {
             return format!(
                 "{name} is not in use: the base droplet has lost the tags of the release"
-            );
+            )
+            .into();
         };
 
         if record.version != *self.version() {
             let who = if record.host.is_empty() { "another machine" } else { &record.host };
             let other = observation.version_name(&record.version);
-            return format!("{name} is not in use: {who} has asked for {other} meanwhile");
+            return format!("{name} is not in use: {who} has asked for {other} meanwhile").into();
         }
         if record.has_failed() || observation.renewal().is_some() {
             return describe_end(observation, spec);
         }
-        format!("{name} is in use, but does not serve everywhere. `dropscale doctor` says why")
+        Message::new(format!("{name} is in use, but does not serve everywhere"))
+            .and("`dropscale doctor` says why")
     }
 }

@@ -244,7 +244,11 @@ impl DeployCommand<'_> {
             if end.result.is_ok()
                 && let Some(after) = &end.observation
             {
-                print_note(&capitalize(&describe_end(after, session.spec())), session, console);
+                print_note(
+                    &capitalize(&describe_end(after, session.spec()).to_string()),
+                    session,
+                    console,
+                );
                 return Ok(AfterRelease::Renew);
             }
             console.warn("no clone was renewed. Run the command again");

@@ -16,6 +16,7 @@ use crate::model::release::{
     Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
     lasting_rollback_command,
 };
+use crate::util::message::Message;
 
 impl DeployCommand<'_> {
     /// Shows how the release has ended, or where it was left.
@@ -31,7 +32,9 @@ impl DeployCommand<'_> {
                 return self.report(Exit::Done, &describe_end(observation, spec), observation);
             }
             (Err(ReleaseError::NotInUse), Some(observation)) => {
-                let text = self.describe_failure(deployment, observation) + &aftermath.remark();
+                let text = self
+                    .describe_failure(deployment, observation)
+                    .with_remarks(&aftermath.remark());
                 return self.report(Exit::Failed, &text, observation);
             }
             (Err(ReleaseError::Refused(refusal)), Some(observation)) if deployment.is_fresh => {
@@ -40,24 +43,27 @@ impl DeployCommand<'_> {
                 return Err(Failure { message: Some(text), ..refusal.into() });
             }
             (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
-            (Err(ReleaseError::Blocked(why)), _) => (Exit::Failed, format!("giving up: {why}")),
-            (Err(ReleaseError::Unauthorized(error)), _) => (Exit::Unauthorized, error.explain()),
-            _ => (Exit::Failed, "stopped".to_owned()),
+            (Err(ReleaseError::Blocked(why)), _) => {
+                (Exit::Failed, Message::new(why).after("giving up: "))
+            }
+            (Err(ReleaseError::Unauthorized(error)), _) => {
+                (Exit::Unauthorized, Message::new(error.to_string()).and(error.advice()))
+            }
+            _ => (Exit::Failed, Message::new("stopped")),
         };
 
-        let remainder = self.describe_remainder(deployment, observation.as_ref());
-        let text = format!("{why}. {remainder}");
+        let message = why.and(self.describe_remainder(deployment, observation.as_ref()));
         if self.console.is_live() {
-            let text =
-                start_sentence(&self.session.command_flags.complete(&text), observation.as_ref());
-            self.console.conclude(steps::end_of(None), &text)?;
+            let mut message = message.map(|text| self.session.command_flags.complete(text));
+            message.headline = start_sentence(&message.headline, observation.as_ref());
+            self.console.conclude(steps::end_of(None), &message, &[])?;
             return Err(Failure { exit, message: None });
         }
-        Err(Failure::new(exit, safe(&text, self.console.style)))
+        Err(Failure::new(exit, safe(&message.to_string(), self.console.style)))
     }
 
     /// On a terminal, the step that has failed shows the reason already.
-    fn describe_failure(&self, deployment: &Deployment, observation: &Observation) -> String {
+    fn describe_failure(&self, deployment: &Deployment, observation: &Observation) -> Message {
         let spec = self.session.spec();
         if self.console.is_live()
             && let Some(text) = describe_rejection(deployment.version(), observation, spec)
@@ -139,13 +145,13 @@ impl DeployCommand<'_> {
         } else {
             why.to_string()
         };
-        self.report_unchanged(&text, deployment, observation)
+        self.report_unchanged(&text.into(), deployment, observation)
     }
 
     /// Says that there is nothing to do. A dry run has a plan all the same.
     pub(super) fn report_unchanged(
         &self,
-        text: &str,
+        text: &Message,
         deployment: &Deployment,
         observation: &Observation,
     ) -> Result<Exit, Failure> {
@@ -155,7 +161,7 @@ impl DeployCommand<'_> {
 
         let empty_plan = Plan {
             change: Change::Deploy(deployment.clone()),
-            text: text.to_owned().into(),
+            text: text.to_string().into(),
             droplets: PlannedDroplets::Existing { clones: Vec::new() },
             count_after: observation.count(),
             warnings: Vec::new(),
@@ -166,7 +172,12 @@ impl DeployCommand<'_> {
         self.report_with(preview.document, Exit::Done, text, observation)
     }
 
-    fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {
+    fn report(
+        &self,
+        exit: Exit,
+        text: &Message,
+        observation: &Observation,
+    ) -> Result<Exit, Failure> {
         self.report_with(json!({}), exit, text, observation)
     }
 
@@ -174,13 +185,14 @@ impl DeployCommand<'_> {
         &self,
         mut document: Value,
         exit: Exit,
-        text: &str,
+        message: &Message,
         observation: &Observation,
     ) -> Result<Exit, Failure> {
         let spec = self.session.spec();
         let progress =
             ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
-        let text = &self.session.command_flags.complete(text);
+        let mut message = message.map(|text| self.session.command_flags.complete(text));
+        let text = message.to_string();
         let remedy = self.describe_missing_base(exit, observation);
         document["success"] = json!(exit == Exit::Done);
         document["msg"] = match &remedy {
@@ -191,18 +203,19 @@ impl DeployCommand<'_> {
         document["progress"] = json!(progress);
 
         if self.console.is_live() {
-            let mut lines = vec![start_sentence(text, Some(observation)), progress.serving()];
+            message.headline = start_sentence(&message.headline, Some(observation));
+            let mut lines = vec![progress.serving()];
             lines.extend(describe_retired_base(observation));
             if self.signals.is_some() {
                 lines.extend(self.next_step(exit, observation));
             }
             lines.extend(remedy);
             let end = if exit == Exit::Done { StepEnd::Done } else { StepEnd::Failed };
-            self.console.conclude(end, &lines.join("\n"))?;
+            self.console.conclude(end, &message, &lines)?;
             return Ok(exit);
         }
 
-        let lines = [text.clone(), progress.serving()].into_iter().chain(remedy);
+        let lines = [text, progress.serving()].into_iter().chain(remedy);
         let output: String = lines.map(|line| safe(&line, self.console.style) + "\n").collect();
         self.console.show(|| document, || self.console.style.wrap(&output))?;
         Ok(exit)

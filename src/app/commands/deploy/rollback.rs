@@ -8,6 +8,7 @@ use crate::control::worker::{ReleaseEnd, ReleaseError};
 use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::policy::{NotReleased, Policy, Refusal};
 use crate::model::release::{Deployment, NamedRollback, NoRollback, command_to_retire_base};
+use crate::util::message::Message;
 
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct RollbackArgs {
@@ -120,7 +121,7 @@ impl DeployCommand<'_> {
 
         let spec = self.session.spec();
         let remark = remark_on_base(rollback, observation, spec).unwrap_or_default();
-        let text = format!("{why}. Nothing was changed{remark}");
+        let text = Message::new(why.to_string()).and("Nothing was changed").with_remarks(&remark);
         let in_use = observation.version_in_use(spec).map_err(Refusal::from)?;
         self.report_unchanged(&text, &rollback.keeping(&in_use, observation), observation)
     }

@@ -54,7 +54,7 @@ use crate::io::cloud::{ApiRequest, CloudError, ConsistentCloud, DynCloud, Window
 use crate::io::ssh::Ssh;
 use crate::model::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Timing};
 use crate::model::policy::Refusal;
-use crate::util::text::capitalize;
+use crate::util::message::Message;
 
 /// A metrics agent that works has sent something within this time.
 const METRICS_WINDOW: Duration = Duration::from_secs(900);
@@ -393,10 +393,9 @@ impl<'a> Init<'a> {
         let built = tokio::select! {
             built = self.create_resources(plan) => built?,
             Some(()) = OptionFuture::from(signals.as_mut().map(Signals::receive)) => {
-                let stopped = SetupError::Stopped;
-                let text = self.with_unsaved_flags(&capitalize(&stopped.to_string()));
-                console.conclude(StepEnd::Incomplete, &text)?;
-                return Err(Failure { message: None, ..stopped.into() });
+                let advice = self.with_unsaved_flags(SetupError::HOW_TO_CONTINUE);
+                console.conclude(StepEnd::Incomplete, &Message::new("Stopped").and(advice), &[])?;
+                return Err(Failure { message: None, ..SetupError::Stopped.into() });
             }
         };
 

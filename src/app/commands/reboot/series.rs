@@ -18,6 +18,7 @@ use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan};
 use crate::control::worker::{ClusterController, Driver, Evaluation, RebootSeries};
 use crate::model::cluster::{Member, Observation, Role, plural, short_list, start_sentence};
+use crate::util::message::Message;
 
 pub async fn run(
     args: &RebootArgs,
@@ -56,7 +57,7 @@ pub async fn run(
         }
     }
     if let Some(overload) = overload {
-        let failure = Failure::new(Exit::Failed, overload.to_string());
+        let failure = SeriesFailure { exit: Exit::Failed, message: overload.to_string().into() };
         return report(&series, Some(failure), args, &evaluation.observation, session, console);
     }
     args.confirm_interruption(&plan.change, session, console)?;
@@ -72,7 +73,9 @@ pub async fn run(
     };
     let failure = match operator.drive(None, "interrupted", work).await {
         Ok(()) => failed_operation(&series, &operator),
-        Err(failure) => Some(failure),
+        Err(Failure { exit, message }) => {
+            Some(SeriesFailure { exit, message: operator.message(&message.unwrap_or_default()) })
+        }
     };
 
     let observation = operator.observation();
@@ -133,15 +136,21 @@ fn plan(
     Ok(plan)
 }
 
-fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<Failure> {
+/// Why a series has ended early.
+struct SeriesFailure {
+    exit: Exit,
+    message: Message,
+}
+
+fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<SeriesFailure> {
     let state = series.failed.as_ref()?;
-    let outcome = scale::outcome(state);
-    let text = if state.kind.id().is_recovery() {
-        format!("cannot finish an earlier operation, so nothing else was started: {outcome}")
+    let start = if state.kind.id().is_recovery() {
+        "cannot finish an earlier operation, so nothing else was started: ".to_owned()
     } else {
-        format!("stopped at {}: {outcome}", series.waiting.front()?.name)
+        format!("stopped at {}: ", series.waiting.front()?.name)
     };
-    Some(Failure::new(operator.exit_code(state), text))
+    let message = operator.message(scale::outcome(state)).after(&start);
+    Some(SeriesFailure { exit: operator.exit_code(state), message })
 }
 
 /// The step names all droplets of the plan, but some may have been skipped since.
@@ -164,7 +173,7 @@ fn describe_skipped(series: &RebootSeries) -> Option<String> {
 
 fn report(
     series: &RebootSeries,
-    failure: Option<Failure>,
+    failure: Option<SeriesFailure>,
     args: &RebootArgs,
     observation: &Observation,
     session: &Session,
@@ -172,30 +181,32 @@ fn report(
 ) -> Result<Exit, Failure> {
     let exit = failure.as_ref().map_or(Exit::Done, |failure| failure.exit);
 
-    let mut lines = Vec::new();
-    if let Some(message) = failure.and_then(|failure| failure.message) {
-        lines.push(message);
-    }
+    let mut messages = Vec::from_iter(failure.map(|failure| failure.message));
     if !series.rebooted.is_empty() {
-        lines.push(format!("Rebooted: {}", series.rebooted.join(", ")));
+        messages.push(format!("Rebooted: {}", series.rebooted.join(", ")).into());
     } else if series.operations.is_empty() {
-        lines.push("Rebooted: none".to_owned());
+        messages.push("Rebooted: none".into());
     }
-    lines.extend(describe_skipped(series));
+    messages.extend(describe_skipped(series).map(Message::new));
     if !series.waiting.is_empty() {
         let continuation = args
             .command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
-        lines.push(format!("Not done. To go on, run `{continuation}`"));
+        messages.push(Message::new("Not done").and(format!("To go on, run `{continuation}`")));
     }
 
-    let lines: Vec<String> =
-        lines.iter().map(|line| session.command_flags.complete(line)).collect();
-    if console.is_live() {
+    for message in &mut messages {
+        *message = message.map(|text| session.command_flags.complete(text));
+    }
+    let lines: Vec<String> = messages.iter().map(Message::to_string).collect();
+    if console.is_live()
+        && let Some(result) = messages.first_mut()
+    {
         let end = if exit == Exit::Done { StepEnd::Done } else { steps::end_of(None) };
         if exit == Exit::Done && !series.skipped.is_empty() {
             console.board(|board| show_rebooted(board, &series.rebooted));
         }
-        console.conclude(end, &start_sentence(&lines.join("\n"), Some(observation)))?;
+        result.headline = start_sentence(&result.headline, Some(observation));
+        console.conclude(end, result, &lines[1..])?;
         return Ok(exit);
     }
 

@@ -10,6 +10,7 @@ use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed,
     format_duration,
 };
+use crate::util::message::Message;
 
 /// Sends the create request once for each size until one is available. Without a response, looks
 /// the droplet up by its pending tag instead of retrying.
@@ -57,9 +58,8 @@ async fn find_created(
     work.set_leftover(Some(Leftover::Visible));
 
     let Some(droplet) = found else {
-        let text = format!(
-            "{error}. No droplet was found. If it appears later, dropscale will finish or remove it"
-        );
+        let text = Message::new(error.to_string())
+            .and("No droplet was found. If it appears later, dropscale will finish or remove it");
         let cause = Some(Box::new(error.clone()));
         return Err(OperationError::Failed { class: FailureClass::Api, text, cause });
     };

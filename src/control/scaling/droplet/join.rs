@@ -267,8 +267,8 @@ pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Dropl
             Done::new(&clone.name, KEPT).and(Some(refused.text()))
         }
         Err(OperationError::Failed { class, text, cause }) => {
-            let text =
-                format!("{} (droplet {}) could not be removed: {text}", clone.name, clone.id);
+            let start = format!("{} (droplet {}) could not be removed: ", clone.name, clone.id);
+            let text = text.after(&start);
             return Err(OperationError::Failed { class, text, cause }.and(HOW_TO_FINISH));
         }
     };

@@ -238,7 +238,7 @@ async fn reboot_in_service(
 }
 
 fn failure_after_reboot(problem: &str) -> OperationError {
-    OperationError::failed(FailureClass::Changed, format!("the reboot has ended. {problem}"))
+    OperationError::failed(FailureClass::Changed, "the reboot has ended").and(problem)
 }
 
 async fn take_out_and_reboot(

@@ -87,7 +87,7 @@ impl ClusterTask<'_> {
             let end = driver.replace_clone(&mut replacement, &|_| {}).await;
 
             let observation = driver.observation.as_deref();
-            let result = replacement.describe(observation);
+            let result = replacement.describe(observation).to_string();
             match end {
                 Ok(()) => tell(Level::Info, result),
                 Err(error) => {

@@ -34,6 +34,7 @@ use crate::model::cluster::{Nonce, Observation, StuckDrain};
 use crate::model::findings::FindingKind;
 use crate::model::policy::Refusal;
 use crate::model::release::{StepAction, Waiting, describe_verdict};
+use crate::util::message;
 
 /// How long errors or obstacles may keep a goal from making progress.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -85,6 +86,8 @@ pub(crate) struct Driver<'a> {
     pub denial: Option<CloudError>,
     /// See [`OperationEnd::has_kept_clone`].
     pub has_kept_clone: bool,
+    /// See [`OperationEnd::message`].
+    pub last_result: Option<message::Message>,
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,
@@ -140,6 +143,7 @@ impl<'a> Driver<'a> {
             observation: None,
             denial: None,
             has_kept_clone: false,
+            last_result: None,
             is_current: false,
             attempts: Attempts::default(),
             own_lock: None,
@@ -320,9 +324,10 @@ impl<'a> Driver<'a> {
 
     /// Keeps what later steps have to know about an operation that has ended.
     fn remember(&mut self, end: OperationEnd, observation: &Observation) {
-        let OperationEnd { state, denial, has_judged, has_kept_clone, .. } = end;
+        let OperationEnd { state, message, denial, has_judged, has_kept_clone, .. } = end;
         self.has_kept_clone = has_kept_clone;
         self.denial = denial;
+        self.last_result = Some(message);
         if has_judged && let Some(record) = observation.release_record() {
             // The outcome of the operation reports the verdict, so the next read must not.
             let has_failed = !state.outcome.as_ref().is_some_and(Outcome::is_done);

@@ -11,6 +11,7 @@ use crate::control::scaling::{
 };
 use crate::model::cluster::{Droplet, DropletId, Member, Observation, Role};
 use crate::util::advice;
+use crate::util::message::Message;
 
 /// Receives the plan of each step when the step starts.
 pub(crate) type StepSink<'a> = &'a (dyn Fn(&Plan) + Sync);
@@ -47,19 +48,20 @@ impl Replacement {
     }
 
     /// Says what has become of both clones, and how to do the rest.
-    pub(crate) fn describe(&self, observation: Option<&Observation>) -> String {
+    pub(crate) fn describe(&self, observation: Option<&Observation>) -> Message {
         let old = &self.droplet.name;
         if self.was_left_to_rival {
             return format!(
                 "{old} was removed by another replacement, so this one changed nothing"
-            );
+            )
+            .into();
         }
         let (state, remedy) = match (&self.added, self.is_removed) {
             (Some(new), true) if new.name == *old => {
-                return format!("{old} was replaced by a new clone with the same name");
+                return format!("{old} was replaced by a new clone with the same name").into();
             }
-            (Some(new), true) => return format!("{old} was replaced by {}", new.name),
-            (None, false) => return format!("{old} was not removed"),
+            (Some(new), true) => return format!("{old} was replaced by {}", new.name).into(),
+            (None, false) => return format!("{old} was not removed").into(),
             (Some(new), false) => {
                 let command = match observation {
                     Some(observation) => observation.command_for("down", &self.droplet),
@@ -73,7 +75,7 @@ impl Replacement {
                 (state, "To add one, run `dropscale up`".to_owned())
             }
         };
-        if self.is_step_unfinished { state } else { format!("{state}. {remedy}") }
+        if self.is_step_unfinished { state.into() } else { Message::new(state).and(remedy) }
     }
 }
 
