@@ -667,6 +667,15 @@ proptest! {
 }
 
 #[test]
+fn an_empty_row_does_not_make_other_numbers_the_names_of_series() {
+    for divider in ["  ", ",,", "---,---,---"] {
+        let rows = ["1772445600,2,7", "1772445660,2,8", "1772445720,2,9"];
+        let text = format!("time,rps,errors\n{}", rows.join(&format!("\n{divider}\n")));
+        assert_eq!(rates(&read(&text).unwrap()), [2.0; 3], "{divider}");
+    }
+}
+
+#[test]
 fn missing_values_are_gaps() {
     for missing in ["", "null", "NaN", "n/a", "-"] {
         let trace = read(&format!("time,rps\n0,1.5\n60,{missing}\n120,2\n180,3\n240,4\n")).unwrap();

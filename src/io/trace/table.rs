@@ -369,8 +369,15 @@ impl<'a> TraceTable<'a> {
         if self.is_column_of(column, is_text) {
             return true;
         }
-        self.variety(column) <= MAX_CODES
-            && time.iter().all(|time| self.variety(*time) < self.rows.len())
+        self.variety(column) <= MAX_CODES && time.iter().all(|time| self.has_repeated_time(*time))
+    }
+
+    /// Rows without a time, such as empty ones and dividers, are no repetition.
+    fn has_repeated_time(&self, column: usize) -> bool {
+        let cells = self.column(column).map(|(_, cell)| cell);
+        let times: Vec<&str> =
+            cells.filter(|cell| cell.contains(|c: char| c.is_ascii_digit())).collect();
+        BTreeSet::from_iter(&times).len() < times.len()
     }
 
     /// Returns what the titles say about the numbers, or else the names of the series or the units
