@@ -52,7 +52,7 @@ pub struct RunArgs {
     /// A program and its arguments, or one quoted line for the shell
     #[arg(last = true, required = true)]
     pub command: Vec<String>,
-    /// Outside the cluster, run without asking
+    /// Do not ask before running outside the cluster, and do not offer clones for --rolling
     #[arg(short, long)]
     pub yes: bool,
 }
