@@ -2,9 +2,6 @@
 
 use crate::Result;
 
-/// Stands in place of a case, for a difference that many have.
-const ANY_CASE: &str = "any case";
-
 #[derive(Default)]
 pub struct Accepted {
     entries: Vec<Entry>,
@@ -48,24 +45,25 @@ impl Accepted {
 
     /// Forgets the entries of the cases that do not run.
     pub fn retain_cases(&mut self, runs: impl Fn(&str) -> bool) {
-        self.entries.retain(|entry| entry.case == ANY_CASE || runs(&entry.case));
+        self.entries.retain(|entry| runs(&entry.case));
     }
 
     /// Returns true if a difference is accepted, and notes that it has occurred.
     pub fn accept(&mut self, case: &str, difference: &str) -> bool {
-        let found = self.entries.iter_mut().find(|entry| {
-            entry.difference == difference && (entry.case == case || entry.case == ANY_CASE)
-        });
+        let found = self
+            .entries
+            .iter_mut()
+            .find(|entry| entry.case == case && entry.difference == difference);
         let Some(entry) = found else { return false };
         entry.is_used = true;
         true
     }
 
     /// Returns the differences that should have occurred, but have not.
-    pub fn unused(&self, have_all_cases_run: bool) -> Vec<String> {
+    pub fn unused(&self) -> Vec<String> {
         self.entries
             .iter()
-            .filter(|entry| !entry.is_used && (have_all_cases_run || entry.case != ANY_CASE))
+            .filter(|entry| !entry.is_used)
             .map(|entry| format!("{}\n  {}", entry.case, entry.difference))
             .collect()
     }
@@ -81,17 +79,24 @@ mod tests {
 
     #[test]
     fn only_the_listed_difference_of_the_listed_case_is_accepted() {
-        let text = "# Why.\n$ up\n$ down\n  + exit 0\nany case\n  + key /new\n";
+        let text = "# Why.\n$ up\n$ down\n  + exit 0\n$ status\n  + key /new\n";
         let mut accepted = Accepted::parse(text).unwrap();
 
         assert!(accepted.accept("$ up", "+ exit 0"));
         assert!(!accepted.accept("$ up", "+ exit 1"));
         assert!(!accepted.accept("$ auto", "+ exit 0"));
-        assert_eq!(accepted.unused(false), ["$ down\n  + exit 0"]);
-        assert_eq!(accepted.unused(true).len(), 2);
+        assert!(!accepted.accept("$ up", "+ key /new"));
+        assert!(accepted.accept("$ status", "+ key /new"));
+        assert_eq!(accepted.unused(), ["$ down\n  + exit 0"]);
+    }
 
-        assert!(accepted.accept("$ auto", "+ key /new"));
-        assert_eq!(accepted.unused(true).len(), 1);
+    #[test]
+    fn every_accepted_difference_names_a_case() {
+        let cases = crate::case::load_all().unwrap();
+        let accepted = Accepted::parse(include_str!("../../tests/compare/accepted.txt")).unwrap();
+        for entry in accepted.entries {
+            assert!(cases.iter().any(|case| case.line == entry.case), "{}", entry.case);
+        }
     }
 
     #[test]
@@ -99,6 +104,5 @@ mod tests {
         for text in ["$ up\n  + exit 0", "# Why.\n  + exit 0", "# Why.\n$ up"] {
             assert!(Accepted::parse(text).is_err(), "{text}");
         }
-        Accepted::parse(include_str!("../../tests/compare/accepted.txt")).unwrap();
     }
 }

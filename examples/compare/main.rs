@@ -46,6 +46,12 @@ struct Arguments {
     show: bool,
 }
 
+/// Cases with the same differences, as `accepted.txt` lists them.
+struct Group<'a> {
+    cases: Vec<&'a str>,
+    differences: Vec<String>,
+}
+
 #[tokio::main]
 async fn main() -> ExitCode {
     match compare(&Arguments::parse()).await {
@@ -79,7 +85,7 @@ async fn compare(arguments: &Arguments) -> Result<bool> {
         .map(|case| async move { (case, run_both(case, arguments).await) })
         .buffered(cores * CASES_PER_CORE);
     let mut differing = 0;
-    let mut failed = 0;
+    let mut groups: Vec<Group> = Vec::new();
     while let Some((case, outcomes)) = runs.next().await {
         let (old, new) = outcomes.map_err(|error| format!("{}: {error}", case.place))?;
         if arguments.show {
@@ -89,13 +95,20 @@ async fn compare(arguments: &Arguments) -> Result<bool> {
         let mut differences = old.differences(&new);
         differing += usize::from(!differences.is_empty());
         differences.retain(|difference| !accepted.accept(&case.line, difference));
-        if !differences.is_empty() {
-            failed += 1;
-            println!("{}\n  {}\n", case.line, differences.join("\n  "));
+        if differences.is_empty() {
+            continue;
+        }
+        match groups.iter_mut().find(|group| group.differences == differences) {
+            Some(group) => group.cases.push(&case.line),
+            None => groups.push(Group { cases: vec![&case.line], differences }),
         }
     }
 
-    let unused = accepted.unused(arguments.filters.is_empty());
+    for group in &groups {
+        println!("{}\n  {}\n", group.cases.join("\n"), group.differences.join("\n  "));
+    }
+    let failed: usize = groups.iter().map(|group| group.cases.len()).sum();
+    let unused = accepted.unused();
     for entry in &unused {
         println!("This is accepted, but no longer differs:\n{entry}\n");
     }
