@@ -2,18 +2,20 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use dropscale::cloud::Clock;
-use dropscale::simulator::{SharedWorld, World, http};
-use jiff::Timestamp;
+use dropscale::simulator::{Call, SharedWorld, World, http};
+use jiff::{SignedDuration, Timestamp};
 use regex::{Captures, Regex};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::situation::{Change, Situation};
-use crate::{Result, proxy};
+use crate::{POLL_INTERVAL, Result, proxy};
 
 /// How long before the first command the droplets are changed, so that the metrics show it.
 const CHANGES_AGE: Duration = Duration::from_secs(30);
@@ -21,24 +23,33 @@ const CHANGES_AGE: Duration = Duration::from_secs(30);
 /// Times in tags are rounded to this, because no two runs take equally long.
 const TAG_PRECISION_MINUTES: i64 = 10;
 
+/// A program that has read the cluster this often without a write is not about to change it. An
+/// operation needs fewer reads before it takes its lock.
+const SETTLED_AFTER_READS: usize = 5;
+
 pub struct Account {
     pub url: String,
     world: SharedWorld,
-    start: Timestamp,
+    clock: Arc<CaseClock>,
+    /// The IDs of the droplets that the steps have created.
+    created: watch::Receiver<BTreeSet<u64>>,
     /// They end when this is dropped.
     _servers: JoinSet<std::io::Result<()>>,
 }
 
 impl Account {
     pub async fn serve(situation: &Situation, start: Timestamp) -> Result<Self> {
-        let clock = Arc::new(CaseClock { start, started: OnceLock::new() });
+        let clock = Arc::new(CaseClock { start, ..CaseClock::default() });
         let world = SharedWorld::new(&situation.scenario()?, 1, clock.clone())?;
+        world.with(World::keep_log);
+        world.with(|world| world.set_base_image(situation.image));
         for (name, change) in &situation.changes {
             world.with(|world| apply(world, name, change, start))?;
         }
         for (name, domain) in &situation.certificates {
             world.with(|world| world.add_certificate(name, &[domain], world.now_ms()));
         }
+        let created = world.with(watch_creations);
         clock.started.get_or_init(Instant::now);
 
         let mut servers = JoinSet::new();
@@ -50,7 +61,25 @@ impl Account {
             let api = std::mem::replace(&mut address, listener.local_addr()?);
             servers.spawn(proxy::serve(listener, api, serde_json::to_value(&situation.balancer)?));
         }
-        Ok(Self { url: format!("http://{address}"), world, start, _servers: servers })
+        let url = format!("http://{address}");
+        Ok(Self { url, world, clock, created, _servers: servers })
+    }
+
+    pub fn skip(&self, duration: SignedDuration) {
+        self.clock.skipped_s.fetch_add(duration.as_secs(), Ordering::SeqCst);
+    }
+
+    pub fn droplet_names(&self) -> Vec<String> {
+        self.world.with(|world| world.droplets().map(|droplet| droplet.name.clone()).collect())
+    }
+
+    /// Waits until a running program has finished what it was going to do. This counts the
+    /// program's refreshes instead of seconds, so it waits longer on a slow machine.
+    pub async fn wait_until_settled(&self) {
+        let earlier_calls = self.world.with(|world| world.log().len());
+        while !self.world.with(|world| is_settled(world, &world.log()[earlier_calls..])) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns one line for each droplet, tag on a droplet, snapshot and load balancer.
@@ -75,6 +104,13 @@ impl Account {
                     facts.insert(format!("droplet {name} has the tag {tag}"));
                 }
             }
+
+            // Two versions that undo each other's work leave no other trace.
+            let short_lived = self.created.borrow().difference(&droplet_ids(world)).count();
+            if short_lived > 0 {
+                facts.insert(format!("droplets that were created and deleted: {short_lived}"));
+            }
+
             facts.insert(format!("snapshots: {}", world.images().len()));
             facts.extend(world.balancers().iter().map(|it| format!("load balancer {}", it.name)));
         });
@@ -85,13 +121,39 @@ impl Account {
     fn mask(&self, number: &str) -> String {
         match number.parse::<i64>() {
             Ok(time) if number.len() == 10 => {
-                let minutes = (time - self.start.as_second()) / 60;
+                let minutes = (time - self.clock.start.as_second()) / 60;
                 let steps = (minutes + TAG_PRECISION_MINUTES / 2).div_euclid(TAG_PRECISION_MINUTES);
                 format!("{{{:+}m}}", steps * TAG_PRECISION_MINUTES)
             }
             _ => "NONCE".to_owned(),
         }
     }
+}
+
+fn droplet_ids(world: &World) -> BTreeSet<u64> {
+    world.droplets().map(|droplet| droplet.id).collect()
+}
+
+/// Collects the IDs of all droplets that are created from now on.
+fn watch_creations(world: &mut World) -> watch::Receiver<BTreeSet<u64>> {
+    let existing = droplet_ids(world);
+    let (sender, created) = watch::channel(BTreeSet::new());
+    world.after_each_call(move |_, world| {
+        sender.send_modify(|created| created.extend(droplet_ids(world).difference(&existing)));
+    });
+    created
+}
+
+fn is_settled(world: &World, calls: &[Call]) -> bool {
+    let mut tags = world.droplets().flat_map(|droplet| &droplet.tags);
+    if tags.any(|tag| tag.starts_with("dropscale:claim:")) {
+        return false;
+    }
+
+    // Each refresh reads the load balancer once.
+    let since_last_write = calls.iter().rev().take_while(|call| call.method == "GET");
+    let reads = since_last_write.filter(|call| call.path.starts_with("/v2/load_balancers"));
+    reads.count() >= SETTLED_AFTER_READS
 }
 
 /// Returns true for the tags that contain the name of the machine or measured values.
@@ -138,17 +200,17 @@ fn with_times(tag: &str, start: Timestamp) -> Result<String> {
 }
 
 /// A clock that stands before the start of the case while the account is prepared.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct CaseClock {
     start: Timestamp,
     started: OnceLock<Instant>,
+    skipped_s: AtomicI64,
 }
 
 impl Clock for CaseClock {
     fn now(&self) -> Timestamp {
-        match self.started.get() {
-            Some(started) => self.start + started.elapsed(),
-            None => self.start - CHANGES_AGE,
-        }
+        let Some(started) = self.started.get() else { return self.start - CHANGES_AGE };
+        let skipped = SignedDuration::from_secs(self.skipped_s.load(Ordering::SeqCst));
+        self.start + started.elapsed() + skipped
     }
 }

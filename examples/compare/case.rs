@@ -1,9 +1,10 @@
-//! Reads the cases in `tests/compare`. Each is a line: `GIVEN; GIVEN $ COMMAND $ COMMAND`.
+//! Reads the cases in `tests/compare`. Each is a line: `GIVEN; GIVEN $ STEP $ STEP`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::situation::Situation;
+use crate::step::Step;
 use crate::{Result, text};
 
 const FILES: [&str; 4] = ["clusters.txt", "commands.txt", "configurations.txt", "traces.txt"];
@@ -14,25 +15,21 @@ pub struct Case {
     /// Its text, which is also its name.
     pub line: String,
     pub situation: Situation,
-    /// The arguments of each command.
-    pub commands: Vec<Vec<String>>,
+    pub steps: Vec<Step>,
 }
 
 impl Case {
     fn parse(place: &str, line: &str, named: &NamedSituations) -> Result<Self> {
         let padded = format!(" {line}");
-        let (givens, commands) = padded.split_once(" $ ").ok_or("a case needs `$ COMMAND`")?;
+        let (givens, steps) = padded.split_once(" $ ").ok_or("a case needs `$ STEP`")?;
 
         let mut situation = Situation::default();
         named.apply("always", &mut situation)?;
         named.apply(givens, &mut situation)?;
         situation.scenario()?;
 
-        let commands = commands
-            .split(" $ ")
-            .map(|command| Ok(shell_words::split(&text::unescape(command))?))
-            .collect::<Result<_>>()?;
-        Ok(Self { place: place.to_owned(), line: line.to_owned(), situation, commands })
+        let steps = steps.split(" $ ").map(Step::parse).collect::<Result<_>>()?;
+        Ok(Self { place: place.to_owned(), line: line.to_owned(), situation, steps })
     }
 
     pub fn matches(&self, filter: &str) -> bool {

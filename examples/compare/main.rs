@@ -1,21 +1,27 @@
 //! Runs two binaries of dropscale through the same cases, and reports what they do differently.
 //! `.ci/nightly compare` builds them and starts this. `tests/compare/README.md` explains the cases.
 //!
-//! `case` reads the cases, and `situation` what they are given. `account` serves the simulated
-//! account, `outcome` runs a binary against it, and `accepted` knows the intended differences.
+//! `case` reads the cases, with what they are given in `situation` and what they do in `step`.
+//! `account` serves the simulated account, and `run` takes a binary through the steps, some of them
+//! in a `terminal` or as a `service`. `outcome` finds the differences, and `accepted` knows the
+//! intended ones.
 
 mod accepted;
 mod account;
 mod case;
 mod outcome;
 mod proxy;
+mod run;
+mod service;
 mod situation;
+mod step;
+mod terminal;
 mod text;
 
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use accepted::Accepted;
 use case::Case;
@@ -23,18 +29,24 @@ use clap::Parser;
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use outcome::Outcome;
+use run::run_case;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Operations mostly wait, so more cases run at once than there are cores.
 const CASES_PER_CORE: usize = 2;
 
+/// How often a step checks the condition that it waits for.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// Compare what two binaries of dropscale do
 #[derive(Debug, Parser)]
 struct Arguments {
     /// The earlier binary
+    #[arg(value_parser = absolute_path)]
     old: PathBuf,
     /// The later binary
+    #[arg(value_parser = absolute_path)]
     new: PathBuf,
     /// Run only the cases whose line or file name contains one of these texts
     filters: Vec<String>,
@@ -44,6 +56,11 @@ struct Arguments {
     /// Also print what the later binary does and says in each case
     #[arg(long)]
     show: bool,
+}
+
+/// Each run has another working folder.
+fn absolute_path(path: &str) -> std::io::Result<PathBuf> {
+    Path::new(path).canonicalize()
 }
 
 /// Cases with the same differences, as `accepted.txt` lists them.
@@ -122,9 +139,7 @@ async fn compare(arguments: &Arguments) -> Result<bool> {
 
 /// Gives each binary an account of its own. Both start at the same time, so their samples agree.
 async fn run_both(case: &Case, arguments: &Arguments) -> Result<(Outcome, Outcome)> {
+    let Arguments { old, new, .. } = arguments;
     let start = Timestamp::now();
-    tokio::try_join!(
-        Outcome::of(&arguments.old, case, start),
-        Outcome::of(&arguments.new, case, start)
-    )
+    tokio::try_join!(run_case(case, old, old, start), run_case(case, new, old, start))
 }

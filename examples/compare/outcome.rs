@@ -1,71 +1,36 @@
-//! Runs a binary through a case, and finds the differences between two such runs.
+//! What a binary has done in a case, and the differences between two such runs.
 
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::process::{Output, Stdio};
-use std::time::Duration;
-use std::{fmt, fs};
+use std::fmt;
 
-use jiff::Timestamp;
 use serde_json::{Deserializer, Value};
-use tokio::process::Command;
 
-use crate::Result;
-use crate::account::Account;
-use crate::case::Case;
 use crate::situation::Situation;
 
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// What a binary has done in a case.
 pub struct Outcome {
-    commands: Vec<CommandOutcome>,
+    pub steps: Vec<StepOutcome>,
     /// What the account contains in the end.
-    account: BTreeSet<String>,
+    pub account: BTreeSet<String>,
 }
 
 #[derive(Default)]
-struct CommandOutcome {
-    /// The exit code or the signal.
-    exit: String,
-    /// The paths of all JSON keys, such as `/plan/clones/*/name`.
-    keys: BTreeSet<String>,
-    /// The values and phrases that the case asks for.
-    details: BTreeSet<String>,
+pub struct StepOutcome {
+    /// The exit code, the signal, the HTTP status, or "running".
+    pub result: String,
+    /// The paths of all JSON keys, such as `/plan/clones/*/name`, or the metrics and their labels.
+    pub keys: BTreeSet<String>,
+    /// The values and phrases that the case asks for, and the number of questions.
+    pub details: BTreeSet<String>,
     /// What it said to people. That may change, so it is only shown.
-    messages: String,
+    pub messages: String,
 }
 
 impl Outcome {
-    pub async fn of(binary: &Path, case: &Case, start: Timestamp) -> Result<Self> {
-        let situation = &case.situation;
-        let binary =
-            fs::canonicalize(binary).map_err(|error| format!("{}: {error}", binary.display()))?;
-        let home = tempfile::tempdir()?;
-        write_files(home.path(), situation)?;
-        let account = Account::serve(situation, start).await?;
-
-        let mut commands = Vec::new();
-        for arguments in &case.commands {
-            let mut command = launch(&binary, home.path(), situation, &account);
-            let output = tokio::time::timeout(COMMAND_TIMEOUT, command.args(arguments).output());
-            commands.push(match output.await {
-                Ok(output) => CommandOutcome::read(&output?, situation),
-                // With the path, this is a difference even if neither binary ends.
-                Err(_) => CommandOutcome {
-                    exit: format!("no end of {}", binary.display()),
-                    ..Default::default()
-                },
-            });
-        }
-        Ok(Self { commands, account: account.describe()? })
-    }
-
     /// Returns lines with `-` for what only this outcome has, and with `+` for what only `new` has.
     pub fn differences(&self, new: &Self) -> Vec<String> {
         let mut lines = Vec::new();
-        for (number, (old, new)) in (1..).zip(self.commands.iter().zip(&new.commands)) {
-            let label = if number == 1 { String::new() } else { format!("command {number}: ") };
+        for (number, (old, new)) in (1..).zip(self.steps.iter().zip(&new.steps)) {
+            let label = if number == 1 { String::new() } else { format!("step {number}: ") };
             lines.extend(signed(&old.facts_beside(new), &new.facts_beside(old), &label));
         }
         lines.extend(signed(&self.account, &new.account, ""));
@@ -75,12 +40,12 @@ impl Outcome {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for command in &self.commands {
-            for line in command.messages.lines() {
+        for step in self.steps.iter().filter(|step| !step.result.is_empty()) {
+            for line in step.messages.lines() {
                 writeln!(f, "  > {}", line.replace(char::is_control, "?"))?;
             }
-            writeln!(f, "  {}, {} keys", command.exit, command.keys.len())?;
-            for detail in &command.details {
+            writeln!(f, "  {}, {} keys", step.result, step.keys.len())?;
+            for detail in &step.details {
                 writeln!(f, "  {detail}")?;
             }
         }
@@ -88,18 +53,16 @@ impl fmt::Display for Outcome {
     }
 }
 
-impl CommandOutcome {
-    fn read(output: &Output, situation: &Situation) -> Self {
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        let mut outcome = Self {
-            exit: output.status.to_string(),
-            messages: stderr.to_string(),
-            ..Self::default()
-        };
+impl StepOutcome {
+    pub fn with_result(result: String) -> Self {
+        Self { result, ..Self::default() }
+    }
+
+    pub fn read(result: String, stdout: &str, stderr: &str, situation: &Situation) -> Self {
+        let mut outcome = Self { result, messages: stderr.to_owned(), ..Self::default() };
 
         // Some commands print one document in each line, and others none.
-        let documents = Deserializer::from_str(&stdout).into_iter::<Value>();
+        let documents = Deserializer::from_str(stdout).into_iter::<Value>();
         for document in documents.map_while(std::result::Result::ok) {
             collect_keys(&document, "", &mut outcome.keys);
             for pointer in &situation.pointers {
@@ -116,12 +79,23 @@ impl CommandOutcome {
         outcome
     }
 
+    /// Adds keys such as `/dropscale_up` and `/dropscale_up/cluster` for a page of metrics.
+    pub fn collect_metric_names(&mut self, page: &str) {
+        for sample in page.lines().filter(|line| !line.starts_with('#')) {
+            let Some((name, rest)) = sample.split_once(['{', ' ']) else { continue };
+            self.keys.insert(format!("/{name}"));
+            for (label, _) in rest.split("\",").filter_map(|pair| pair.split_once("=\"")) {
+                self.keys.insert(format!("/{name}/{label}"));
+            }
+        }
+    }
+
     /// Returns what is compared with another outcome, without what follows from other differences:
     /// another result has other keys, and a missing object lacks all of its keys.
     fn facts_beside(&self, other: &Self) -> BTreeSet<String> {
         let mut facts = self.details.clone();
-        facts.insert(self.exit.clone());
-        if self.exit != other.exit || self.details != other.details {
+        facts.insert(self.result.clone());
+        if self.result != other.result || self.details != other.details {
             return facts;
         }
 
@@ -154,46 +128,20 @@ fn collect_keys(value: &Value, path: &str, keys: &mut BTreeSet<String>) {
     }
 }
 
-fn write_files(home: &Path, situation: &Situation) -> Result<()> {
-    let config = situation.config.to_string();
-    if !situation.is_unconfigured {
-        let folder =
-            if cfg!(target_os = "macos") { "Library/Application Support" } else { ".config" };
-        let folder = home.join(folder).join("dropscale");
-        fs::create_dir_all(&folder)?;
-        fs::write(folder.join("config.toml"), &config)?;
-    }
-    for (name, text) in &situation.files {
-        fs::write(home.join(name), text.replace("{config}", &config))?;
-    }
-    Ok(())
-}
-
-/// Returns a program that inherits no setting, knows only the simulated API, and whose `ssh`
-/// connects to nothing.
-fn launch(binary: &Path, home: &Path, situation: &Situation, account: &Account) -> Command {
-    let mut command = Command::new(binary);
-    command
-        .env_clear()
-        .envs(&situation.variables)
-        .env("HOME", home)
-        .env("PATH", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/offline:/usr/bin:/bin"))
-        .env("DIGITALOCEAN_API_URL", &account.url)
-        .current_dir(home)
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
-    command
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn outcome(exit: &str, document: &str) -> Outcome {
-        let mut keys = BTreeSet::new();
-        collect_keys(&serde_json::from_str(document).unwrap(), "", &mut keys);
-        let command = CommandOutcome { exit: exit.to_owned(), keys, ..Default::default() };
-        Outcome { commands: vec![command], account: BTreeSet::new() }
+    fn outcome(result: &str, document: &str) -> Outcome {
+        let step = StepOutcome::read(result.to_owned(), document, "", &Situation::default());
+        Outcome { steps: vec![step], account: BTreeSet::new() }
+    }
+
+    #[test]
+    fn metrics_are_compared_by_their_names_and_labels() {
+        let mut step = StepOutcome::default();
+        step.collect_metric_names("# HELP up Text\nup 1\ncpu{cluster=\"a,b\",id=\"7\"} 0.5\n");
+        assert_eq!(Vec::from_iter(step.keys), ["/cpu", "/cpu/cluster", "/cpu/id", "/up"]);
     }
 
     #[test]

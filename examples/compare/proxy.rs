@@ -18,9 +18,7 @@ use crate::Result;
 
 /// Passes requests on to `api`, and sets these fields in each load balancer of a response.
 pub async fn serve(listener: TcpListener, api: SocketAddr, fields: Value) -> io::Result<()> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).build();
-    let client = client.map_err(io::Error::other)?;
+    let client = local_client().map_err(io::Error::other)?;
     loop {
         let (stream, _) = listener.accept().await?;
         let client = client.clone();
@@ -31,6 +29,12 @@ pub async fn serve(listener: TcpListener, api: SocketAddr, fields: Value) -> io:
             let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
         });
     }
+}
+
+/// Returns a client for servers on this machine.
+pub fn local_client() -> reqwest::Result<reqwest::Client> {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    reqwest::Client::builder().no_proxy().tls_certs_only([]).build()
 }
 
 async fn forward(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dropscale::simulator::Scenario;
+use dropscale::simulator::{BaseImage, Scenario};
 use jiff::SignedDuration;
 use toml::{Table, Value};
 
@@ -11,6 +11,8 @@ use crate::{Result, text};
 #[derive(Default)]
 pub struct Situation {
     scenario: Table,
+    /// What the droplets were installed from.
+    pub image: BaseImage,
     /// What happens to droplets before the first command, by their names.
     pub changes: Vec<(String, Change)>,
     /// Fields that replace those of each load balancer in the API's responses.
@@ -22,6 +24,8 @@ pub struct Situation {
     pub variables: BTreeMap<String, String>,
     /// The contents of files, by their names.
     pub files: BTreeMap<String, String>,
+    /// What a person answers on a terminal, in this order.
+    pub answers: Vec<String>,
     /// The time between the rows of the next table.
     step: SignedDuration,
     /// The JSON pointers whose values are compared.
@@ -44,18 +48,20 @@ pub enum Change {
 impl Situation {
     /// Adds one of the givens that `tests/compare/README.md` lists.
     pub fn add(&mut self, given: &str) -> Result<()> {
-        let (kind, rest) = split_word(given);
-        let (name, value) = split_word(rest);
+        let (kind, rest) = text::split_word(given);
+        let (name, value) = text::split_word(rest);
         let value = text::unescape(value);
         match kind {
             _ if name == "=" => set(&mut self.config, &format!("clusters.web.{given}"))?,
             "global" => set(&mut self.config, rest)?,
             "scenario" => set(&mut self.scenario, rest)?,
+            "image" => self.image = Value::from(rest).try_into()?,
             "balancer" => set(&mut self.balancer, rest)?,
             "certificate" => _ = self.certificates.insert(name.to_owned(), value),
             "unconfigured" => self.is_unconfigured = true,
             "env" => _ = self.variables.insert(name.to_owned(), value),
             "file" => _ = self.files.insert(name.to_owned(), value),
+            "answer" => self.answers.push(rest.to_owned()),
             "step" => self.step = rest.parse()?,
             "table" => {
                 let table = text::table(&text::unescape(rest), self.step)?;
@@ -87,10 +93,6 @@ impl Change {
             _ => return Err("this is neither a given nor the name of a situation".into()),
         })
     }
-}
-
-fn split_word(text: &str) -> (&str, &str) {
-    text.split_once(' ').unwrap_or((text, ""))
 }
 
 /// Applies a line of TOML to a table.

@@ -1,4 +1,4 @@
-//! Makes the files of a case from a line of text.
+//! Makes the words and files of a case from a line of text.
 
 use std::path::Path;
 
@@ -6,11 +6,13 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::Result;
 
-const ESCAPES: [(&str, &str); 6] = [
+const ESCAPES: [(&str, &str); 8] = [
     ("\\n", "\n"),
     ("\\r", "\r"),
     ("\\t", "\t"),
     ("\\e", "\x1b"),
+    ("{up}", "\x1b[A"),
+    ("{down}", "\x1b[B"),
     ("{nbsp}", "\u{a0}"),
     ("{bom}", "\u{feff}"),
 ];
@@ -20,6 +22,11 @@ const TABLE_ROWS: i32 = 90;
 
 pub fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()).into())
+}
+
+/// Returns the first word and the rest.
+pub fn split_word(text: &str) -> (&str, &str) {
+    text.split_once(' ').unwrap_or((text, ""))
 }
 
 pub fn unescape(text: &str) -> String {
