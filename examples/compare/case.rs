@@ -7,7 +7,16 @@ use crate::situation::Situation;
 use crate::step::Step;
 use crate::{Result, text};
 
-const FILES: [&str; 4] = ["clusters.txt", "commands.txt", "configurations.txt", "traces.txt"];
+const FILES: [&str; 8] = [
+    "clusters.txt",
+    "commands.txt",
+    "configurations.txt",
+    "keys.txt",
+    "service.txt",
+    "terminal.txt",
+    "traces.txt",
+    "versions.txt",
+];
 
 pub struct Case {
     /// Its file and line number.
