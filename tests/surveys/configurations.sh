@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2016,SC2034
-# Configurations that assets/survey.sh reads. Each case starts with "##", runs in an empty folder,
+# Configurations that assets/survey reads. Each case starts with "##", runs in an empty folder,
 # and lists all of its findings. The site is shop.example.com, and its server is always "nginx".
 
-root='' port=80 site=http:80 address=10.116.0.2
+root='' port=80 SITE=http:80 ADDRESS=10.116.0.2
 SHOP='listen 80; server_name shop.example.com;'
 PASS='proxy_pass http://127.0.0.1:8000;'
 ZONE='limit_req_zone $binary_remote_addr zone=one:10m rate=5r/s;'
@@ -14,13 +14,13 @@ configure() {
 }
 
 nginx() {
-    configure "$NGINX" "events {} http { $1
+    configure "$NGINX_AWK" "events {} http { $1
 }"
 }
 
 # Takes more lines for the default site, and for the whole server.
 apache() {
-    configure "$APACHE" "LoadModule headers_module x
+    configure "$APACHE_AWK" "LoadModule headers_module x
 $2
 <VirtualHost *:80>
     ServerName shop.example.com
@@ -176,12 +176,12 @@ apache '' 'IncludeOptional sites/*.conf'
 # Finds: GET / without a domain gets another site than shop.example.com
 
 ## Caddy overwrites the header unless it is told otherwise
-configure "$CADDY" ':80
+configure "$CADDY_AWK" ':80
 reverse_proxy localhost:8000'
 # Finds: nginx tells the application that visitors use HTTP, in main
 
 ## Caddy trusts the VPC
-configure "$CADDY" '{
+configure "$CADDY_AWK" '{
     servers {
         trusted_proxies static private_ranges
     }
@@ -191,7 +191,7 @@ configure "$CADDY" '{
 }'
 
 ## Caddy serves one snippet under all names
-configure "$CADDY" '(site) {
+configure "$CADDY_AWK" '(site) {
     reverse_proxy localhost:8000 {
         header_up X-Forwarded-Proto https
     }
@@ -204,7 +204,7 @@ http:// {
 }'
 
 ## Caddy has a placeholder
-configure "$CADDY" ':80 {
+configure "$CADDY_AWK" ':80 {
     respond "Soon"
 }
 http://www.example.com, http://*.example.com {

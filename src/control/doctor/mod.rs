@@ -27,6 +27,7 @@ mod snapshot;
 mod ssh_keys;
 mod survey;
 mod survey_login;
+mod survey_script;
 #[cfg(test)]
 mod survey_tests;
 mod targets;

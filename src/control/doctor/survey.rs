@@ -1,4 +1,4 @@
-//! Runs `assets/survey.sh` on a droplet, and lets `model::survey` judge its output.
+//! Runs the script in `assets/survey` on a droplet, and lets `model::survey` judge its output.
 
 use jiff::{SignedDuration, Timestamp};
 

@@ -3,11 +3,10 @@
 use std::future::pending;
 use std::time::Duration;
 
+use super::survey_script::script;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::model::cluster::Droplet;
 use crate::model::survey::{Facts, Report};
-
-const SCRIPT: &str = include_str!("../../../assets/survey.sh");
 
 /// The script ends itself, so that nothing stays behind if the connection is lost.
 const LAUNCHER: [&str; 7] = ["timeout", "-s", "KILL", "17", "sh", "-s", "--"];
@@ -83,7 +82,7 @@ impl SurveyLogin<'_> {
         words.extend(arguments.iter().map(String::as_str));
         let command = RemoteCommand {
             line: join_for_any_shell(&words),
-            input: SCRIPT.as_bytes().into(),
+            input: script().as_bytes().into(),
             limit: TIME_LIMIT,
         };
         self.ssh.run_until(droplet, &command, pending()).await

@@ -4,6 +4,7 @@
 use std::process::Command;
 use std::{env, fs};
 
+use super::survey_script::definitions;
 use crate::model::cluster::{Droplet, HealthCheck};
 use crate::model::survey::{Endpoint, Facts, Forwarding, judge_base};
 
@@ -46,8 +47,7 @@ fn evidence(output: &str) -> Vec<String> {
 #[test]
 #[cfg_attr(not(has_awks), ignore = "needs gawk and mawk")]
 fn each_configuration_gets_its_findings_and_no_others() {
-    let script = read("assets/survey.sh");
-    let (functions, _) = script.rsplit_once("\nmain \"$@\"").unwrap();
+    let functions = definitions();
     let cases = read("tests/surveys/configurations.sh");
     let (helpers, cases) = cases.split_once("\n## ").unwrap();
 

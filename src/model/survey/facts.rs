@@ -1,4 +1,4 @@
-//! Parses the output of `assets/survey.sh`. Lines that make no sense are ignored.
+//! Parses the output of the script in `assets/survey`. Lines that make no sense are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,4 +1,4 @@
-//! Judges whether a droplet can be cloned, from the facts that `assets/survey.sh` prints on it.
+//! Judges whether a droplet can be cloned, from the facts that `assets/survey` prints on it.
 //!
 //! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network` and `once`
 //! judge it, `sites` finds the web server's site for a request, and `report` holds the results. A

@@ -135,7 +135,7 @@ impl LoadBalancer {
     }
 
     /// Returns the command that makes its health check on a droplet. The check arrives on the
-    /// private address and without a domain. The request is that of `assets/survey.sh`, so that
+    /// private address and without a domain. The request is that of `assets/survey`, so that
     /// both get the same answer.
     pub fn health_check_command(&self, droplet: &Droplet) -> String {
         self.health_check_command_among(droplet, std::iter::empty())
