@@ -10,6 +10,8 @@ if [ -f /etc/debian_version ]; then
 
   # For tests/multiplexers/run.
   hash tmux screen 2> /dev/null || .ci/apt-install tmux screen
+  # For the lints.
+  hash shellcheck 2> /dev/null || .ci/apt-install shellcheck
 fi
 
 # tests/servers/run needs root and several servers, which a contributor's own account should not get unasked.

@@ -62,7 +62,7 @@ measure_commit this "$this"
 echo "| CPU time (duration) | $other | $this | ratio |"
 echo '|---|---|---|---|'
 row "the README's demo" demo
-row 'then `cargo test`, compiling' compile
-[ "$runs_tests" = no ] || row '`cargo test`, running' run
-row '`cargo run --release -- demo`' release
+row "then \`cargo test\`, compiling" compile
+[ "$runs_tests" = no ] || row "\`cargo test\`, running" run
+row "\`cargo run --release -- demo\`" release
 wc -c "$folder"/{other,this}/target/release/dropscale | awk 'NR == 1 { a = $1 } NR == 2 { printf "| its binary | %.1f MB | %.1f MB | %.2f |\n", a / 1e6, $1 / 1e6, $1 / a }'
