@@ -25,15 +25,19 @@ find_web_server() {
     fi
 }
 
-# Runs a READER on the first of some files that exists.
+# Runs the reader for a SERVER on the first of some files that exists.
 read_configuration() {
-    reader=$1
+    case $1 in
+    nginx) reader=$ACCESS_AWK$NGINX_RULES_AWK$NGINX_AWK ;;
+    apache) reader=$ACCESS_AWK$APACHE_SECTIONS_AWK$APACHE_ACCESS_AWK$APACHE_REWRITE_AWK$APACHE_AWK ;;
+    caddy) reader=$CADDY_AWK ;;
+    esac
     shift
     for file; do
         case $file in [!/]*) file=$(readlink "/proc/$pid/cwd")/$file ;; esac
         [ -f "$root$file" ] || continue
         timeout 10 awk -v root="$root" -v main="$file" -v port="$port" -v address="$ADDRESS" \
-            "$CONFIGURATION_AWK$ADDRESSES_AWK$reader"
+            -v health_path="$HEALTH_PATH" "$CONFIGURATION_AWK$ADDRESSES_AWK$reader"
         return
     done
     return 1
@@ -49,16 +53,16 @@ sites() {
 
     case $(cat "/proc/$pid/comm") in
     nginx | openresty)
-        read_configuration "$NGINX_AWK" "$(option -c)" /etc/nginx/nginx.conf \
+        read_configuration nginx "$(option -c)" /etc/nginx/nginx.conf \
             /usr/local/nginx/conf/nginx.conf /usr/local/openresty/nginx/conf/nginx.conf
         ;;
     apache2 | httpd)
-        read_configuration "$APACHE_AWK" "$(option -f)" /etc/apache2/apache2.conf /etc/httpd/conf/httpd.conf
+        read_configuration apache "$(option -f)" /etc/apache2/apache2.conf /etc/httpd/conf/httpd.conf
         ;;
     caddy)
         file=$(option --config)
         case $file in *.json) return ;; esac
-        read_configuration "$CADDY_AWK" "$file" Caddyfile /etc/caddy/Caddyfile
+        read_configuration caddy "$file" Caddyfile /etc/caddy/Caddyfile
         ;;
     esac && echo 'done sites'
 }

@@ -2,10 +2,13 @@
 # Configurations that assets/survey reads. Each case starts with "##", runs in an empty folder,
 # and lists all of its findings. The site is shop.example.com, and its server is always "nginx".
 
-root='' port=80 SITE=http:80 ADDRESS=10.116.0.2
+root='' port=80 SITE=http:80 ADDRESS=10.116.0.2 HEALTH_PATH=/health
 SHOP='listen 80; server_name shop.example.com;'
 PASS='proxy_pass http://127.0.0.1:8000;'
 ZONE='limit_req_zone $binary_remote_addr zone=one:10m rate=5r/s;'
+OFFICE='location /admin/ { allow 203.0.113.7; deny all; }'
+CLOUDFLARE='set_real_ip_from 173.245.48.0/20; real_ip_header CF-Connecting-IP;'
+TO_HTTPS='RewriteRule ^ https://%{HTTP_HOST}%{REQUEST_URI} [R=301,L]'
 echo 'proxy_set_header Host $host; proxy_set_header X-Forwarded-Proto $scheme;' > proxy_params
 
 configure() {
@@ -14,18 +17,35 @@ configure() {
 }
 
 nginx() {
-    configure "$NGINX_AWK" "events {} http { $1
+    configure nginx "events {} http { $1
 }"
 }
 
 # Takes more lines for the default site, and for the whole server.
 apache() {
-    configure "$APACHE_AWK" "LoadModule headers_module x
+    configure apache "LoadModule headers_module x
 $2
 <VirtualHost *:80>
     ServerName shop.example.com
     ProxyPass / http://SECRET@127.0.0.1:8000/
     $1
+</VirtualHost>"
+}
+
+# Takes the .htaccess of the folder admin, and more lines for the site and for the whole server.
+htaccess() {
+    mkdir -p www/admin
+    printf '%s\n' "$1" > www/admin/.htaccess
+    configure apache "LoadModule rewrite_module x
+LoadModule remoteip_module x
+<Directory $PWD/>
+    AllowOverride All
+</Directory>
+$3
+<VirtualHost *:80>
+    ServerName shop.example.com
+    DocumentRoot $PWD/www/
+    $2
 </VirtualHost>"
 }
 
@@ -175,13 +195,190 @@ printf '<VirtualHost *:80>\nDocumentRoot /var/www/html\n</VirtualHost>\n' > site
 apache '' 'IncludeOptional sites/*.conf'
 # Finds: GET / without a domain gets another site than shop.example.com
 
+## Only the office is admitted
+nginx "server { $SHOP $OFFICE }"
+# Finds: nginx admits or refuses visitors by their address, in main
+
+## A list of addresses is refused, for all sites
+echo 'deny 198.51.100.0/24;' > blocked
+nginx "include blocked; server { $SHOP }"
+# Finds: nginx admits or refuses visitors by their address, in blocked
+
+## The office needs no password
+nginx "server { $SHOP location /a { satisfy any; allow 203.0.113.7; auth_basic SECRET; } }"
+# Finds: nginx admits or refuses visitors by their address, in main
+
+## An address is tested by hand
+nginx "server { $SHOP"' if ($remote_addr !~ "^203\.0\.113\.") { return 403; } }'
+# Finds: nginx admits or refuses visitors by their address, in main
+
+## An address is tested through geo and a map
+nginx 'geo $office { default 0; 203.0.113.7 1; } map $office $stranger { 0 1; }'"
+server { $SHOP location /a { if (\$stranger) { return 404; } } }"
+# Finds: nginx admits or refuses visitors by their address, in main
+
+## A page is limited to the private network
+nginx "server { $SHOP location /metrics { allow 127.0.0.1; allow 10.0.0.0/8; deny all; } }"
+# Finds: nginx limits a page to the private network, in main
+
+## Another site is limited to the private network, and anyone can ask for its name
+nginx "server { $SHOP location / { $PASS } } server { server_name wiki.example.com; allow 10.116.0.0/20; deny all; }"
+# Finds: nginx limits a page to the private network, in main
+
+## The only site admits nothing but its load balancer
+nginx "server { $SHOP allow 10.116.0.0/20; deny all; location / { $PASS } }"
+
+## Rules for the droplet itself, a VPN, one neighbour and the health check
+nginx "server { $SHOP location /status { allow 127.0.0.1; allow ::1; deny all; }
+location /a { allow 10.8.0.0/24; allow 100.64.0.0/10; allow 10.116.0.5; deny all; }
+location = /health { allow 10.0.0.0/8; deny all; }
+location /b { if (\$remote_addr != 127.0.0.1) { return 403; } } }"
+
+## Rules that treat everyone alike, or are on another port or site
+nginx "server { $SHOP location /.git { deny all; } location /a { allow 203.0.113.7; }
+location /b { allow all; deny 203.0.113.7; } }
+server { listen 8080; allow 10.0.0.0/8; deny all; } server { server_name old.example.com; $OFFICE }"
+
+## Rules that get the visitor's address, also behind Cloudflare
+nginx "set_real_ip_from 173.245.48.0/20; set_real_ip_from 10.116.0.0/20; real_ip_header X-Forwarded-For;
+real_ip_recursive on; server { $SHOP $OFFICE location /a { allow 10.0.0.0/8; deny all; } }"
+
+## Cloudflare's header serves a limit, but can be forged for a rule
+nginx "$ZONE $CLOUDFLARE set_real_ip_from 10.116.0.0/20; server { $SHOP limit_req zone=one; $OFFICE }"
+# Finds: nginx admits or refuses visitors by their address, in main
+
+## A second header is added beside Cloudflare's
+echo 'set_real_ip_from 10.0.0.0/8; real_ip_header X-Forwarded-For;' > real-ip.conf
+nginx "$ZONE $CLOUDFLARE include real-ip.conf; server { $SHOP limit_req zone=one; }"
+# Finds: nginx has `real_ip_header` twice, the second time in real-ip.conf
+# Finds: nginx has a limit for each address, in main
+
+## A site may have another header than the server
+nginx "$CLOUDFLARE server { $SHOP set_real_ip_from 10.0.0.0/8; real_ip_header X-Forwarded-For; $OFFICE }"
+
+## Only the login is redirected to HTTPS
+nginx "server { $SHOP"' location /login { if ($scheme = "http") { return 301 https://$host$request_uri; } } }'
+# Finds: nginx redirects a part of the site to HTTPS, in main
+
+## Redirects that ask the load balancer, or lead elsewhere
+nginx "server { $SHOP"' location /login { if ($needs_https) { return 301 https://$host$request_uri; } }
+location /blog { return 301 https://blog.example.com$request_uri; } location /a { return 301 https://$host/b; } }'
+
+## Apache only admits the office
+htaccess 'Require ip 203.0.113.7'
+# Finds: nginx admits or refuses visitors by their address, in www/admin/.htaccess
+
+## Apache refuses an address
+htaccess '' '<Location />
+<RequireAll>
+Require all granted
+Require not ip 198.51.100.7
+</RequireAll>
+</Location>'
+# Finds: nginx admits or refuses visitors by their address, in main
+
+## Apache refuses with a rewrite
+htaccess 'RewriteCond %{REMOTE_ADDR} !^203\.0\.113\.7$
+RewriteRule ^ - [F]'
+# Finds: nginx admits or refuses visitors by their address, in www/admin/.htaccess
+
+## Apache limits a page to the private network, in the words of version 2.2
+htaccess '<Files SECRET.php>
+Order deny,allow
+Deny from all
+Allow from 127.0.0.1 10.116
+</Files>'
+# Finds: nginx limits a page to the private network, in www/admin/.htaccess
+
+## Apache limits a page of all sites to a network with a mask
+htaccess '' '' '<Location /server-status>
+Require ip 10.116.0.0/255.255.240.0
+</Location>'
+# Finds: nginx limits a page to the private network, in main
+
+## Rules of Apache that stay as they are
+htaccess 'Require local
+Require ip 127.0.0.1 ::1 10.8
+# Require ip 203.0.113.7
+<Files a>
+Deny from all
+</Files>
+<Files b>
+Require all granted
+Require ip 203.0.113.7
+</Files>' '' "<VirtualHost *:8080>
+ServerName old.example.com
+DocumentRoot $PWD/old
+</VirtualHost>
+<Directory $PWD/old/admin>
+Require ip 203.0.113.7
+</Directory>"
+
+## Apache's rules get the visitor's address
+htaccess 'Require ip 203.0.113.7 10.0.0.0/8' '' 'RemoteIPHeader CF-Connecting-IP
+RemoteIPTrustedProxy 173.245.48.0/20
+RemoteIPHeader X-Forwarded-For
+RemoteIPInternalProxy 10.0.0.0/8'
+
+## Cloudflare's header in a virtual host replaces the load balancer's
+htaccess 'Require ip 203.0.113.7' 'RemoteIPHeader CF-Connecting-IP' 'RemoteIPHeader X-Forwarded-For
+RemoteIPInternalProxy 10.0.0.0/8'
+# Finds: nginx admits or refuses visitors by their address, in www/admin/.htaccess
+
+## A subfolder forces HTTPS
+htaccess "RewriteEngine On
+RewriteCond %{HTTPS} !=on
+$TO_HTTPS"
+# Finds: nginx redirects a part of the site to HTTPS, in www/admin/.htaccess
+
+## A subfolder forces HTTPS by the port, for its domain
+htaccess 'RewriteCond %{HTTP_HOST} ^(www\.)?shop\.example\.com$ [NC]
+RewriteCond %{SERVER_PORT} 80
+RewriteRule ^(.*)$ https://shop.example.com/admin/$1 [R,L]'
+# Finds: nginx redirects a part of the site to HTTPS, in www/admin/.htaccess
+
+## The load balancer's header is only an alternative
+htaccess "RewriteCond %{HTTP:X-Forwarded-Proto} !https [OR]
+RewriteCond %{HTTPS} off
+$TO_HTTPS"
+# Finds: nginx redirects a part of the site to HTTPS, in www/admin/.htaccess
+
+## A site forces HTTPS for its login
+htaccess '' 'RewriteEngine On
+RewriteCond %{HTTPS} off
+RewriteRule ^/login https://%{SERVER_NAME}%{REQUEST_URI} [R,L]'
+# Finds: nginx redirects a part of the site to HTTPS, in main
+
+## Rewrites that ask the load balancer, or lead elsewhere
+htaccess "RewriteCond %{HTTP:X-Forwarded-Proto} !=https
+RewriteCond %{HTTPS} off
+$TO_HTTPS
+RewriteCond %{ENV:HTTPS} !on
+$TO_HTTPS"'
+RewriteCond %{HTTPS} off
+RewriteRule (.*) https://login.example.org/$1 [R,L]
+RewriteCond %{HTTPS} off
+RewriteCond %{HTTP_HOST} ^www\.
+RewriteRule (.*) https://shop.example.com/admin/$1 [R,L]'"
+RewriteCond %{HTTP:X-Forwarded-Proto} https
+RewriteRule ^ - [L]
+RewriteCond %{HTTPS} off
+$TO_HTTPS"
+
+## Apache ignores the .htaccess
+htaccess "Require ip 203.0.113.7
+RewriteCond %{HTTPS} off
+$TO_HTTPS" "<Directory $PWD/www>
+AllowOverride None
+</Directory>"
+
 ## Caddy overwrites the header unless it is told otherwise
-configure "$CADDY_AWK" ':80
+configure caddy ':80
 reverse_proxy localhost:8000'
 # Finds: nginx tells the application that visitors use HTTP, in main
 
 ## Caddy trusts the VPC
-configure "$CADDY_AWK" '{
+configure caddy '{
     servers {
         trusted_proxies static private_ranges
     }
@@ -191,7 +388,7 @@ configure "$CADDY_AWK" '{
 }'
 
 ## Caddy serves one snippet under all names
-configure "$CADDY_AWK" '(site) {
+configure caddy '(site) {
     reverse_proxy localhost:8000 {
         header_up X-Forwarded-Proto https
     }
@@ -204,7 +401,7 @@ http:// {
 }'
 
 ## Caddy has a placeholder
-configure "$CADDY_AWK" ':80 {
+configure caddy ':80 {
     respond "Soon"
 }
 http://www.example.com, http://*.example.com {

@@ -32,6 +32,7 @@ function directive(word, words, file,    i) {
     if (word[words] == "{") words--
     if (word[1] ~ /^(reverse_proxy|php_fastcgi)$/) proxy_file[site] = file
     if (word[1] ~ /^(reverse_proxy|to|root)$/ && words > 1) add_source(site, word[words])
+    if (word[1] == "root") add_folder(site, word[words])
     if (word[1] == "trusted_proxies") for (i = 2; i <= words; i++) if (has_balancer(word[i])) trusts[site] = 1
     if (word[1] == "header_up" && tolower(word[2]) == "x-forwarded-proto") {
         says_http[site] = word[3] ~ /^(http|\{(http\.request\.)?scheme\})$/

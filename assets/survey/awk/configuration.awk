@@ -1,8 +1,12 @@
 # What the readers of nginx, Apache and Caddy share. Each defines read_line, and gets the variables
-# root (of the server's file system), main (its configuration file), port and address.
+# root (of the server's file system), main (its configuration file), port, address and
+# health_path.
 #
 # A reader prints "site ID default|on|off", which says how a site is reached on the visitors' port,
 # and then the site's facts. "site-source" numbers the folders and programs that it serves.
+
+# Only such a path may be part of a command.
+function is_safe_path(path) { return path ~ /^\/[A-Za-z0-9_.\/@+-]*$/ }
 
 # Returns the files that a pattern names, one on each line.
 function expand(pattern, folder,    command, file) {
@@ -39,6 +43,17 @@ function add_name(site, name) {
     if (name == address || name ~ /^~([^a-z]|\\d)+$/) fact("site-gets-check " site)
     else if (name ~ /^(\*?\.)?[a-z0-9-]+(\.[a-z0-9-]+)+$/) fact("site-name " site " " name)
     else if (name ~ /[~*?{$]/) fact("site-name " site " ?")
+}
+function has_name(site, name) { return ("site-name " site " " tolower(name)) in seen }
+# Prints where a folder really is, unless it only exists in the server's container.
+function add_folder(site, folder,    command) {
+    if (!is_safe_path(folder)) return
+    if (!(folder in real_folder)) {
+        command = "[ " root folder " -ef " folder " ] && realpath " folder
+        command | getline real_folder[folder]
+        close(command)
+    }
+    if (real_folder[folder] != "") fact("site-folder " site " " real_folder[folder])
 }
 function add_source(site, source) {
     sub(/^[a-z0-9]+:\/\//, "", source)

@@ -20,8 +20,9 @@ function read_line(line, file,    token) {
         else if (token == ";") { if (words > 0) directive(word[1], word[2], file); words = 0 }
     }
 }
-function open_block() {
+function open_block(    i) {
     parent[++blocks] = block
+    for (i = 1; i <= words; i++) heading[blocks] = heading[blocks] word[i] " "
     kind[blocks] = word[1]
     title[blocks] = word[1] == "if" ? title[block] : word[words]
     input[blocks] = word[2]
@@ -30,6 +31,9 @@ function open_block() {
     words = 0
 }
 function directive(name, value, file,    i) {
+    if (kind[block] ~ /^(map|geo)$/) read_table_entry(name)
+    if (value == "SCRIPT_FILENAME") script_folder[block] = folder_of(word[3])
+
     if (kind[block] == "map") {
         if (value ~ /remote_addr/) made_from[title[block]] = input[block]
     } else if (kind[block] == "geo") {
@@ -66,7 +70,14 @@ function directive(name, value, file,    i) {
         limit_file[block, zone_of(value)] = file
     } else if (name == "set_real_ip_from") {
         set(name, setting[block, name] || has_balancer(value))
-    } else if (name ~ /^(root|real_ip_header|limit_(req|conn)_dry_run)$/) set(name, value)
+    } else if (name ~ /^real_ip_(header|recursive)$/) {
+        if ((block, name) in is_set) { is_invalid = 1; fact("repeated " name " " file) }
+        set(name, value)
+    } else if (name ~ /^(allow|deny)$/) {
+        read_access_rule(name, value, file)
+    } else if (name == "return") {
+        read_return(value, word[3], file)
+    } else if (name ~ /^(root|satisfy|limit_(req|conn)_dry_run)$/) set(name, value)
 }
 function zone_of(text) { sub(/^zone=/, "", text); sub(/:.*/, "", text); return text }
 function set(name, value) { setting[block, name] = value; is_set[block, name] = 1 }
@@ -105,6 +116,19 @@ function report_application(at,    name, source, file) {
     }
     if (file != "") fact("site-scheme " server[at] " " file)
 }
+function report_visitors(at,    header) {
+    # A server whose configuration is invalid keeps running with an earlier one.
+    if (!is_invalid && get(at, "set_real_ip_from")) header = tolower(get(at, "real_ip_header"))
+    if (!is_from_balancer(header)) report_access(at)
+
+    # The load balancer sends no X-Real-IP, which is the default.
+    if (header !~ /^(x-real-ip)?$/) {
+        fact("site-sees-visitors " server[at])
+        return
+    }
+    report_limits(at, "limit_req")
+    report_limits(at, "limit_conn")
+}
 BEGIN {
     block = 0
     read_file(main)
@@ -116,14 +140,10 @@ BEGIN {
         }
         if (at in target) report_application(at)
         if ((at, "root") in is_set && !(server[at] in proxies_all)) add_source(server[at], get(at, "root"))
-
-        # The load balancer sends no X-Real-IP, which is the default.
-        if (get(at, "set_real_ip_from") && tolower(get(at, "real_ip_header")) !~ /^(x-real-ip)?$/) {
-            fact("site-sees-visitors " server[at])
-        } else {
-            report_limits(at, "limit_req")
-            report_limits(at, "limit_conn")
-        }
+        if ((at, "root") in is_set) add_folder(server[at], get(at, "root"))
+        if (at in script_folder) add_folder(server[at], script_folder[at])
+        report_redirect(at)
+        report_visitors(at)
     }
     if (default_site) reach[default_site] = "default"
     finish()

@@ -14,8 +14,12 @@ macro_rules! asset {
 }
 
 const AWK_PROGRAMS: &[File] = &[
+    asset!("awk/access.awk"),
     asset!("awk/addresses.awk"),
     asset!("awk/apache.awk"),
+    asset!("awk/apache_access.awk"),
+    asset!("awk/apache_rewrite.awk"),
+    asset!("awk/apache_sections.awk"),
     asset!("awk/caddy.awk"),
     asset!("awk/configuration.awk"),
     asset!("awk/count_files.awk"),
@@ -24,6 +28,7 @@ const AWK_PROGRAMS: &[File] = &[
     asset!("awk/listeners.awk"),
     asset!("awk/mounts.awk"),
     asset!("awk/nginx.awk"),
+    asset!("awk/nginx_rules.awk"),
     asset!("awk/pm2_compare.awk"),
     asset!("awk/pm2_dump.awk"),
     asset!("awk/processes.awk"),

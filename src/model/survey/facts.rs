@@ -125,6 +125,30 @@ pub enum Reach {
     OtherPort,
 }
 
+/// Whom a web server's rule singles out by the address of the connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RuleKind {
+    /// It admits or refuses certain visitors.
+    Visitors,
+    /// It admits the private network to a part of the site, and refuses the public.
+    PrivatePage,
+    /// It does that for the whole site.
+    PrivateSite,
+}
+
+#[derive(Debug)]
+pub struct AccessRule {
+    pub kind: RuleKind,
+    pub file: String,
+}
+
+/// A setting that nginx only accepts once in a block.
+#[derive(Debug)]
+pub struct RepeatedSetting {
+    pub name: String,
+    pub file: String,
+}
+
 /// A server block of nginx, a virtual host of Apache, or a site of Caddy.
 #[derive(Debug)]
 pub struct Site {
@@ -133,6 +157,12 @@ pub struct Site {
     pub names: Vec<String>,
     /// Numbers for the folders and programs that it serves. 0 is the web server itself.
     pub sources: BTreeSet<u32>,
+    /// The folders on the droplet that it serves.
+    pub folders: Vec<String>,
+    /// The files in which it redirects some paths to HTTPS, whatever the load balancer says.
+    pub redirect_files: Vec<String>,
+    /// The rules that would get the load balancer's address.
+    pub access_rules: Vec<AccessRule>,
     /// The files in which it tells the application that the visitor uses HTTP.
     pub scheme_files: Vec<String>,
     /// The files in which it limits requests by the address of the connection.
@@ -239,6 +269,7 @@ pub struct Facts {
     pub(super) first_boot_scripts: Vec<String>,
 
     pub(super) sites: BTreeMap<u32, Site>,
+    pub(super) repeated_settings: Vec<RepeatedSetting>,
     /// The domains in the configurations and certificates of the web servers.
     pub(super) configured_names: BTreeSet<String>,
     /// The jails of fail2ban that close the visitors' port.
@@ -342,6 +373,7 @@ impl Facts {
                 self.sites.insert(fields.value()?, fields.site()?);
             }
             keyword if keyword.starts_with("site-") => self.read_site_detail(keyword, fields)?,
+            "repeated" => self.repeated_settings.push(fields.repeated_setting()?),
             "name" => {
                 self.configured_names.insert(fields.rest());
             }
@@ -379,6 +411,9 @@ impl Facts {
             "site-source" => {
                 site.sources.insert(fields.value()?);
             }
+            "site-folder" => site.folders.push(fields.rest()),
+            "site-redirect" => site.redirect_files.push(fields.rest()),
+            "site-rule" => site.access_rules.push(fields.access_rule()?),
             "site-scheme" => site.scheme_files.push(fields.rest()),
             "site-limit" => site.limit_files.push(fields.rest()),
             "site-gets-check" => site.gets_check = true,
@@ -502,11 +537,28 @@ impl<'a> Fields<'a> {
             reach,
             names: Vec::new(),
             sources: BTreeSet::new(),
+            folders: Vec::new(),
+            redirect_files: Vec::new(),
+            access_rules: Vec::new(),
             scheme_files: Vec::new(),
             limit_files: Vec::new(),
             sees_visitors: false,
             gets_check: false,
         })
+    }
+
+    fn access_rule(&mut self) -> Option<AccessRule> {
+        let kind = match self.word()? {
+            "visitors" => RuleKind::Visitors,
+            "private-page" => RuleKind::PrivatePage,
+            "private-site" => RuleKind::PrivateSite,
+            _ => return None,
+        };
+        Some(AccessRule { kind, file: self.rest() })
+    }
+
+    fn repeated_setting(&mut self) -> Option<RepeatedSetting> {
+        Some(RepeatedSetting { name: self.value()?, file: self.rest() })
     }
 
     fn visit(&mut self) -> Option<Visit> {

@@ -12,6 +12,10 @@ const REDIRECT_LOOP: Risk = Risk {
     consequence: "Behind the load balancer, visitors would loop for ever.",
     remedy: "Serve requests that have `X-Forwarded-Proto: https`",
 };
+const PARTIAL_LOOP: Risk = Risk {
+    consequence: "Behind the load balancer, those pages would loop for ever.",
+    ..REDIRECT_LOOP
+};
 const NOT_SERVED: Risk = Risk {
     topic: Topic::Https,
     consequence: "The load balancer sends all visitors to that port.",
@@ -112,6 +116,10 @@ fn judge_scheme(facts: &Facts, endpoint: Endpoint, report: &mut Report) {
     }
 
     let server = server_on(facts, endpoint.port);
+    for file in sites::visited(facts).flat_map(|site| &site.redirect_files) {
+        let evidence = format!("{server} redirects a part of the site to HTTPS, in {file}");
+        report.add(&PARTIAL_LOOP, evidence);
+    }
     for visit in &facts.visits {
         let Some(site) = sites::answering(facts, &visit.host) else { continue };
         for file in &site.scheme_files {

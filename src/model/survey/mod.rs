@@ -1,8 +1,8 @@
 //! Judges whether a droplet can be cloned, from the facts that `assets/survey` prints on it.
 //!
-//! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network` and `once`
-//! judge it, `sites` finds the web server's site for a request, and `report` holds the results. A
-//! finding is a guess, so it never prevents anything.
+//! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network`, `once` and
+//! `changes` judge it, `sites` finds the web server's site for a request, and `report` holds the
+//! results. A finding is a guess, so it never prevents anything.
 
 mod data;
 mod facts;
@@ -40,6 +40,8 @@ pub(crate) struct Forwarding {
     /// The names of its certificate, in lower case. Empty if they are unknown.
     pub certificate_names: Vec<String>,
     pub uses_proxy_protocol: bool,
+    /// Whether the load balancer has yet to be created.
+    pub is_planned: bool,
 }
 
 /// Judges a base droplet. Queue workers have no forwarding.

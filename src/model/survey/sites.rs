@@ -25,6 +25,11 @@ pub fn serving<'a>(facts: &'a Facts, host: &str) -> Option<&'a Site> {
     Some(elsewhere.unwrap_or(answering))
 }
 
+/// Returns the sites that serve the names that the survey has requested.
+pub fn visited(facts: &Facts) -> impl Iterator<Item = &Site> {
+    facts.visits.iter().filter_map(|visit| serving(facts, &visit.host))
+}
+
 /// Returns true if the site that answers without a domain has none of the folders and programs
 /// that visitors get, and this name has some of its own.
 pub fn is_apart_from_default(facts: &Facts, host: &str) -> bool {
@@ -35,14 +40,13 @@ pub fn is_apart_from_default(facts: &Facts, host: &str) -> bool {
         return false;
     }
 
-    let mut visited = facts.visits.iter().filter_map(|visit| serving(facts, &visit.host));
-    if visited.any(|site| !site.sources.is_disjoint(&checked.sources)) {
+    if visited(facts).any(|site| !site.sources.is_disjoint(&checked.sources)) {
         return false;
     }
     serving(facts, host).is_some_and(|site| !site.sources.is_empty())
 }
 
-fn on_port(facts: &Facts) -> impl Iterator<Item = &Site> {
+pub fn on_port(facts: &Facts) -> impl Iterator<Item = &Site> {
     facts.sites.values().filter(|site| site.reach != Reach::OtherPort)
 }
 

@@ -18,6 +18,7 @@ fn forwarding() -> Forwarding {
             .map(str::to_owned)
             .to_vec(),
         uses_proxy_protocol: false,
+        is_planned: false,
     }
 }
 
@@ -249,6 +250,29 @@ fn the_scheme_only_matters_if_the_load_balancer_ends_https() {
 }
 
 #[test]
+fn a_private_site_is_only_meant_for_a_load_balancer_that_exists() {
+    let output =
+        format!("{STATELESS}site 1 default\nsite-source 1 1\nsite-rule 1 private-site /etc/a");
+    assert_eq!(evidence(&judge(&output)), "");
+
+    let planned = Forwarding { is_planned: true, ..forwarding() };
+    assert_eq!(
+        evidence(&judge_behind(&planned, &output)),
+        "nginx limits a page to the private network, in /etc/a"
+    );
+}
+
+#[test]
+fn a_redirect_of_some_paths_only_loops_if_the_load_balancer_ends_https() {
+    let output = format!("{STATELESS}site 1 default\nsite-redirect 1 /srv/admin/.htaccess");
+    assert_eq!(judge(&output).findings.len(), 1);
+
+    let encrypted =
+        Forwarding { site: Some(Endpoint { port: 80, uses_tls: true }), ..forwarding() };
+    assert_eq!(evidence(&judge_behind(&encrypted, &output)), "");
+}
+
+#[test]
 fn code_that_handles_uploads_is_no_upload() {
     assert_harmless("files 2 2 other 0 /srv/shop/.next/server/app/api/upload");
     assert_harmless("files 2 2 other 0 /srv/shop/.next/standalone/.next/server/app/api/upload");
@@ -355,8 +379,8 @@ fn each_remedy_has_its_section() {
 }
 
 const ANY_LINE: &str = "(user|done|process|label|size|listener|unit|ufw|cron|visit|health|files|sqlite|layer\
-    |site|site-name|site-source|site-limit|other|name|jail|pm2|code)\
-    ( (0|10|20|301|4294967295|own|other|shop.service|/|/uploads|https://é|\\*:80|\\PC{0,4})){0,6}";
+    |site|site-name|site-source|site-limit|other|name|jail|pm2|code|site-rule|site-redirect|site-folder|repeated|changed)\
+    ( (0|10|20|301|4294967295|own|other|private-site|visitors|shop.service|/|/uploads|https://é|\\*:80|\\PC{0,4})){0,6}";
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases / 4, ..ProptestConfig::default() })]

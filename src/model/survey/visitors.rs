@@ -1,6 +1,6 @@
 //! Finds what tells visitors apart by their address, which the load balancer replaces with its own.
 
-use super::facts::{Facts, Section, Site};
+use super::facts::{Facts, RepeatedSetting, RuleKind, Section, Site};
 use super::network::server_on;
 use super::report::{Report, Risk, Topic};
 use super::{Forwarding, sites};
@@ -15,13 +15,39 @@ const SHARED_BAN: Risk = Risk {
     consequence: "It would ban the load balancer, and so all visitors.",
     remedy: "Add your VPC's range to `ignoreip`",
 };
+const BLIND_RULE: Risk = Risk {
+    consequence: "It would only see the load balancer, and admit everyone or no one.",
+    ..SHARED_LIMIT
+};
+const OPENED_PAGE: Risk = Risk {
+    consequence: "The load balancer is in that network, so the page would be public.",
+    ..SHARED_LIMIT
+};
+const INVALID_CONFIGURATION: Risk = Risk {
+    topic: Topic::Visitors,
+    consequence: "nginx refuses to reload, and would not start on a clone.",
+    remedy: "Keep one such line, and check the result with `nginx -t`",
+};
 
 pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut Report) {
     let Some(endpoint) = forwarding.site else { return };
-    let visited: Vec<&Site> =
-        facts.visits.iter().filter_map(|visit| sites::serving(facts, &visit.host)).collect();
-
+    let visited: Vec<&Site> = sites::visited(facts).collect();
     let server = server_on(facts, endpoint.port);
+
+    for RepeatedSetting { name, file } in &facts.repeated_settings {
+        let evidence = format!("{server} has `{name}` twice, the second time in {file}");
+        report.add(&INVALID_CONFIGURATION, evidence);
+    }
+    for file in files_that_would_open(facts, &visited, forwarding) {
+        let evidence = format!("{server} limits a page to the private network, in {file}");
+        report.add(&OPENED_PAGE, evidence);
+    }
+    for rule in visited.iter().flat_map(|site| &site.access_rules) {
+        if rule.kind == RuleKind::Visitors {
+            let evidence = format!("{server} admits or refuses visitors by their address");
+            report.add(&BLIND_RULE, format!("{evidence}, in {}", rule.file));
+        }
+    }
     for file in visited.iter().flat_map(|site| &site.limit_files) {
         report.add(&SHARED_LIMIT, format!("{server} has a limit for each address, in {file}"));
     }
@@ -37,5 +63,30 @@ pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut Report) {
     }
 
     report.require(Topic::Visitors, facts, &sections);
-    report.conclude(Topic::Visitors, "found no rate limit or ban that all would share");
+    report.conclude(Topic::Visitors, "found no limit, ban or rule that needs a remedy");
+}
+
+/// Returns the files with rules that keep the public out, but would admit the load balancer.
+fn files_that_would_open<'a>(
+    facts: &'a Facts,
+    visited: &[&'a Site],
+    forwarding: &Forwarding,
+) -> Vec<&'a str> {
+    // If a load balancer already leads to nothing but private sites, their rules are there for it.
+    let is_private =
+        |site: &Site| site.access_rules.iter().any(|rule| rule.kind == RuleKind::PrivateSite);
+    let has_public_site = visited.iter().any(|site| !site.sources.is_empty() && !is_private(site));
+    let is_open_on_purpose = !forwarding.is_planned && !has_public_site;
+
+    // Anyone can ask the load balancer for another site's name, even if that name never moves.
+    let reachable = sites::on_port(facts).chain(visited.iter().copied());
+    let mut files = Vec::new();
+    for rule in reachable.flat_map(|site| &site.access_rules) {
+        match rule.kind {
+            RuleKind::Visitors => {}
+            RuleKind::PrivateSite if is_open_on_purpose => {}
+            RuleKind::PrivateSite | RuleKind::PrivatePage => files.push(rule.file.as_str()),
+        }
+    }
+    files
 }

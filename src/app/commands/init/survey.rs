@@ -140,6 +140,7 @@ fn balancer<'a>(proposal: &'a Proposal, https: &Https) -> Balancer<'a> {
                 None => Vec::new(),
             },
             uses_proxy_protocol: false,
+            is_planned: true,
         }),
     }
 }

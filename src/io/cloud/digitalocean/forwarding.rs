@@ -71,6 +71,7 @@ impl TryFrom<Settings> for Forwarding {
             offers_https: rule.entry_port == 443,
             certificate_names: Vec::new(),
             uses_proxy_protocol: settings.enable_proxy_protocol == Some(true),
+            is_planned: false,
         })
     }
 }
