@@ -244,6 +244,12 @@ impl SetupPlan {
         next.extend(self.adoption_advice(&cluster.tag, flags));
         next.push(format!("Check the cluster: `{}`", flags.command("doctor")));
         next.push(format!("Start autoscaling: `{}`", flags.command("auto --watch")));
+        next.push(format!(
+            "Clones start from the snapshot. After each git pull or other update on {}, release a \
+             new one: `{}`",
+            self.proposal.base.name,
+            flags.command("deploy")
+        ));
         next
     }
 
