@@ -13,12 +13,24 @@ recent_files() {
         -name node_modules -o -name .git -o -name vendor \
         -o -name '*-packages' -o -name __pycache__ -o -name cache -o -name .cache -o -name .npm \
         -o -name .nvm -o -name .rbenv -o -name .cargo -o -name .rustup \) \) -prune \
-        -o -type f -newermt "@$SINCE" -perm /222 -printf '%Ts %Cs %U %s %p\n'
+        -o -type f -newermt "@$oldest" -perm /222 -printf '%Ts %Cs %U %s %p\n'
     [ $? -le 1 ] || echo cut
+}
+
+# A compiled application has no file that its name would give away as code.
+changed_programs() {
+    find -L /proc/[0-9]*/exe -maxdepth 0 -newermt "@$SNAPSHOT.999" -exec readlink {} + | sort -u |
+        sed -n 's|^\(/.*\)/[^/]*$|changed 1 \1|p'
 }
 
 files() {
     find / -maxdepth 0 -newermt "@$SINCE" -printf '' || return
+
+    oldest=$SINCE
+    if [ "$SNAPSHOT" != - ]; then
+        [ "$SNAPSHOT" -lt "$SINCE" ] && oldest=$SNAPSHOT
+        changed_programs
+    fi
 
     # Clones share network mounts. The other paths have no data of an application.
     skipped_paths=$(
@@ -46,7 +58,7 @@ files() {
             skipped_paths=$skipped_paths$NEWLINE$folder
         done
         recent_files /
-    } | awk "$COUNT_FILES_AWK")
+    } | awk -v since="$SINCE" -v snapshot="$SNAPSHOT" "$COUNT_FILES_AWK")
 
     printf '%s\n' "$counted" | sed -n 's/^paged //p' | xargs -rd '\n' head -vc 15 | tr -d '\000' |
         awk "$SQLITE_AWK"

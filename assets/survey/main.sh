@@ -6,9 +6,10 @@
 # dropscale joins this folder into one script, with this file last. Each program awk/NAME.awk
 # becomes the variable NAME_AWK. Only variables in capitals are shared between files.
 #
-#   sh -s -- SINCE ADDRESS SITE HEALTH PATH plain|proxy [DOMAIN...]
+#   sh -s -- SINCE SNAPSHOT ADDRESS SITE HEALTH PATH plain|proxy [DOMAIN...]
 #
-# Files count if they were written after the Unix time SINCE. ADDRESS is the private address.
+# Files count if they were written after the Unix time SINCE, and code counts as changed after the
+# time SNAPSHOT, unless that is "-". ADDRESS is the private address.
 # SITE and HEALTH say where visitors and health checks arrive, such as http:80, or are "-".
 # "proxy" selects the PROXY protocol. The DOMAIN "found" stands for those that the droplet's web
 # servers have, which are also the default.
@@ -25,8 +26,8 @@ dispatcher() {
 }
 
 main() {
-    SINCE=$1 ADDRESS=$2 SITE=$3 HEALTH=$4 HEALTH_PATH=$5 PROTOCOL=$6
-    shift 6
+    SINCE=$1 SNAPSHOT=$2 ADDRESS=$3 SITE=$4 HEALTH=$5 HEALTH_PATH=$6 PROTOCOL=$7
+    shift 7
     DOMAINS=$*
 
     export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin:/snap/bin"

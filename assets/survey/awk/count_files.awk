@@ -1,5 +1,6 @@
 # Counts files by folder and owner. A file is "apart" unless it was copied here, or arrived within
 # a second of some code, as in a deployment. Reads "MODIFIED CHANGED OWNER SIZE PATH".
+# Also counts the code that is newer than the time in the variable snapshot.
 
 function near_code(time) { return (time - 1) in code || time in code || (time + 1) in code }
 function report(is_first,    key) {
@@ -25,6 +26,11 @@ $0 == "cut" { is_cut = 1; next }
     dots = split(name, parts, ".")
     extension = dots > 1 ? parts[dots] : ""
     parent = substr(path, 1, length(path) - length(name) - 1)
+
+    # A file from a machine with a wrong clock can seem newer than its arrival.
+    is_newer = snapshot != "-" && $1 > snapshot && $2 > snapshot
+    if (is_newer && extension in is_code && extension != "pyc" && path !~ /\/\./) changed[parent]++
+    if ($1 < since) next
 
     if (name == "manage.py") print "django", parent
     if (extension in is_code && tolower(parent) ~ /upload|attachments|userfiles/) {
@@ -57,6 +63,8 @@ END {
         if (!near_code(parts[2])) apart[parts[1]] += written[pair]
     }
     for (folder in programs) if (++program_rows <= 300) print "code", programs[folder], folder
+    for (folder in changed) if (++changed_rows <= 300) print "changed", changed[folder], folder
+    if (!is_cut && changed_rows <= 300) print "done changes"
     report(1)
     report(0)
     if (!is_cut) print "done files"

@@ -238,13 +238,16 @@ async fn log_in_and_report(
 ) -> Result<Exit, Failure> {
     let logging_in = console.working_on("Logging in for the survey, which takes up to 20s …", None);
     let hooks = session.settings.of(&session.spec().name).hooks;
-    let LoginChecks { diagnoses, surveys } =
+    let LoginChecks { diagnoses, mut surveys } =
         check_by_login(login, &session.client, observation, &hooks, session.policy().fast_path)
             .await;
     drop(logging_in);
     for mut diagnosis in diagnoses {
         diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
         found.push(diagnosis);
+    }
+    for survey in &mut surveys {
+        survey.report.complete_remedies(|remedy| session.command_flags.complete(remedy));
     }
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
 

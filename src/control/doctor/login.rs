@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use futures::future;
+use jiff::Timestamp;
 
 use super::{Balancer, Diagnosis, Survey, SurveyLogin, Topic};
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{CloneHooks, HookCommand, HookError};
 use crate::io::live::{ProbeFailure, try_probe};
 use crate::io::ssh::Ssh;
-use crate::model::cluster::{Droplet, DropletStatus, Nonce, Observation, Role};
+use crate::model::cluster::{Droplet, DropletStatus, Nonce, Observation, ReleaseState, Role};
 use crate::model::findings::Level;
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -48,7 +49,7 @@ pub(crate) async fn check_by_login(
 
     let balancer = observation.load_balancer.as_ref().map_or(Balancer::None, Balancer::Existing);
     let (base_survey, clone_survey, mut failures) = future::join3(
-        Survey::of_base(login, client, base, balancer, &[]),
+        Survey::of_base(login, client, base, balancer, &[], snapshot_time(observation, hooks)),
         survey_oldest_clone(login, observation),
         try_keys(ssh, base, hooks),
     )
@@ -76,6 +77,25 @@ pub(crate) async fn check_by_login(
 
 fn about_base(level: Level, problem: String, consequence: &str, solution: &str) -> Diagnosis {
     Diagnosis::new(level, Topic::BaseDroplet, problem, consequence, solution.to_owned())
+}
+
+/// Returns the time after which changes on the base droplet are missing from clones. `None` if
+/// clones get their code in another way.
+fn snapshot_time(observation: &Observation, hooks: &CloneHooks) -> Option<Timestamp> {
+    if hooks.prepare.is_some() {
+        return None;
+    }
+    let Some(release) = &observation.release else {
+        return observation.snapshot.as_ref()?.created_at;
+    };
+
+    // A version that is on trial, or was rejected, is no change that someone forgot to release.
+    let newest = match release.state {
+        ReleaseState::Accepted => observation.snapshot.as_ref()?,
+        ReleaseState::Trial | ReleaseState::Rejected => observation.other_snapshot.as_ref()?,
+    };
+    let is_built_elsewhere = newest.droplet != observation.base;
+    if is_built_elsewhere { None } else { newest.created_at }
 }
 
 /// The oldest clone has had the most time to collect data.

@@ -8,7 +8,9 @@ use crate::io::cloud::digitalocean::Client;
 use crate::io::ssh::SshError;
 use crate::model::cluster::{Droplet, LoadBalancer};
 use crate::model::findings::Level;
-use crate::model::survey::{Facts, Forwarding, Report, Topic, judge_base, judge_clone};
+use crate::model::survey::{
+    Facts, Forwarding, Report, Topic, judge_base, judge_changes, judge_clone,
+};
 
 /// Older files on a base droplet are no sign of data.
 const RECENT: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -53,17 +55,20 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
+    /// With `snapshot_time`, this also looks for code that has changed since then.
     pub async fn of_base(
         login: SurveyLogin<'_>,
         client: &Client,
         base: &Droplet,
         balancer: Balancer<'_>,
         domains: &[String],
+        snapshot_time: Option<Timestamp>,
     ) -> Self {
         let (forwarding, rules_error) = balancer.read_forwarding(client).await;
 
         let since = client.clock().now().checked_sub(RECENT).unwrap_or(Timestamp::UNIX_EPOCH);
-        let mut arguments = script_arguments(base, since, &forwarding.clone().unwrap_or_default());
+        let mut arguments =
+            script_arguments(base, since, snapshot_time, &forwarding.clone().unwrap_or_default());
         // A wildcard cannot be requested, but any name below it can.
         arguments.extend(domains.iter().map(|domain| domain.replace('*', "www")));
         if domains.is_empty()
@@ -79,13 +84,16 @@ impl Survey {
             if let Some(reason) = &rules_error {
                 report.add_gap(Topic::Https, reason, "Run this again");
             }
+            if snapshot_time.is_some() {
+                judge_changes(facts, &mut report);
+            }
             report
         };
         Self::run(login, base, &arguments, judge).await
     }
 
     pub async fn of_clone(login: SurveyLogin<'_>, clone: &Droplet) -> Self {
-        let arguments = script_arguments(clone, clone.created_at, &Forwarding::default());
+        let arguments = script_arguments(clone, clone.created_at, None, &Forwarding::default());
         Self::run(login, clone, &arguments, judge_clone).await
     }
 
@@ -157,8 +165,13 @@ impl Survey {
     }
 }
 
-/// Returns the arguments before the domains. The script's first lines explain them.
-fn script_arguments(droplet: &Droplet, since: Timestamp, forwarding: &Forwarding) -> Vec<String> {
+/// Returns the arguments before the domains. The first lines of `main.sh` explain them.
+fn script_arguments(
+    droplet: &Droplet,
+    since: Timestamp,
+    snapshot_time: Option<Timestamp>,
+    forwarding: &Forwarding,
+) -> Vec<String> {
     let private = droplet.addresses.iter().find(|address| !address.public);
     let address = private.map_or("127.0.0.1", |address| &address.ip);
 
@@ -174,9 +187,11 @@ fn script_arguments(droplet: &Droplet, since: Timestamp, forwarding: &Forwarding
         _ => ("-".to_owned(), "/"),
     };
     let protocol = if forwarding.uses_proxy_protocol { "proxy" } else { "plain" };
+    let snapshot = snapshot_time.map_or("-".to_owned(), |time| time.as_second().to_string());
 
     vec![
         since.as_second().to_string(),
+        snapshot,
         address.to_owned(),
         site,
         health,

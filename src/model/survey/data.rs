@@ -301,7 +301,7 @@ fn is_disposable(facts: &Facts, path: &str) -> bool {
 }
 
 /// Returns true if a part of the path is among the space-separated names.
-fn has_part(path: &str, names: &str) -> bool {
+pub(super) fn has_part(path: &str, names: &str) -> bool {
     path.split('/').any(|part| names.split(' ').any(|name| name.eq_ignore_ascii_case(part)))
 }
 

@@ -23,6 +23,8 @@ pub enum Section {
     Bans,
     Requests,
     Files,
+    /// The part of the files that is compared with the snapshot.
+    Changes,
 }
 
 #[derive(Debug, Default)]
@@ -285,6 +287,8 @@ pub struct Facts {
     pub(super) folders: Vec<Folder>,
     /// How many recent files of code there are in folders that are named like uploads.
     pub(super) code_files: BTreeMap<String, u32>,
+    /// How many files of code in each folder are newer than the snapshot.
+    pub(super) changed_code: BTreeMap<String, u32>,
     pub(super) sqlite_files: BTreeSet<String>,
     pub(super) django_projects: Vec<String>,
     /// The folders that hold the writable layers of containers.
@@ -391,6 +395,10 @@ impl Facts {
                 let count = fields.value()?;
                 self.code_files.insert(fields.rest(), count);
             }
+            "changed" => {
+                let count = fields.value()?;
+                self.changed_code.insert(fields.rest(), count);
+            }
             "sqlite" => {
                 self.sqlite_files.insert(fields.rest());
             }
@@ -469,6 +477,7 @@ impl<'a> Fields<'a> {
             "bans" => Some(Section::Bans),
             "requests" => Some(Section::Requests),
             "files" => Some(Section::Files),
+            "changes" => Some(Section::Changes),
             _ => None,
         }
     }

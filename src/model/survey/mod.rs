@@ -4,6 +4,7 @@
 //! `changes` judge it, `sites` finds the web server's site for a request, and `report` holds the
 //! results. A finding is a guess, so it never prevents anything.
 
+mod changes;
 mod data;
 mod facts;
 mod http;
@@ -17,6 +18,7 @@ mod start;
 mod tests;
 mod visitors;
 
+pub(crate) use changes::judge_changes;
 pub(crate) use facts::Facts;
 pub(crate) use names::www_twin;
 pub(crate) use report::{Finding, REMEDIES_PAGE, Report, Topic};

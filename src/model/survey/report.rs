@@ -149,6 +149,16 @@ impl Report {
         }
     }
 
+    /// Lets the caller add its flags to the commands in all remedies.
+    pub fn complete_remedies(&mut self, complete: impl Fn(&str) -> String) {
+        for finding in &mut self.findings {
+            finding.remedy = complete(&finding.remedy);
+        }
+        for gap in &mut self.gaps {
+            gap.remedy = complete(&gap.remedy);
+        }
+    }
+
     /// Ends a topic. It only passes if it was checked completely, and nothing was found.
     pub fn conclude(&mut self, topic: Topic, seen: &str) {
         let has_finding = self.findings.iter().any(|finding| finding.topic == topic);
@@ -188,6 +198,10 @@ impl Report {
             Section::Files => (
                 "not all files could be searched in time",
                 "Look for data in the largest folders yourself",
+            ),
+            Section::Changes => (
+                "not all files could be compared with the snapshot",
+                "If your application has changed since then, run `dropscale deploy`",
             ),
             Section::Processes | Section::Network | Section::Jobs => {
                 ("the survey did not finish", "Run this again when the droplet is less busy")

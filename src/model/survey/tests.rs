@@ -272,6 +272,69 @@ fn a_redirect_of_some_paths_only_loops_if_the_load_balancer_ends_https() {
     assert_eq!(evidence(&judge_behind(&encrypted, &output)), "");
 }
 
+/// Compares a droplet with its snapshot. Semicolons separate the lines.
+fn compare(droplet: &str, lines: &str) -> Report {
+    let output = format!("{droplet}\n{}", lines.replace("; ", "\n"));
+    let mut report = Report::default();
+    judge_changes(&Facts::parse(output.lines()), &mut report);
+    report
+}
+
+#[test]
+fn code_that_is_newer_than_the_snapshot_is_found() {
+    let without_workdir = STATELESS.replace("workdir 20 /var/www/shop", "");
+    for (droplet, lines, expected) in [
+        (
+            STATELESS,
+            "changed 1 /var/www/shop; changed 2 /var/www/shop/a",
+            "3 files of code in /var/www/shop",
+        ),
+        (
+            STATELESS,
+            "site 1 default; site-folder 1 /opt/blog/public; changed 1 /opt/blog/app",
+            "1 file of code in /opt/blog",
+        ),
+        (
+            STATELESS,
+            "site 1 default; site-folder 1 /var/www/shop/dist; changed 1 /var/www/shop/dist",
+            "1 file of code in /var/www/shop",
+        ),
+        (without_workdir.as_str(), "changed 1 /srv/shop", "1 file of code in /srv"),
+    ] {
+        let report = compare(droplet, lines);
+        assert_eq!(evidence(&report), format!("{expected} changed after the snapshot"));
+        assert!(report.gaps.is_empty(), "{report:?}");
+    }
+}
+
+#[test]
+fn what_an_application_generates_or_does_not_use_is_no_change() {
+    for folder in [
+        "/var/www/shop/storage/framework/views",
+        "/var/www/shop/wp-content/uploads/css",
+        "/var/www/shop/public/page-cache",
+        "/var/www/shop.bak",
+        "/root/scripts",
+    ] {
+        let report = compare(STATELESS, &format!("changed 9 {folder}; done changes"));
+        assert_eq!(report.passed[&Topic::Snapshot], "found no newer code in /var/www/shop");
+    }
+}
+
+#[test]
+fn code_that_was_not_compared_never_passes() {
+    let in_home = STATELESS.replace("/var/www/shop", "/home/deploy");
+    let without_root = STATELESS.replace("user 0", "user 1000");
+    for report in [
+        compare(STATELESS, ""),
+        compare(&in_home, "changed 1 /home/deploy/notes; done changes"),
+        compare(&without_root, "done changes"),
+    ] {
+        assert!(report.findings.is_empty() && report.passed.is_empty(), "{report:?}");
+        assert_eq!(report.gaps.len(), 1, "{report:?}");
+    }
+}
+
 #[test]
 fn code_that_handles_uploads_is_no_upload() {
     assert_harmless("files 2 2 other 0 /srv/shop/.next/server/app/api/upload");

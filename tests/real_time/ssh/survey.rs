@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use dropscale::simulator::Scenario;
+use dropscale::simulator::{Flaw, Scenario};
 use serde_json::Value;
 
 use super::fleet::Fleet;
@@ -92,6 +92,51 @@ fn the_doctor_surveys_the_base_droplet_and_one_clone() {
     );
     assert_eq!(fleet.count_connections("base"), 1);
     assert_eq!(fleet.count_connections("web001") + fleet.count_connections("web002"), 1);
+}
+
+/// Returns a cluster whose base droplet reports newer code, if the script is asked to compare.
+fn cluster_after_a_pull() -> Fleet {
+    let fleet = Fleet::start(0);
+    // The eighth argument is the time of the snapshot.
+    let changes = r#"[ "$8" = - ] || echo 'changed 2 /var/www/shop'"#;
+    fleet.write_program("base/timeout", &format!("echo '{UNPREPARED}'; {changes}"));
+    fleet
+}
+
+fn reports_the_pull(fleet: &Fleet) -> bool {
+    let (_, out, _) = fleet.run(&["doctor", "--ssh"]);
+    assert!(out.contains("PostgreSQL runs here"), "{out}");
+    out.contains("2 files of code in /var/www/shop changed after the snapshot")
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn newer_code_is_reported_unless_a_hook_fetches_it() {
+    let fleet = cluster_after_a_pull();
+    assert!(reports_the_pull(&fleet));
+
+    let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write("config.toml", &format!("{config}\nclone.prepare = '/bin/true'"));
+    assert!(!reports_the_pull(&fleet));
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn newer_code_is_compared_with_the_last_release_if_that_came_from_the_base_droplet() {
+    let fleet = cluster_after_a_pull();
+    let own = fleet.api.world.with(|world| world.add_snapshot("own", Flaw::None));
+    let built = fleet.api.world.with(|world| world.add_built_image("built", Flaw::None));
+
+    for (number, state, in_use, other, is_reported) in [
+        (1, "accepted", own, built, true),
+        (2, "accepted", built, own, false),
+        (3, "rejected", built, own, true),
+        (4, "rejected", own, built, false),
+    ] {
+        let versions = format!("{in_use}:s-1vcpu-2gb:{other}:s-1vcpu-2gb");
+        fleet.api.tag("base", &format!("dropscale-release:web:{number}:{state}:{versions}"));
+        assert_eq!(reports_the_pull(&fleet), is_reported, "release {number}");
+    }
 }
 
 /// Lets a droplet treat the login as a user whose sudo runs this script. Each call is recorded.

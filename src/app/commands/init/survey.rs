@@ -32,7 +32,7 @@ impl Init<'_> {
                 may_use_sudo: self.args.sudo,
                 user_source: UserSource::Flag,
             };
-            Survey::of_base(login, &self.client, base, balancer, &https.domains).await
+            Survey::of_base(login, &self.client, base, balancer, &https.domains, None).await
         } else {
             Survey::without_login(base, "Pass --ssh, or run `dropscale doctor --ssh` later")
         };
@@ -46,9 +46,7 @@ impl Init<'_> {
         self.check_account(proposal, &mut survey.report).await;
 
         let flags = ClusterFlags::as_given(self.global);
-        for gap in &mut survey.report.gaps {
-            gap.remedy = flags.complete(&gap.remedy);
-        }
+        survey.report.complete_remedies(|remedy| flags.complete(remedy));
 
         if self.console.is_interactive() {
             self.show_checklist(&survey)?;
