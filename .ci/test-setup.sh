@@ -27,7 +27,7 @@ wants_test_of_servers() {
 # It builds its droplets from these packages.
 if wants_test_of_servers && [ -f /etc/debian_version ]; then
   packages=(nginx caddy certbot python3-certbot-nginx postgresql sqlite3 php-fpm php-sqlite3 php-pgsql
-    apache2 libapache2-mod-php python3-certbot-apache cron bindfs curl iproute2 jq openssl)
+    apache2 libapache2-mod-php python3-certbot-apache cron bindfs curl git iproute2 jq openssl)
   if [ "$(dpkg-query -s "${packages[@]}" 2> /dev/null | grep -c '^Status: .* installed$')" != ${#packages[@]} ]; then
     .ci/apt-install "${packages[@]}"
   fi

@@ -3,9 +3,7 @@
 # Needs HERE, BINARY and SITE, and works in /run/test.
 
 API=http://127.0.0.1:8080
-declare -A ADDRESS=([web-1]=10.77.0.2 [web001]=10.77.0.3)
-# Visitors have the addresses of this network, which is outside the VPC.
-VISITORS=203.0.113
+declare -A ADDRESS=([web-1]=10.77.0.2 [web001]=10.77.0.3 [web002]=10.77.0.4)
 
 api() {
   curl -fsS -H "Authorization: Bearer $DIGITALOCEAN_ACCESS_TOKEN" "$API/v2/$1" | jq -r "$2"
@@ -18,7 +16,7 @@ start_cloud() {
   ip link set vpc address 02:00:00:00:00:01
   ip address add "$GATEWAY/24" dev vpc
 
-  mkdir share
+  install -d -o www-data share
   ssh-keygen -q -t ed25519 -N '' -f key
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$DOMAIN" \
     -keyout shop.key -out shop.crt
@@ -54,7 +52,7 @@ create_disk() (
   cp -a /etc/cron.d/{certbot,php} etc/cron.d
   ln -s /lib/systemd/system/{certbot,phpsessionclean}.timer etc/systemd/system/timers.target.wants
   sed 's/:x:/:*:/' /etc/passwd > etc/passwd
-  echo '127.0.0.1 localhost web-1 web001' > etc/hosts
+  echo '127.0.0.1 localhost web-1 web001 web002' > etc/hosts
   touch etc/fstab etc/ssh/sshd_config
 
   ssh-keygen -q -t ed25519 -N '' -f etc/ssh/ssh_host_ed25519_key
@@ -88,7 +86,7 @@ boot() {
   # Our ssh finds the droplet by its simulated addresses.
   local droplet=".droplets[] | select(.name == \"$name\")"
   for address in $(api droplets "$droplet | .networks.v4[].ip_address"); do
-    ln -s "$name.pid" "$address.pid"
+    ln -sf "$name.pid" "$address.pid"
   done
 }
 
@@ -113,13 +111,15 @@ is_idle() {
 # --- Following the simulator ---
 
 catch_up() {
-  local active members name id
+  local active members snapshot name id
   # In this order, a droplet that left the load balancer before it stopped does so here, too.
   active=$(api droplets '[.droplets[] | select(.status == "active") | {(.name): .id}] | add')
   members=$(api load_balancers '.load_balancers[].droplet_ids[]')
 
-  if [ ! -d snapshot ] && [ -n "$(api snapshots '.snapshots[].id')" ]; then
-    cp -a web-1 snapshot
+  # Clones come from the newest snapshot.
+  snapshot=$(api snapshots '[.snapshots[].id | tonumber] | max // empty')
+  if [ -n "$snapshot" ] && [ ! -d "snapshot-$snapshot" ]; then
+    cp -a web-1 "snapshot-$snapshot"
   fi
 
   for name in "${!ADDRESS[@]}"; do
@@ -128,7 +128,7 @@ catch_up() {
       echo "$id" > "$name.id"
     fi
     if [ -n "$id" ] && [ ! -d "$name" ]; then
-      cp -a snapshot "$name"
+      cp -a "snapshot-$snapshot" "$name"
       boot "$name"
       on "$name" /sbin/shop start "$SITE"
     fi

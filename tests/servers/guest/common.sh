@@ -7,6 +7,10 @@ VPC=10.77.0.0/24
 DATABASE_URL=postgresql://www-data@$GATEWAY/shop
 SHARE=$GATEWAY:/share
 SECRET=planted-s3cret
+# Visitors have the addresses of this network, which is outside the VPC. Two of them have a role.
+VISITORS=203.0.113
+OFFICE=7
+CLOUDFLARE=200
 
 fail() {
   echo "error: $*" >&2

@@ -36,6 +36,9 @@ if ($page === 'login') {
 if ($page === 'account') {
     exit("{$_COOKIE['user']} on " . gethostname() . "\n");
 }
+if ($page === 'version') {
+    exit(trim(file_get_contents(__DIR__ . '/version.html')) . ' on ' . gethostname() . "\n");
+}
 if ($page === 'address') {
     exit("$visitor on " . gethostname() . "\n");
 }
