@@ -168,3 +168,40 @@ async fn a_clone_that_had_left_returns_if_nothing_else_serves() {
         "{recovery:#?}"
     );
 }
+
+/// The load balancer refuses to let `web001` go, and its draining tag cannot be deleted either.
+async fn postpone_removal() -> Bench {
+    let bench = Bench::new("load_balancer = { healthy_after = \"3s\" }");
+    bench.world.with(|world| {
+        world.inject(|call| {
+            let is_of_removal = call.path.starts_with("/v2/load_balancers/")
+                || call.path.starts_with("/v2/tags/dropscale:draining:");
+            if call.method == "DELETE" && is_of_removal {
+                return ApiFault::Error(ApiError::new(500, "Unexpected server-side error"));
+            }
+            ApiFault::None
+        });
+    });
+    let down = bench.down().await;
+    let clone = bench.clones().remove(0);
+    assert!(clone.attached && clone.tags.len() == 2, "{clone:?} after {down:#?}");
+    bench.world.with(World::clear_injection);
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_postponed_removal_is_cancelled_while_its_clone_still_serves() {
+    let bench = postpone_removal().await;
+    let outcome = bench.run(Change::Recover).await.outcome.unwrap();
+    assert!(outcome.is_done() && outcome.text().starts_with("web001 was kept"), "{outcome:?}");
+    assert_eq!(bench.names(), ["web001"]);
+    bench.check_settled("cancelled");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_postponed_removal_goes_on_once_its_clone_has_left_the_load_balancer() {
+    let bench = postpone_removal().await;
+    bench.by_hand("web001", World::detach_by_hand);
+    let recovery = bench.run(Change::Recover).await;
+    assert_eq!(bench.names(), [""; 0], "{recovery:#?}");
+}
