@@ -37,11 +37,11 @@ pub(crate) use operation::ConfirmedRelease;
 pub use operation::Operation;
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::detach::{Shortage, advise_addition};
-pub(crate) use operations::first_tags;
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests,
     unfinished_clones,
 };
+pub(crate) use operations::{CountedDroplets, first_tags};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use plan_text::{PlanLine, PlanText};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};

@@ -1,6 +1,6 @@
 //! The dialog for the number of droplets.
 
-use dropscale::cluster::{Presence, TemporaryLimits};
+use dropscale::cluster::{DropletStatus, Presence, TemporaryLimits};
 use dropscale::config::parse_str;
 use dropscale::scaling::OperationKind;
 use jiff::SignedDuration;
@@ -38,6 +38,61 @@ fn presses_and_digits_change_the_number_without_a_request() {
         }
         assert_eq!(screen.keys("y"), [task], "{keys}");
     }
+}
+
+/// Three of four droplets serve.
+fn with_one_off() -> Screen {
+    let mut screen = Screen::with(cluster(4).build(), fixtures::options(), (80, 24));
+    screen.update_observation(|seen| seen.members[2].droplet.status = DropletStatus::Off);
+    screen
+}
+
+#[test]
+fn a_typed_number_counts_serving_droplets_like_the_scale_command() {
+    let cases = [
+        ("u", 5, resize(6, Change::Up(2))),
+        ("u", 4, up_to(5)),
+        ("d", 3, down_to(3, &[clone(2)])),
+        ("d", 2, down_to(2, &[clone(2), clone(3)])),
+    ];
+    for (key, number, task) in cases {
+        let mut typed = with_one_off();
+        typed.keys(&format!("{key}{number}"));
+        let mut commanded = with_one_off();
+        commanded.keys(&format!(":scale {number}"));
+        commanded.press(KeyCode::Enter);
+
+        for mut screen in [typed, commanded] {
+            screen.expect(&format!("Serving   3 →  {number} "));
+            assert_eq!(screen.keys("y"), std::slice::from_ref(&task), "{key} {number}");
+        }
+    }
+}
+
+#[test]
+fn presses_still_add_or_remove_one_droplet_if_some_do_not_serve() {
+    let mut screen = with_one_off();
+    screen.keys("u");
+    screen.expect("Serving   3 →  4 ");
+    screen.expect("and 1 not serving");
+    assert_eq!(screen.keys("y"), [up_to(5)]);
+    assert_eq!(with_one_off().keys("dy"), [down_to(3, &[clone(2)])]);
+}
+
+#[test]
+fn a_typed_number_is_reached_whichever_clone_is_selected() {
+    let select_first_clone = || {
+        let mut screen = with_one_off();
+        screen.keys("/web001");
+        screen.press(KeyCode::Enter);
+        screen
+    };
+    assert_eq!(select_first_clone().keys("d3y"), [down_to(3, &[clone(2)])]);
+    assert_eq!(select_first_clone().keys("d2y"), [down_to(2, &[clone(2), clone(1)])]);
+
+    let mut screen = with_one_off();
+    assert_eq!(screen.keys("u3y"), []);
+    screen.expect("The cluster has 3 serving droplets already");
 }
 
 #[test]

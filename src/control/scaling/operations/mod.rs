@@ -21,6 +21,8 @@ pub use recover::{has_unfinished, unfinished_clones};
 pub use roll::RollingTask;
 pub use up::{first_tags, new_droplet};
 
+use std::collections::BTreeSet;
+
 use futures::FutureExt;
 
 use super::droplet::balancer::HealthResults;
@@ -29,9 +31,7 @@ use super::result::{DropletResult, OperationError};
 use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};
 use super::{Kind, Operation, OperationKind, Plan, PlanOptions};
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{
-    ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits, Work,
-};
+use crate::model::cluster::{ClusterSpec, DropletId, Observation, Pause, TemporaryLimits, Work};
 use crate::model::policy::{Policy, Refusal};
 use crate::model::release::Deployment;
 
@@ -181,6 +181,37 @@ impl Change {
     }
 }
 
+/// The droplets that count when a person asks for a number.
+pub(crate) struct CountedDroplets {
+    serving: BTreeSet<DropletId>,
+    /// The clones that are being added.
+    coming: BTreeSet<DropletId>,
+}
+
+impl CountedDroplets {
+    pub fn of(observation: &Observation) -> Self {
+        // If most droplets fail the health check, the check itself may be wrong.
+        let is_check_wrong = observation.mass_failure().is_some();
+        let mut counted = Self { serving: BTreeSet::new(), coming: BTreeSet::new() };
+        for member in &observation.members {
+            if member.serves() || (is_check_wrong && member.is_in_rotation()) {
+                counted.serving.insert(member.droplet.id);
+            } else if member.is_pending() && !observation.is_stuck_addition(member) {
+                counted.coming.insert(member.droplet.id);
+            }
+        }
+        counted
+    }
+
+    pub fn len(&self) -> usize {
+        self.serving.len() + self.coming.len()
+    }
+
+    pub fn contains(&self, id: DropletId) -> bool {
+        self.serving.contains(&id) || self.coming.contains(&id)
+    }
+}
+
 /// Returns the change after which this many droplets serve, or `None` if they do already. Clones
 /// that do not serve are removed before any other. Those of unfinished operations may serve soon or
 /// not, and must not cause one change too many.
@@ -189,22 +220,15 @@ pub fn change_to_count(
     spec: &ClusterSpec,
     wanted: usize,
 ) -> Option<Change> {
-    // If most droplets fail the health check, the check itself may be wrong.
-    let is_check_wrong = observation.mass_failure().is_some();
-    let serves =
-        |member: &&Member| if is_check_wrong { member.is_in_rotation() } else { member.serves() };
-
-    let serving = observation.members.iter().filter(serves).count();
-    let is_coming =
-        |member: &&Member| member.is_pending() && !observation.is_stuck_addition(member);
-    let pending = observation.members.iter().filter(is_coming).count();
-    if wanted > serving + pending {
-        return Some(Change::Up(wanted - serving - pending));
+    let counted = CountedDroplets::of(observation);
+    if wanted > counted.len() {
+        return Some(Change::Up(wanted - counted.len()));
     }
 
     let is_requested = true;
-    let idle = observation.removable(spec, is_requested).filter(|member| !serves(member)).count();
-    let surplus = serving.saturating_sub(wanted);
+    let removable = observation.removable(spec, is_requested);
+    let idle = removable.filter(|member| !counted.serving.contains(&member.droplet.id)).count();
+    let surplus = counted.serving.len().saturating_sub(wanted);
     let is_settled = observation.unfinished().next().is_none();
     if surplus > 0 || (idle > 0 && is_settled) {
         return Some(Change::Down(Selection::Count(surplus + idle)));

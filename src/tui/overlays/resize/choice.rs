@@ -1,6 +1,6 @@
 //! What the user has entered, and which number of droplets that means in the cluster as it is now.
 
-use crate::control::scaling::{Change, Selection, change_to_count};
+use crate::control::scaling::{Change, CountedDroplets, Selection, change_to_count};
 use crate::control::worker::{ClusterState, ExpectedCluster};
 use crate::model::cluster::DropletId;
 
@@ -10,6 +10,8 @@ pub struct Start<'a> {
     pub expected: ExpectedCluster<'a>,
     /// The number of droplets after the running operation.
     pub count: usize,
+    /// Those of them that serve, or will. The user sees and types this number, as for `scale`.
+    pub serving: CountedDroplets,
     /// The number that was confirmed, if that change has not started.
     pub waiting: Option<usize>,
     /// The clones that the waiting change deletes.
@@ -23,8 +25,9 @@ impl<'a> Start<'a> {
         }
         let expected = ExpectedCluster::of(cluster)?;
         let count = expected.count();
+        let serving = CountedDroplets::of(&expected.observation);
         let mut start =
-            Self { cluster, expected, count, waiting: None, waiting_removals: Vec::new() };
+            Self { cluster, expected, count, serving, waiting: None, waiting_removals: Vec::new() };
 
         match cluster.waiting_resize() {
             Some(Change::Up(clones)) => start.waiting = Some(count + clones),
@@ -47,6 +50,23 @@ impl<'a> Start<'a> {
         self.waiting.unwrap_or(self.count)
     }
 
+    /// Returns how many droplets serve after the waiting change.
+    pub fn waiting_serving(&self) -> Option<usize> {
+        let added = self.waiting?.saturating_sub(self.count);
+        Some(self.serving_without(self.waiting_removals.iter().copied()) + added)
+    }
+
+    pub fn serving_without(&self, removed: impl Iterator<Item = DropletId>) -> usize {
+        self.serving.len() - removed.filter(|id| self.serving.contains(*id)).count()
+    }
+
+    /// Returns the clones that can be removed, and do not serve.
+    fn idle_clones(&self) -> Vec<DropletId> {
+        let mut clones = self.expected.observation.removal_order(&self.cluster.spec);
+        clones.retain(|id| !self.serving.contains(*id));
+        clones
+    }
+
     fn count_for_serving(&self, serving: usize) -> usize {
         match change_to_count(&self.expected.observation, &self.cluster.spec, serving) {
             Some(Change::Up(clones)) => self.count + clones,
@@ -62,10 +82,10 @@ pub enum Wanted {
     More(usize),
     Fewer(usize),
     Exactly(usize),
-    /// Like `Exactly`, and the next digit is appended.
-    Typed(usize),
     /// This many serving droplets, as in the `scale` command.
     Serving(usize),
+    /// Like `Serving`, and the next digit is appended.
+    Typed(usize),
     /// The cluster without the chosen droplets, even if an addition is waiting.
     WithoutChosen,
 }
@@ -89,8 +109,8 @@ impl Choice {
         match self.wanted {
             Wanted::More(clones) => (start.confirmed() + clones).max(lowest),
             Wanted::Fewer(clones) => start.confirmed().saturating_sub(clones).max(lowest),
-            Wanted::Exactly(number) | Wanted::Typed(number) => number,
-            Wanted::Serving(serving) => start.count_for_serving(serving),
+            Wanted::Exactly(number) => number,
+            Wanted::Serving(serving) | Wanted::Typed(serving) => start.count_for_serving(serving),
             Wanted::WithoutChosen => start.count.saturating_sub(self.removal_order(start).len()),
         }
     }
@@ -115,8 +135,24 @@ impl Choice {
     }
 
     pub fn removal_order(&self, start: &Start) -> Vec<DropletId> {
-        let further = self.chosen.iter().filter(|id| !start.waiting_removals.contains(id));
-        start.waiting_removals.iter().chain(further).copied().collect()
+        // A number of serving droplets is only reached if the others go first.
+        let idle = if self.serving().is_some() { start.idle_clones() } else { Vec::new() };
+
+        let mut order = start.waiting_removals.clone();
+        for id in idle.iter().chain(&self.chosen) {
+            if !order.contains(id) {
+                order.push(*id);
+            }
+        }
+        order
+    }
+
+    /// Returns the number of serving droplets, if the user has named one.
+    pub fn serving(&self) -> Option<usize> {
+        match self.wanted {
+            Wanted::Serving(serving) | Wanted::Typed(serving) => Some(serving),
+            _ => None,
+        }
     }
 
     /// Keeps the droplets of a plan, so that no others take their place. Those of the waiting

@@ -180,7 +180,9 @@ impl ResizeDialog {
                 self.choice.step_to(number - 1, start);
             }
             KeyAction::Digit(digit) => self.choice.type_digit(digit),
-            KeyAction::EraseDigit => self.choice.wanted = Wanted::Typed(number / 10),
+            KeyAction::EraseDigit => {
+                self.choice.wanted = Wanted::Typed(proposal.shown_number() / 10)
+            }
             KeyAction::Keep if matches!(proposal.keep, Keep::Possible(_)) => {
                 self.choice.keeps = !self.choice.keeps;
             }

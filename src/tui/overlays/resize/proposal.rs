@@ -37,6 +37,8 @@ pub struct Proposal<'a> {
     pub start: Start<'a>,
     /// The number that the user asks for. Limits may allow only a part of the change.
     pub number: usize,
+    /// The number of serving droplets that the user has named.
+    named: Option<usize>,
     pub step: Step,
     pub keep: Keep,
     /// The limits that are written with the addition.
@@ -59,6 +61,7 @@ impl<'a> Proposal<'a> {
             step: plan_step(number, choice, &start, context),
             start,
             number,
+            named: choice.serving(),
             keep: Keep::Needless,
             kept: None,
             waits_for: operation_before(is_addition, context),
@@ -115,6 +118,17 @@ impl<'a> Proposal<'a> {
     pub fn serving_after(&self) -> usize {
         let staying = self.counted().filter(|member| member.serves() && !self.removes(member));
         staying.count() + self.added()
+    }
+
+    /// Returns the number that the dialog shows, which only counts droplets that serve.
+    pub fn shown_number(&self) -> usize {
+        let reached = (self.shown_after() + self.number).saturating_sub(self.count_after());
+        self.named.unwrap_or(reached)
+    }
+
+    /// Like [`Self::shown_number`], but only as far as the limits allow.
+    pub fn shown_after(&self) -> usize {
+        self.start.serving_without(self.deleted.iter().copied()) + self.added()
     }
 
     /// Returns why the number cannot be reached.
@@ -208,7 +222,9 @@ fn plan_step(number: usize, choice: &Choice, start: &Start, context: &Context) -
 }
 
 fn explain_no_change(choice: &Choice, start: &Start, context: &Context) -> String {
-    let unchanged = format!("The cluster has {} already.", plural(start.count, "droplet"));
+    let serving = start.serving.len();
+    let noun = if serving == start.count { "droplet" } else { "serving droplet" };
+    let unchanged = format!("The cluster has {} already.", plural(serving, noun));
     let key = context.first_key(KeyContext::Page, KeyAction::Operate(KeyOperation::Down));
     if choice.may_delete || key.is_empty() {
         return unchanged;

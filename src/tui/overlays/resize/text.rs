@@ -101,28 +101,33 @@ impl<'a> Text<'a> {
     }
 
     fn number(&self) -> Line<'static> {
-        let Proposal { start, number, .. } = self.proposal;
+        let proposal = self.proposal;
         let theme = self.context.theme();
+        let before = proposal.start.serving.len();
         let mut spans = vec![
-            format!("{} →", start.count).into(),
+            format!("{before} →").into(),
             " ".into(),
-            Span::styled(format!(" {number} "), theme.selected).bold(),
+            Span::styled(format!(" {} ", proposal.shown_number()), theme.selected).bold(),
             "   ".into(),
         ];
 
-        let possible = self.proposal.count_after();
-        if self.proposal.plan().is_some() && possible != *number {
+        let possible = proposal.shown_after();
+        if proposal.plan().is_some() && possible != proposal.shown_number() {
             spans.push(Span::styled(format!("stops at {possible}"), theme.warning).bold());
         } else {
             spans.extend(self.symbols());
         }
-        // The number also counts droplets that are starting or broken.
+
+        // The number also counts droplets that are starting.
+        let others = proposal.count_after().saturating_sub(possible);
         if let Some(serving) = self.serving_now()
-            && serving != start.count
+            && serving != before
         {
             spans.push(self.remark(&format!("{serving} serving now")));
+        } else if others > 0 {
+            spans.push(self.remark(&format!("and {others} not serving")));
         }
-        self.row("Droplets", spans)
+        self.row(if before < proposal.start.count { "Serving" } else { "Droplets" }, spans)
     }
 
     fn serving_now(&self) -> Option<usize> {
@@ -248,9 +253,9 @@ impl<'a> Text<'a> {
         let start = &self.proposal.start;
         let mut lines = Vec::from_iter(self.start_time());
 
-        if let Some(waiting) = start.waiting {
+        if let Some(waiting) = start.waiting_serving() {
             let label = if self.proposal.plan().is_some() { "Replaces" } else { "Waiting" };
-            let change = format!("{} → {waiting}", start.count);
+            let change = format!("{} → {waiting}", start.serving.len());
             lines.push(self.row(label, vec![change.into(), self.remark("confirmed, not started")]));
         }
         lines
