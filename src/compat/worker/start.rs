@@ -99,6 +99,10 @@ impl Command {
                 let problem = "Replacing is not available here. Nothing was changed".to_owned();
                 Self::ReportConfiguration { cluster, problem }
             }
+            New::PutBack { cluster, .. } => {
+                let problem = "A removal cannot be taken back here. Nothing was changed".to_owned();
+                Self::ReportConfiguration { cluster, problem }
+            }
             New::Focus { cluster } => Self::Focus { cluster },
             New::Show { droplets, groups } => Self::Show { droplets, groups },
             New::Range { cluster, range } => Self::Range { cluster, range },

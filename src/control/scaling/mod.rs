@@ -23,6 +23,7 @@ mod release_tags;
 mod replacement;
 mod resize;
 mod result;
+mod reversible;
 mod run;
 mod scaler;
 mod steps;
@@ -49,6 +50,7 @@ pub(crate) use replacement::{NotReplaced, ReplacementOrder, ReplacementPlan, aft
 pub use resize::Resize;
 pub(crate) use resize::WaitingResize;
 pub(crate) use result::{OperationEnd, OperationError, Outdated};
+pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
 pub(crate) use run::lease::Lease;

@@ -46,6 +46,9 @@ pub(crate) enum Outdated {
     Missed { size: usize },
     #[error("it was changed or withdrawn")]
     Withdrawn,
+    /// A person has taken back the removal of the clone with this name.
+    #[error("{0} was put back")]
+    PutBack(String),
     /// A series has started, which this text describes.
     #[error("{0}")]
     HeldBySeries(String),
@@ -232,6 +235,12 @@ impl OperationEnd {
     /// Returns true if it did not start, because another operation had the lock.
     pub fn was_locked_out(&self) -> bool {
         matches!(self.errors[..], [OperationError::Refused(Refusal::InFlight { .. })])
+    }
+
+    /// Returns true if nothing has gone wrong, but a person has taken back a removal.
+    pub fn was_taken_back(&self) -> bool {
+        let is_put_back = |error| matches!(error, &OperationError::Outdated(Outdated::PutBack(_)));
+        !self.errors.is_empty() && self.errors.iter().all(is_put_back)
     }
 
     /// Returns why it did not start, if the confirmed number of droplets no longer applied.

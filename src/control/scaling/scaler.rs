@@ -13,7 +13,7 @@ use super::result::{
     find_denial, summarize,
 };
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationState, WaitingResize, backoff};
+use super::{CloneProgress, Operation, OperationState, ReversibleRemovals, WaitingResize, backoff};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
@@ -29,6 +29,7 @@ pub(crate) struct ClusterScaler {
     nonces: Nonces,
     stop: watch::Sender<bool>,
     waiting: WaitingResize,
+    reversible: ReversibleRemovals,
     record_output: Option<OutputRecorder>,
 }
 
@@ -46,6 +47,7 @@ impl ClusterScaler {
             nonces,
             stop: watch::Sender::new(false),
             waiting: WaitingResize::default(),
+            reversible: ReversibleRemovals::default(),
             record_output: None,
         }
     }
@@ -56,6 +58,10 @@ impl ClusterScaler {
 
     pub(crate) fn taking_from(self, waiting: WaitingResize) -> Self {
         Self { waiting, ..self }
+    }
+
+    pub(crate) fn sharing_removals(self, reversible: ReversibleRemovals) -> Self {
+        Self { reversible, ..self }
     }
 
     /// Runs an operation until it ends.
@@ -131,6 +137,7 @@ impl ClusterScaler {
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
             waiting: self.waiting.clone(),
+            reversible: self.reversible.clone(),
             options: operation.options(),
             operation,
             nonce,

@@ -25,6 +25,8 @@ pub enum Command {
         /// Whether the confirmed plan removes it before the new clone is there.
         may_remove_first: bool,
     },
+    /// Takes back the removal of these clones, which a [`Self::Resize`] has started.
+    PutBack { cluster: usize, droplets: Vec<DropletId> },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
     /// Says what is on the screen while the account or one of its groups has the focus. Only this

@@ -17,7 +17,8 @@ use crate::control::journal::{Journal, JournalWriter};
 use crate::control::next::{Goal, Situation};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
 use crate::control::scaling::{
-    Nonces, WaitingResize, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
+    Nonces, ReversibleRemovals, WaitingResize, delete_each_tag, expired_tags,
+    has_recent_unused_tags, unused_tags,
 };
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
@@ -431,6 +432,7 @@ impl ClusterController {
     pub(crate) fn runner(&self) -> OperationRunner {
         OperationRunner {
             waiting: WaitingResize::default(),
+            reversible: ReversibleRemovals::default(),
             cloud: Arc::clone(&self.cloud),
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::{
-    ClusterScaler, Nonces, Operation, OperationEnd, Reporter, WaitingResize,
+    ClusterScaler, Nonces, Operation, OperationEnd, Reporter, ReversibleRemovals, WaitingResize,
 };
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::ClusterSpec;
@@ -24,6 +24,7 @@ pub struct OperationRunner {
     pub(super) observer: ClusterObserver,
     pub(super) journal: Journal,
     pub(super) waiting: WaitingResize,
+    pub(super) reversible: ReversibleRemovals,
 }
 
 impl OperationRunner {
@@ -37,6 +38,7 @@ impl OperationRunner {
             observer: self.observer.fork(),
             journal: self.journal.clone(),
             waiting: self.waiting.clone(),
+            reversible: self.reversible.clone(),
         }
     }
 
@@ -54,6 +56,7 @@ impl OperationRunner {
             let observer = self.observer.with_cloud(Arc::clone(&cloud));
             let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
                 .taking_from(self.waiting)
+                .sharing_removals(self.reversible)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);
 

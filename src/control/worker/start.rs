@@ -381,6 +381,7 @@ fn recipients<'a>(
         | Command::Run { cluster, .. }
         | Command::Resize { cluster, .. }
         | Command::Replace { cluster, .. }
+        | Command::PutBack { cluster, .. }
         | Command::Range { cluster, .. }
         | Command::Inspect { cluster, .. }
         | Command::Configure { cluster, .. }

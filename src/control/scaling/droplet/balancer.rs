@@ -139,7 +139,7 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
 
     let drained_for =
         if place.had_left { time_drained_earlier(work, clone) } else { Duration::ZERO };
-    work.wait(drain_time(work, balancer).saturating_sub(drained_for)).await?;
+    let_connections_end(removal, drain_time(work, balancer).saturating_sub(drained_for)).await?;
 
     let mut detached_again = 0;
     while let Some(current) = find_reattached(work, balancer, clone).await? {
@@ -156,9 +156,33 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
             );
             return Err(OperationError::failed(FailureClass::Attach, text));
         }
-        work.wait(drain_time(work, balancer)).await?;
+        let_connections_end(removal, drain_time(work, balancer)).await?;
     }
     Ok(())
+}
+
+/// Refuses as soon as a person takes the removal back.
+async fn let_connections_end(removal: &Removal<'_>, time: Duration) -> Result<(), OperationError> {
+    let Removal { work, clone, .. } = *removal;
+    work.wait_unless(time, work.run.reversible.wait_for_request(clone.id)).await?;
+    removal.require_still_wanted()
+}
+
+/// Gives a clone the place that it had before [`withdraw`]. One that was outside stays there.
+pub async fn restore(
+    work: &DropletWork<'_>,
+    place: &FormerPlace,
+    droplet: &Droplet,
+) -> Result<(), OperationError> {
+    let Some(balancer) = &place.balancer else { return Ok(()) };
+    if place.had_left && !place.had_balancer_tag {
+        return Ok(());
+    }
+    match &balancer.membership {
+        // The load balancer only lists it once it is on.
+        Membership::ByTag(tag) if droplet.is_off() => work.tag(tag, droplet.id).await,
+        _ => attach_again(work, balancer, droplet.id).await,
+    }
 }
 
 /// An earlier operation detached the clone at most `timing.attach` after marking it. The time since

@@ -1,19 +1,20 @@
 //! Removes one clone: mark as draining, take its work away, shut down, delete. It ends as gone, or
-//! as finishing if it may have jobs. Until the shutdown, a clone that turns out to be needed gets
-//! work again. After that the removal always continues: if it is interrupted, the draining tag
-//! leads to the clone.
+//! as finishing if it may have jobs. Until the shutdown, a clone gets work again if it turns out to
+//! be needed, or if a person asks for that. After that the removal always continues: if it is
+//! interrupted, the draining tag leads to the clone.
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
-use super::{Form, TaggedClone, deletion, final_logs, minimum};
+use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
-    Done, DropletResult, HOW_TO_FINISH, OperationError, ResultText,
+    Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
 };
 use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Observation,
+    Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
+    PROTECT_TAG,
 };
 
 pub const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
@@ -76,6 +77,8 @@ pub struct FormerPlace {
     pub balancer: Option<LoadBalancer>,
     /// True if the clone had already left the load balancer.
     pub had_left: bool,
+    /// True if it had the tag by which the load balancer selects. One that is off is not listed.
+    pub had_balancer_tag: bool,
     /// True if the clone was serving until now.
     served: bool,
     /// The droplet, if it is removed because it has failed.
@@ -88,9 +91,13 @@ impl FormerPlace {
         let spec = &removal.work.run.spec;
         let balancer = observation.load_balancer.clone();
         let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(id));
-        let mut place = Self { balancer, had_left, served: false, failed: None };
+        let mut place =
+            Self { balancer, had_left, had_balancer_tag: false, served: false, failed: None };
 
         if let Some(member) = observation.member(id) {
+            if let Some(Membership::ByTag(tag)) = place.balancer.as_ref().map(|it| &it.membership) {
+                place.had_balancer_tag = member.droplet.has_tag(tag);
+            }
             place.served = minimum::may_serve(member, observation, spec);
             if final_logs::has_failed(member, observation, spec) {
                 place.failed = Some(Box::new(member.droplet.clone()));
@@ -124,6 +131,7 @@ impl<'a> Removal<'a> {
     /// one gets no new work.
     pub async fn run(mut self, turn: Option<AsyncMutexGuard<'_, ()>>) -> DropletResult {
         let Self { work, clone, options, form, .. } = self;
+        self.require_still_wanted()?;
         if let Some(done) = form.postpone(&self).await? {
             return Ok(done);
         }
@@ -142,7 +150,15 @@ impl<'a> Removal<'a> {
         };
         drop(turn);
 
-        match self.drain_and_delete(place).await {
+        let result = self.drain_and_delete(place.as_ref()).await;
+        if result.is_err()
+            && work.run.reversible.is_requested(clone.id)
+            && let Some(place) = &place
+        {
+            return Box::pin(self.put_back(place)).await;
+        }
+
+        match result {
             Ok(()) => {
                 work.enter(Phase::Cleanup);
                 work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
@@ -153,6 +169,46 @@ impl<'a> Removal<'a> {
             }
             Err(stop) => Err(form.explain_unfinished(clone, stop)),
         }
+    }
+
+    /// Refuses if a person has taken the removal back.
+    pub fn require_still_wanted(&self) -> Result<(), OperationError> {
+        if self.work.run.reversible.is_requested(self.clone.id) {
+            return Err(self.taken_back());
+        }
+        Ok(())
+    }
+
+    fn taken_back(&self) -> OperationError {
+        OperationError::Outdated(Outdated::PutBack(self.clone.name.clone()))
+    }
+
+    /// Undoes the removal for a person. The draining tag goes last, so that a clone is never left
+    /// outside the load balancer with nothing that leads to it.
+    async fn put_back(&self, place: &FormerPlace) -> DropletResult {
+        let Self { work, clone, form, .. } = *self;
+        let explain = |stop: OperationError| {
+            if stop.is_refusal() {
+                return form.explain_unfinished(clone, stop);
+            }
+            stop.and(&format!(
+                "{} could not be put back, so the next scaling operation may still remove it. To \
+                 keep it, give it the tag {PROTECT_TAG}",
+                clone.name
+            ))
+        };
+
+        work.enter(Phase::Attach);
+        let Some(droplet) = clone.check_removable(work).await.map_err(explain)? else {
+            work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
+            return Ok(Done::new(&clone.name, REMOVED));
+        };
+        balancer::restore(work, place, &droplet).await.map_err(explain)?;
+
+        work.enter(Phase::Cleanup);
+        work.change(|| work.run.cloud.delete_tag(&clone.tag)).await.map_err(explain)?;
+        work.set_leftover(None);
+        Err(self.taken_back())
     }
 
     /// Gives up the removal of a clone that is still in service, unless its shutdown has started.
@@ -200,13 +256,16 @@ impl<'a> Removal<'a> {
     }
 
     /// Refuses if the clone turns out to be needed before it is shut down.
-    async fn drain_and_delete(&mut self, place: Option<FormerPlace>) -> Result<(), OperationError> {
+    async fn drain_and_delete(
+        &mut self,
+        place: Option<&FormerPlace>,
+    ) -> Result<(), OperationError> {
         let Some(place) = place else { return Ok(()) };
-        self.form.drain(self, &place).await?;
+        self.form.drain(self, place).await?;
         if let Some(droplet) = &place.failed {
             final_logs::keep(self.work, droplet).await;
         }
-        deletion::with_fresh_reads(self.work, self.clone, self.shut_down_and_delete(&place)).await
+        deletion::with_fresh_reads(self.work, self.clone, self.shut_down_and_delete(place)).await
     }
 
     async fn shut_down_and_delete(&mut self, place: &FormerPlace) -> Result<(), OperationError> {
@@ -226,6 +285,9 @@ impl<'a> Removal<'a> {
         }
         form.require_idle(work, clone, &droplet).await?;
 
+        if !work.run.reversible.commit(clone.id) {
+            return Err(self.taken_back());
+        }
         if droplet.status != DropletStatus::Off {
             deletion::shut_down(self).await?;
         }

@@ -287,6 +287,11 @@ impl Run {
 
         let planned = self.commit_to(planned, &observation)?;
         let clones = planned.existing();
+        if self.options.is_confirmed && self.spec.has_load_balancer() {
+            for clone in clones {
+                self.reversible.allow(clone.droplet);
+            }
+        }
         let work =
             self.work_on(clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
         let departures = clones.iter().map(|clone| Departure::Planned(clone, &observation));
@@ -337,6 +342,7 @@ impl Run {
             }
 
             let result = work.end(Removal::new(&work, &clone, options).run(Some(turn)).await);
+            self.reversible.end(clone.id);
             match &result {
                 Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                     // Only the first reason counts.

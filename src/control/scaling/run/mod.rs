@@ -24,7 +24,10 @@ pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 pub use self::retry::RetryPause;
 pub use self::work::DropletWork;
 use super::result::{DropletResult, OperationError};
-use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, WaitingResize};
+use super::{
+    CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ReversibleRemovals,
+    WaitingResize,
+};
 use crate::control::observe::{ClusterObserver, UnwrittenTags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
@@ -93,6 +96,7 @@ pub struct Run {
     pub policy: Arc<Policy>,
     pub operation: Operation,
     pub waiting: WaitingResize,
+    pub reversible: ReversibleRemovals,
     pub options: RunOptions,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,

@@ -1,11 +1,12 @@
 //! The work on one droplet: its progress, and its requests with their retries. The steps are in
 //! `scaling::droplet`.
 
-use std::future::Future;
+use std::future::{Future, pending};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{FailedWork, LastRead, Leftover, Reads, RetryPause, Run, lock};
 use crate::control::observe::ClusterObserver;
@@ -337,10 +338,23 @@ impl DropletWork<'_> {
 
     /// Waits, and fails if the lock is lost meanwhile.
     pub async fn wait(&self, duration: Duration) -> Result<(), OperationError> {
+        self.wait_unless(duration, pending()).await
+    }
+
+    /// Like [`Self::wait`], but ends as soon as something else has happened.
+    pub async fn wait_unless(
+        &self,
+        duration: Duration,
+        event: impl Future<Output = ()>,
+    ) -> Result<(), OperationError> {
         let end = Instant::now() + duration;
+        let mut event = pin!(event);
         while Instant::now() < end {
             self.check_lock().await?;
-            sleep((end - Instant::now()).min(LOCK_CHECK_INTERVAL)).await;
+            let pause = (end - Instant::now()).min(LOCK_CHECK_INTERVAL);
+            if timeout(pause, &mut event).await.is_ok() {
+                break;
+            }
         }
         Ok(())
     }

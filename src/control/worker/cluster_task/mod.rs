@@ -3,6 +3,7 @@
 
 mod fast_path;
 mod operations;
+mod put_back;
 mod replacement;
 mod resize;
 mod schedule;
@@ -32,7 +33,7 @@ use super::{
     Evaluation, EventKind, Outage, PastMetrics, detail, event,
 };
 use crate::control::scaling::{
-    ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter,
+    ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter, ReversibleRemovals,
 };
 use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;
@@ -96,6 +97,8 @@ pub(super) struct ClusterTask<'a> {
     history_range: Duration,
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationEnd>>,
+    /// The removals of that operation, or of the last one.
+    reversible: ReversibleRemovals,
     operation_ended_at: Instant,
     /// The start of the last refresh that has succeeded.
     observed_at: Instant,
@@ -161,6 +164,7 @@ impl<'a> ClusterTask<'a> {
             history_range: range,
             samples_revision: None,
             operation: None,
+            reversible: ReversibleRemovals::default(),
             operation_ended_at: start,
             observed_at: start,
             beside: JoinSet::new(),
@@ -238,6 +242,11 @@ impl<'a> ClusterTask<'a> {
             Command::Resize { resize: None, .. } => self.withdraw_resize(),
             Command::Replace { droplet, may_remove_first, .. } => {
                 self.start_replacement(droplet, may_remove_first);
+            }
+            Command::PutBack { droplets, .. } => {
+                for droplet in droplets {
+                    self.put_back(droplet);
+                }
             }
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;

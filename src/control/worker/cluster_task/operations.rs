@@ -11,7 +11,7 @@ use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next, may_follow};
 use crate::control::scaling::{
     Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState,
-    Outcome, Reporter,
+    Outcome, Reporter, ReversibleRemovals,
 };
 use crate::control::worker::{ClusterState, Evaluation, EventKind, cancelled_by};
 use crate::model::cluster::{Observation, Work};
@@ -107,6 +107,7 @@ impl ClusterTask<'_> {
     ) -> impl Future<Output = OperationEnd> + use<> {
         let mut runner = self.runner.fork();
         runner.waiting = self.inbox.resize.waiting.clone();
+        runner.reversible = self.reversible.clone();
         let shared = Arc::clone(&self.shared);
         async move {
             let end = runner.run(operation, report, shared.stopped.clone()).await;
@@ -248,6 +249,7 @@ impl ClusterTask<'_> {
         }
 
         let reporter = self.reporter_with_cause(operation.cause());
+        self.reversible = ReversibleRemovals::default();
         let running = self.run_operation(operation, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
@@ -334,7 +336,11 @@ impl ClusterTask<'_> {
     }
 
     fn continue_after(&mut self, end: &OperationEnd) {
-        self.record_end(&end.state);
+        if end.was_taken_back() {
+            self.record_taken_back(end);
+        } else {
+            self.record_end(&end.state);
+        }
         let had_resize = self.inbox.resize.waiting.get().is_some();
         self.review_resize(end);
         self.handle_progress(end.state.clone());

@@ -1,0 +1,72 @@
+//! The removals that a person can still take back. The control loop shares them with its running
+//! operation. Nothing of this is in the cloud: a clone keeps its draining tag until it is back, so
+//! that any version finishes the removal after a kill.
+
+use std::collections::BTreeMap;
+
+use tokio::sync::watch;
+
+use crate::model::cluster::DropletId;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reversal {
+    Possible,
+    Requested,
+    /// The shutdown has begun.
+    TooLate,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct ReversibleRemovals(watch::Sender<BTreeMap<DropletId, Reversal>>);
+
+impl ReversibleRemovals {
+    pub(super) fn allow(&self, id: DropletId) {
+        self.0.send_modify(|removals| {
+            removals.insert(id, Reversal::Possible);
+        });
+    }
+
+    /// Asks to put a clone back. Returns `None` if its removal is not one of these.
+    pub fn request(&self, id: DropletId) -> Option<Reversal> {
+        self.decide(id, Reversal::Requested)
+    }
+
+    /// Call this right before the shutdown. Returns false if the removal was taken back.
+    pub(super) fn commit(&self, id: DropletId) -> bool {
+        self.decide(id, Reversal::TooLate) != Some(Reversal::Requested)
+    }
+
+    /// Refuses further requests for a clone whose removal has ended before its shutdown.
+    pub(super) fn end(&self, id: DropletId) {
+        self.0.send_modify(|removals| {
+            if removals.get(&id) != Some(&Reversal::TooLate) {
+                removals.remove(&id);
+            }
+        });
+    }
+
+    pub(super) fn is_requested(&self, id: DropletId) -> bool {
+        self.0.borrow().get(&id) == Some(&Reversal::Requested)
+    }
+
+    pub(super) async fn wait_for_request(&self, id: DropletId) {
+        let mut changes = self.0.subscribe();
+        while !self.is_requested(id) {
+            // The channel cannot close, because `self` is a sender.
+            let _ = changes.changed().await;
+        }
+    }
+
+    /// Only the first decision about a clone counts, and is returned.
+    fn decide(&self, id: DropletId, decision: Reversal) -> Option<Reversal> {
+        let mut first = None;
+        self.0.send_modify(|removals| {
+            let Some(reversal) = removals.get_mut(&id) else { return };
+            if *reversal == Reversal::Possible {
+                *reversal = decision;
+            }
+            first = Some(*reversal);
+        });
+        first
+    }
+}
