@@ -20,6 +20,7 @@ mod operations;
 mod ownership;
 mod prepare;
 mod presence;
+mod put_back;
 pub mod reboot;
 mod records;
 mod replacement;

@@ -9,7 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use dropscale::cloud::Clock;
-use dropscale::simulator::{ApiFault, Call, LastingFault, SharedWorld, World};
+use dropscale::cluster::Nonce;
+use dropscale::control::worker::{self, ClusterSetup, Handle};
+use dropscale::hook::{Processes, SharedSettings};
+use dropscale::simulator::{ApiFault, Call, LastingFault, SharedWorld, SimulatedCloud, World};
 use tempfile::TempDir;
 
 use super::always::{self, Checks};
@@ -50,6 +53,8 @@ pub enum Fault {
 #[derive(Default)]
 struct Interceptor {
     child: Option<Child>,
+    /// Whether a control loop runs in this process, instead of the program.
+    has_control_loop: bool,
     fault: Option<(At, Fault)>,
     changes: usize,
     reads: usize,
@@ -59,7 +64,7 @@ struct Interceptor {
 
 impl Interceptor {
     fn fate_of(&mut self, call: &Call) -> ApiFault {
-        if self.child.is_none() {
+        if self.child.is_none() && !self.has_control_loop {
             // The last request of a program that was killed.
             return ApiFault::None;
         }
@@ -189,6 +194,42 @@ impl<'a> Harness<'a> {
             }
             None => Err(format!("the fault did not occur: {exit:?}")),
         }
+    }
+
+    /// Starts the control loop of an interface in this process.
+    pub fn start_control_loop(&self) -> Handle {
+        let text = std::fs::read_to_string(self.home.path().join("config.toml")).unwrap();
+        let config = dropscale::config::parse_str(&text, "config.toml").unwrap();
+        let mut spec = Arc::clone(&config.cluster().spec);
+        let timing = &mut Arc::make_mut(&mut spec).timing;
+        // The requests of a refresh would advance the cloud's clock.
+        timing.poll = EXPIRY;
+        timing.drain = Duration::from_secs(30);
+        let cluster =
+            ClusterSetup { spec, policy: Arc::clone(&config.cluster().policy), auto: false };
+        let setup = worker::Setup::new(vec![cluster], Arc::new(|| Nonce::new(1)));
+
+        self.interceptor().has_control_loop = true;
+        let clock = Arc::clone(&self.clock) as Arc<dyn Clock>;
+        let cloud = Arc::new(SimulatedCloud::new(self.api.world.clone(), clock));
+        let setup = worker::Setup { focus: None, ..setup };
+        worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup)
+    }
+
+    /// Lets the control loop make this many more changes. For the cloud, it is dead afterwards.
+    pub fn cut_off_after(&self, changes: usize) {
+        let mut interceptor = self.interceptor();
+        let first_lost = At::Change(interceptor.changes + changes + 1);
+        interceptor.fault = Some((first_lost, Fault::AnswerAll(ApiFault::ConnectionLost)));
+    }
+
+    pub fn is_cut_off(&self) -> bool {
+        self.interceptor().hit.is_some()
+    }
+
+    /// Call this when the control loop has ended.
+    pub fn forget_control_loop(&self) {
+        *self.interceptor() = Interceptor::default();
     }
 
     /// Lets all locks, cooldowns and backoffs expire.

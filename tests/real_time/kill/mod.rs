@@ -11,6 +11,7 @@ mod cases;
 mod harness;
 mod kills;
 mod people;
+mod put_back;
 mod settled;
 mod setup;
 mod stuck;
