@@ -10,7 +10,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
 use tokio::time::Instant;
 
-use super::confirm::{FRAME_COLUMNS, FRAME_ROWS, TIME_TO_READ, WIDTH};
+use super::confirm::{FRAME_COLUMNS, FRAME_ROWS, NotConfirmed, TIME_TO_READ, WIDTH};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Operation};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
@@ -152,13 +152,14 @@ impl AutoDialog {
     /// Does what the button of this key says, unless the user cannot have read it.
     fn press(&self, action: KeyAction, context: &Context) -> Vec<Effect> {
         let choices = self.choices(context);
-        let had_time_to_read = self.changed_at.is_none_or(|at| at.elapsed() > TIME_TO_READ);
-        if choices != self.drawn_choices() || !had_time_to_read {
-            return Vec::new();
-        }
-        let Some(choice) = choices.into_iter().find(|choice| choice.action() == action) else {
-            return Vec::new();
+        let Some(choice) = choices.iter().find(|choice| choice.action() == action) else {
+            return NotConfirmed::Impossible.report();
         };
+        let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
+        let had_time_to_read = self.changed_at.is_none_or(|at| at.elapsed() > TIME_TO_READ);
+        if choices != *drawn || !had_time_to_read {
+            return NotConfirmed::Changed.report();
+        }
 
         let cluster = context.settings.cluster;
         let run =

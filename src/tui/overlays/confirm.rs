@@ -42,6 +42,27 @@ pub(super) const FRAME_ROWS: usize = 5;
 
 const STILL_READING: &str = "The cluster is still being read. Try again in a moment";
 
+/// Why a confirmation does not count.
+#[derive(Clone, Copy)]
+pub(super) enum NotConfirmed {
+    NotShown,
+    Changed,
+    Impossible,
+    SecondQuestion,
+}
+
+impl NotConfirmed {
+    pub(super) fn report(self) -> Vec<Effect> {
+        let why = match self {
+            Self::NotShown => "the question was not on the screen yet",
+            Self::Changed => "the plan has just changed",
+            Self::Impossible => "there is nothing to confirm",
+            Self::SecondQuestion => "this is a second question",
+        };
+        vec![Effect::Toast(Level::Warning, format!("Not confirmed: {why}"))]
+    }
+}
+
 /// What the user is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
@@ -189,10 +210,13 @@ impl Confirm {
     /// Does what the button says, unless the user cannot have read what it does.
     fn accept(&self, context: &Context) -> Vec<Effect> {
         let dialog = self.describe_effect(context);
-        let was_drawn = self.drawn.as_ref().is_some_and(|drawn| drawn.effect == dialog.effect);
+        if dialog.button.is_none() {
+            return NotConfirmed::Impossible.report();
+        }
+        let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
         let had_time_to_read = self.changed_at.is_none_or(|at| at.elapsed() > TIME_TO_READ);
-        if dialog.button.is_none() || !was_drawn || !had_time_to_read {
-            return Vec::new();
+        if drawn.effect != dialog.effect || !had_time_to_read {
+            return NotConfirmed::Changed.report();
         }
 
         let ConfirmedEffect { tasks, next, .. } = dialog.effect;
@@ -240,8 +264,10 @@ impl View for Confirm {
         Some(match action {
             KeyAction::Accept if self.is_repeated() => {
                 self.opened_at = Instant::now();
-                Vec::new()
+                NotConfirmed::SecondQuestion.report()
             }
+            // Enter may belong to the `y` that has answered the first question.
+            KeyAction::Open if self.is_repeated() && self.drawn.is_none() => Vec::new(),
             KeyAction::Accept => self.accept(context),
             KeyAction::Open if self.is_accept_selected => self.accept(context),
             KeyAction::Open | KeyAction::Back => self.cancel(),

@@ -21,7 +21,8 @@ use tokio::time::Instant;
 
 use super::LimitsDialog;
 use super::confirm::{
-    Button, FRAME_COLUMNS, FRAME_ROWS, TIME_TO_READ, WIDTH, WIDTH_WITH_REQUESTS, draw_buttons,
+    Button, FRAME_COLUMNS, FRAME_ROWS, NotConfirmed, TIME_TO_READ, WIDTH, WIDTH_WITH_REQUESTS,
+    draw_buttons,
 };
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Resize, Selection};
@@ -200,13 +201,15 @@ impl ResizeDialog {
 
     /// Does what the button says, unless the user cannot have read what it does.
     fn accept(&mut self, context: &Context) -> Vec<Effect> {
-        let Some(proposal) = self.propose(context) else { return Vec::new() };
-        let Some(drawn) = &self.drawn else { return Vec::new() };
-        if proposal.button().is_none() || drawn.consent != proposal.consent() {
-            return Vec::new();
+        let Some(proposal) = self.propose(context) else {
+            return NotConfirmed::Impossible.report();
+        };
+        if proposal.button().is_none() {
+            return NotConfirmed::Impossible.report();
         }
-        if self.has_just_changed() {
-            return vec![Effect::info("The plan has just changed")];
+        let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
+        if drawn.consent != proposal.consent() || self.has_just_changed() {
+            return NotConfirmed::Changed.report();
         }
         if drawn.hides_names {
             self.scroll = self.scroll.saturating_add(drawn.text_height);
