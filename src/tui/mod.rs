@@ -36,6 +36,7 @@ mod mouse;
 mod options;
 mod overlays;
 mod pages;
+mod removal;
 mod replay_feed;
 mod report;
 mod status;

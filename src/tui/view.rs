@@ -2,6 +2,7 @@
 //! its drawing, sees everything else through a [`Context`], and changes it through [`Effect`]s.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -23,7 +24,7 @@ use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::control::worker::{Review, Reviews};
 use crate::io::logs::LogBatch;
-use crate::model::cluster::{Droplet, DropletId, Member, Metric, start_sentence};
+use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
 use crate::model::findings::CertificateProblem;
 use crate::model::findings::Level;
 
@@ -155,6 +156,8 @@ pub struct Context<'a> {
     pub targets: &'a RefCell<Targets>,
     pub(crate) parse_command: CommandParser,
     pub(crate) reviews: &'a Reviews,
+    /// The last scale-down that was confirmed here, by the index of the cluster.
+    pub(crate) own_removals: &'a BTreeMap<usize, Nonce>,
     /// The configuration as it was last read. The demo has none.
     pub(crate) config: Option<&'a Config>,
 }

@@ -4,11 +4,11 @@ use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers, Mou
 use tui_input::InputRequest;
 
 use super::App;
-use crate::config::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::model::findings::Level;
-use crate::tui::overlays::edit_request;
+use crate::tui::overlays::{confirm_put_back, edit_request};
 use crate::tui::tab::Tab;
-use crate::tui::view::{Target, Task};
+use crate::tui::view::{Effect, Target, Task};
 use crate::util::text::clean;
 
 impl App {
@@ -103,12 +103,25 @@ impl App {
             self.tasks.push(Task::RetryLogins);
         }
 
+        if let Some(dialog) = self.offer_put_back(action) {
+            return self.apply(vec![dialog]);
+        }
+
         let is_on_page = self.overlay.is_none();
         let (view, context) = self.front();
         let effects =
             view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
         self.apply(effects);
         self.last_action = is_on_page.then_some(action);
+    }
+
+    /// While a removal can be taken back, the key that attaches a droplet does that on every page.
+    fn offer_put_back(&self, action: KeyAction) -> Option<Effect> {
+        let is_on_page = self.overlay.is_none() && self.tab() != Tab::Clusters;
+        if !is_on_page || action != KeyAction::Operate(KeyOperation::Attach) {
+            return None;
+        }
+        confirm_put_back(self.page()?.view.droplet(), &self.context())
     }
 
     pub(super) fn unpause(&mut self) {

@@ -37,7 +37,7 @@ use crate::config::Config;
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
-use crate::model::cluster::{DropletId, elapsed};
+use crate::model::cluster::{DropletId, Nonce, elapsed};
 
 /// What all views see.
 struct AppShared {
@@ -52,6 +52,7 @@ struct AppShared {
     targets: RefCell<Targets>,
     parse_command: CommandParser,
     reviews: Reviews,
+    own_removals: BTreeMap<usize, Nonce>,
     config: Option<Arc<Config>>,
 }
 
@@ -79,6 +80,7 @@ impl AppShared {
             targets: RefCell::default(),
             parse_command,
             reviews: Reviews::default(),
+            own_removals: BTreeMap::new(),
             config: None,
         }
     }
@@ -97,6 +99,7 @@ impl AppShared {
             targets: &self.targets,
             parse_command: self.parse_command,
             reviews: &self.reviews,
+            own_removals: &self.own_removals,
             config: self.config.as_deref(),
         }
     }
@@ -243,6 +246,7 @@ impl App {
             return false;
         }
         self.report_events(&before);
+        self.find_own_removals();
         if !self.shared.is_paused {
             self.show_latest();
             self.ask_again(&before);

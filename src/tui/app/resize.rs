@@ -1,14 +1,32 @@
-//! Asks again when a confirmed number of droplets was not started.
+//! Follows a confirmed number of droplets: recognises its operation, and asks again if it was not
+//! started.
 
 use super::App;
+use crate::control::scaling::{Change, Kind, Selection};
 use crate::control::worker::{AppState, Command, EventKind};
 use crate::tui::overlays::ResizeDialog;
 use crate::tui::view::Task;
 
 impl App {
     pub(super) fn remember_resize(&mut self, task: &Task) {
-        if let Task::Send(Command::Resize { cluster, resize: Some(resize) }) = task {
-            self.confirmed_resizes.insert(*cluster, resize.clone());
+        let Task::Send(Command::Resize { cluster, resize }) = task else { return };
+        match resize {
+            Some(resize) => self.confirmed_resizes.insert(*cluster, resize.clone()),
+            None => self.confirmed_resizes.remove(cluster),
+        };
+    }
+
+    /// Recognises a confirmed removal by its clones, because the published state of an operation
+    /// does not say who has started it.
+    pub(super) fn find_own_removals(&mut self) {
+        for (index, cluster) in self.latest.clusters.iter().enumerate() {
+            let Some(operation) = cluster.running() else { continue };
+            let Some(confirmed) = self.confirmed_resizes.get(&index) else { continue };
+            let removal = Change::Down(Selection::Droplets(operation.droplets().collect()));
+            if operation.kind.id() == Kind::Down && confirmed.change == removal {
+                self.confirmed_resizes.remove(&index);
+                self.shared.own_removals.insert(index, operation.nonce.clone());
+            }
         }
     }
 

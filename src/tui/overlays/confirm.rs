@@ -21,6 +21,7 @@ use crate::model::cluster::{DropletId, plural};
 use crate::model::findings::Level;
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
+use crate::tui::removal::{OwnRemoval, RemovalStage};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{
     RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap,
@@ -72,6 +73,8 @@ pub enum Question {
     InterruptJobs(Change),
     /// Replace this clone?
     Replace(DropletId),
+    /// Take back the removal of these clones?
+    PutBack(Vec<DropletId>),
     /// Quit, although something stops with the program?
     Quit,
 }
@@ -155,6 +158,18 @@ pub fn confirm_replacement(droplet: Option<DropletId>) -> Effect {
     }
 }
 
+/// Asks whether to take back the removal of the selected clone, or else of all clones. Returns
+/// `None` if none is being removed, or if the selected droplet is another one that needs attaching.
+pub fn confirm_put_back(selected: Option<DropletId>, context: &Context) -> Option<Effect> {
+    let removal = OwnRemoval::find(context)?;
+    let ids = match selected {
+        Some(id) if removal.removes(id) => vec![id],
+        Some(id) if context.member(id).is_some_and(|member| !member.attached) => return None,
+        _ => removal.droplets(),
+    };
+    Some(Effect::overlay(Confirm::new(Question::PutBack(ids))))
+}
+
 /// Opens the dialog that asks about this change.
 pub(super) fn confirm_change(change: Change) -> Effect {
     match ResizeDialog::of_change(&change) {
@@ -191,6 +206,7 @@ impl Confirm {
             Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
             Question::Replace(id) => explain_replacement(context, *id),
+            Question::PutBack(ids) => explain_put_back(context, ids),
             Question::Quit => return quit(context),
         };
 
@@ -432,6 +448,44 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
             next: None,
             droplets: Some(plan.addition.droplets),
         },
+    }
+}
+
+fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
+    let refuse = |text| Dialog { title: "Put back".to_owned(), text, ..Dialog::default() };
+    let Some(removal) = OwnRemoval::find(context) else {
+        return refuse("The scale-down has ended.".to_owned());
+    };
+
+    let mut droplets = Vec::new();
+    let mut names = Vec::new();
+    let mut obstacles = Vec::new();
+    for clone in removal.clones().filter(|clone| ids.contains(&clone.id)) {
+        let name = clone.name;
+        match clone.stage {
+            RemovalStage::Reversible => {
+                droplets.push(clone.id);
+                names.push(name);
+            }
+            RemovalStage::TooLate => {
+                obstacles.push(format!("It is too late for {name}: its shutdown has begun."));
+            }
+            RemovalStage::Stopped => obstacles.push(format!("The removal of {name} has stopped.")),
+        }
+    }
+    if droplets.is_empty() {
+        return refuse(obstacles.join("\n"));
+    }
+
+    let place = if names.len() == 1 { "it back where it was" } else { "them back where they were" };
+    let put_back = Command::PutBack { cluster: context.settings.cluster, droplets };
+    Dialog {
+        title: "Put back?".to_owned(),
+        text: format!("Stop the removal of {}, and put {place}.", names.join(", ")),
+        warnings: obstacles,
+        button: Some("put back"),
+        effect: ConfirmedEffect { tasks: vec![Task::Send(put_back)], ..ConfirmedEffect::default() },
+        ..Dialog::default()
     }
 }
 

@@ -17,7 +17,7 @@ mod setting;
 
 pub use auto::{auto_hint, toggle_auto};
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};
-pub use confirm::{Confirm, Question, confirm, confirm_replacement};
+pub use confirm::{Confirm, Question, confirm, confirm_put_back, confirm_replacement};
 pub use event::EventDetails;
 pub use filter::{Filter, edit_request};
 pub use help::Help;

@@ -6,13 +6,14 @@ use super::choices::sortable;
 use super::confirm::{confirm_change, confirm_replacement};
 use super::list::Typed;
 use super::setting::explain_setting;
-use super::{List, ListEntry, ResizeDialog};
+use super::{Confirm, List, ListEntry, Question, ResizeDialog};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, elapsed, format_duration, plural};
 use crate::tui::autoscaling::other_scaler;
 use crate::tui::command::{CommandError, Request, open_ssh};
+use crate::tui::removal::OwnRemoval;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};
 
@@ -99,6 +100,13 @@ fn request_entry(request: Request, line: &str, context: &Context) -> Option<List
         Request::Replace(id) => {
             let label = format!("Replace {}", context.member(id)?.droplet.name);
             Some(question_entry(label, move || confirm_replacement(Some(id))))
+        }
+        Request::Operate(Change::Attach(id))
+            if OwnRemoval::find(context).is_some_and(|removal| removal.removes(id)) =>
+        {
+            let label = format!("Put {} back", context.member(id)?.droplet.name);
+            let ask = move || Effect::overlay(Confirm::new(Question::PutBack(vec![id])));
+            Some(question_entry(label, ask))
         }
         Request::Operate(change) => {
             Some(question_entry(describe(&change, context), move || confirm_change(change.clone())))

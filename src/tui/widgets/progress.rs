@@ -20,6 +20,7 @@ use crate::model::cluster::{
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
 use crate::tui::format::clock;
+use crate::tui::removal::OwnRemoval;
 use crate::tui::view::Context;
 
 pub struct RunningOperation<'a> {
@@ -123,6 +124,9 @@ impl<'a> RunningOperation<'a> {
             }
         }
         let mut lines: Vec<Line> = groups.into_iter().map(SameStep::into_line).collect();
+        if let Some(line) = lines.last_mut() {
+            line.extend(put_back_hint(context));
+        }
 
         // An outage of the API is a problem of its own.
         let is_live = matches!(context.cluster.connection, ConnectionState::Live);
@@ -162,6 +166,16 @@ impl<'a> RunningOperation<'a> {
         };
         format!("{}{of_expected}", format_duration(passed))
     }
+}
+
+fn put_back_hint(context: &Context) -> Option<Span<'static>> {
+    let key = context.first_key(KeyContext::Page, KeyAction::Operate(KeyOperation::Attach));
+    let count = OwnRemoval::find(context)?.count_reversible();
+    if key.is_empty() || count == 0 {
+        return None;
+    }
+    let clones = if count == 1 { "it" } else { "them" };
+    Some(Span::styled(format!("  {key} puts {clones} back"), context.theme().label))
 }
 
 /// Droplets that are equally far in an operation.

@@ -31,6 +31,7 @@ mod logs;
 mod nights;
 mod pages;
 mod paste;
+mod put_back;
 mod readable;
 mod reboot;
 mod recording;
