@@ -4,7 +4,7 @@
 //! in `overlays` is a `view::View` with its own state, keys and drawing. `widgets` has what they
 //! share, `theme` the colours, and `header` and `frame` the rows around a page. `event_loop`
 //! connects the app to the terminal, the control loop, `log_feed`, `live_feed` and `replay_feed`,
-//! `keyboard` keeps pasted text from changing anything, and `terminal` writes each frame at once and
+//! `keyboard` keeps text from changing anything, and `terminal` writes each frame at once and
 //! always restores the terminal.
 //!
 //! Colours are mid-tones of the 256-colour palette, and the terminal is never queried. Copied text

@@ -50,6 +50,16 @@ impl App {
         (context, self.shared.options.keymap.action_of(context, self.shared.state.demo, key))
     }
 
+    /// Returns true while a confirmation is open.
+    pub(in crate::tui) fn is_asking(&self) -> bool {
+        let context = self.overlay.as_ref().map(|overlay| overlay.key_context());
+        matches!(context, Some(KeyContext::Dialog | KeyContext::Number))
+    }
+
+    pub(in crate::tui) fn close_overlay(&mut self) {
+        self.set_overlay(None);
+    }
+
     fn handle_key(&mut self, key: &KeyEvent) {
         self.pointer.release();
         let (context, action) = self.meaning_of(key);

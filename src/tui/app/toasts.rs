@@ -50,6 +50,7 @@ impl App {
 
     pub(super) fn add_toast(&mut self, level: Level, text: String, is_of_dialog: bool) {
         let until = Instant::now() + TOAST_DURATION;
+        self.toasts.retain(|toast| toast.text != text);
         self.toasts.push(Toast { level, text, until, is_of_dialog });
     }
 

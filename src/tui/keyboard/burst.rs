@@ -1,33 +1,31 @@
-//! Tells typed commands from pasted text. GNU screen does not mark its paste, so only the timing and
-//! the keys themselves are left to go by.
+//! Tells commands from pasted text in which every key means something, such as "way". GNU screen does
+//! not mark its paste, so only the timing and the order of the keys are left to go by.
 
 use std::time::{Duration, Instant};
 
 use crossterm::event::KeyCode;
 
+use super::press::Press;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 
 /// Keys belong to one burst unless there is a longer pause between them.
-const MAX_PAUSE: Duration = Duration::from_millis(60);
+pub const MAX_PAUSE: Duration = Duration::from_millis(60);
 
 /// Quick fingers press two keys at almost the same time.
 const MIN_TEXT_KEYS: usize = 3;
-
-/// A script may repeat `y` until it takes effect. Ordinary text never repeats a letter this often.
-const MIN_CONFIRMATION_REPEATS: usize = 8;
 
 /// Characters that arrive without a pause.
 #[derive(Debug)]
 pub struct Burst {
     /// When it is over, unless another key arrives.
     pub ends_at: Instant,
-    last_key: KeyCode,
+    /// Whether one of its keys changes something.
+    pub has_change: bool,
+    first_key: KeyCode,
     keys: usize,
     /// How many keys followed the first one that changes something.
     keys_after_change: usize,
     is_one_key_repeated: bool,
-    /// Whether the last key has confirmed a dialog, or only repeats the one that did.
-    ends_with_confirmation: bool,
     stage: Stage,
 }
 
@@ -41,44 +39,31 @@ enum Stage {
 }
 
 impl Burst {
-    pub fn new(key: KeyCode, at: Instant) -> Self {
+    pub fn new(first: Press) -> Self {
         Self {
-            ends_at: at,
-            last_key: key,
+            ends_at: first.at,
+            has_change: false,
+            first_key: first.key.code,
             keys: 0,
             keys_after_change: 0,
             is_one_key_repeated: true,
-            ends_with_confirmation: false,
             stage: Stage::Start,
         }
     }
 
-    /// Adds a key with the meaning that it has where it is pressed.
-    pub fn add(&mut self, key: KeyCode, at: Instant, meaning: (KeyContext, Option<KeyAction>)) {
-        self.count(key, at);
-        let (context, action) = meaning;
-        self.ends_with_confirmation = action == Some(KeyAction::Accept);
-        self.stage = self.stage.after(context, action);
-    }
-
-    pub fn add_after_change(&mut self, key: KeyCode, at: Instant) {
-        self.ends_with_confirmation &= key == self.last_key;
-        self.count(key, at);
-        self.keys_after_change += 1;
-        if self.repeats_confirmation() {
-            self.ends_at = at;
+    pub fn add(&mut self, press: Press) {
+        self.prolong(press.at);
+        self.keys += 1;
+        self.is_one_key_repeated &= press.key.code == self.first_key;
+        if self.has_change {
+            self.keys_after_change += 1;
+        } else {
+            self.stage = self.stage.after(press.context, press.action);
         }
     }
 
-    fn repeats_confirmation(&self) -> bool {
-        self.ends_with_confirmation && self.keys_after_change >= MIN_CONFIRMATION_REPEATS
-    }
-
-    fn count(&mut self, key: KeyCode, at: Instant) {
+    pub fn prolong(&mut self, at: Instant) {
         self.ends_at = at + MAX_PAUSE;
-        self.keys += 1;
-        self.is_one_key_repeated &= key == self.last_key;
-        self.last_key = key;
     }
 
     /// Returns true if different keys have arrived that do not spell one command.
@@ -86,12 +71,11 @@ impl Burst {
         self.stage == Stage::Unrelated && !self.is_one_key_repeated
     }
 
-    /// Returns true if the whole burst is text. An addition may be followed by one key, such as
-    /// Enter. Other changes may not, because "dye" and "bye" are words.
-    pub fn is_text(&self, only_adds: bool) -> bool {
-        let goes_on =
-            self.keys_after_change > usize::from(only_adds) && !self.repeats_confirmation();
-        self.keys >= MIN_TEXT_KEYS && (self.stage == Stage::Unrelated || goes_on)
+    /// Returns true if it changes something, but is text. An addition may be followed by one key.
+    /// Other changes may not, because "dye" and "bye" are words.
+    pub fn has_changed_as_text(&self, only_adds: bool) -> bool {
+        let goes_on = self.keys_after_change > usize::from(only_adds);
+        self.has_change && self.keys >= MIN_TEXT_KEYS && (self.stage == Stage::Unrelated || goes_on)
     }
 }
 

@@ -1,29 +1,41 @@
-//! Passes input to the app, and says when the next frame may be drawn.
+//! Passes input to the app, keeps text from changing anything, and says when the next frame may be
+//! drawn.
 //!
-//! Keys act at once, but what they would change waits until their `burst` is over, and is dropped if
-//! that was pasted text. Frames wait, too. A script that watches the screen therefore pauses between
-//! its commands, which a paste never does. `pace` limits the frames while a key repeats.
+//! Keys act at once, but what they would change is `held` for a moment, and dropped if the keys
+//! turn out to be text. `typing` recognises text at any pace, and `burst` knows more about keys that
+//! arrive without a pause. Frames wait for the end of a doubtful burst, so a script that watches the
+//! screen pauses between its commands, which a paste never does. `pace` limits the frames while a key
+//! repeats.
 
 mod burst;
+mod held;
 mod pace;
+mod press;
+mod typing;
 
 use std::collections::VecDeque;
 use std::mem;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use burst::Burst;
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
+use held::{Held, changes_cluster};
 use pace::Pace;
+use press::Press;
+use typing::Typing;
 
 use super::App;
 use super::task::Task;
 use crate::config::keymap::KeyContext;
-use crate::control::scaling::Change;
-use crate::control::worker::{Command, DemoCommand};
 use crate::model::findings::Level;
 
 /// Some terminals send this for Enter on the keypad.
 const LINE_FEED: KeyEvent = KeyEvent::new(KeyCode::Char('j'), KeyModifiers::CONTROL);
+
+/// How long the control loop gets to publish a change before a key builds on it.
+const TIME_TO_PUBLISH: Duration = Duration::from_millis(50);
+
+const TEXT_WARNING: &str = "That looked like text and changed nothing. Wait a second or press esc";
 
 /// The events of one read from the terminal. No frame is drawn between them, unless a dialog asks.
 #[derive(Debug)]
@@ -35,9 +47,11 @@ pub struct Input {
 #[derive(Debug, Default)]
 pub struct Keyboard {
     queue: VecDeque<(Event, Instant)>,
+    /// The queue is not handled before this time.
+    resumes_at: Option<Instant>,
+    typing: Typing,
     burst: Option<Burst>,
-    /// The changes that wait for the end of the burst.
-    held: Vec<Task>,
+    held: Option<Held>,
     pace: Pace,
     /// Whether a dialog has to be drawn before the next key.
     is_frame_requested: bool,
@@ -53,25 +67,36 @@ impl Keyboard {
     /// Handles what was received, until a frame is needed. Returns what the event loop has to do.
     pub fn handle(&mut self, app: &mut App, now: Instant) -> Vec<Task> {
         let mut tasks = Vec::new();
+        if self.resumes_at.is_some_and(|at| at > now) {
+            return tasks;
+        }
+
         while let Some((event, at)) = self.queue.pop_front() {
+            tasks.extend(self.advance_to(at, app));
+            if self.builds_on_held(app, &event, at) {
+                tasks.extend(self.release(app));
+                self.queue.push_front((event, at));
+                self.resumes_at = Some(now + TIME_TO_PUBLISH);
+                return tasks;
+            }
+
             tasks.extend(self.handle_event(app, &event, at));
             if app.take_frame_request() && !self.burst.as_ref().is_some_and(Burst::may_be_text) {
                 self.is_frame_requested = true;
                 return tasks;
             }
         }
-        if self.burst.as_ref().is_some_and(|burst| burst.ends_at <= now) {
-            tasks.extend(self.end_burst(app));
-        }
+        tasks.extend(self.advance_to(now, app));
         tasks
     }
 
     /// Returns when [`Self::handle`] has something to do without further input.
     pub fn due_at(&self) -> Option<Instant> {
-        match self.queue.front() {
-            Some((_, at)) => Some(*at),
-            None => self.undecided_until(),
+        if let Some((_, at)) = self.queue.front() {
+            return self.resumes_at.max(Some(*at));
         }
+        let release_at = self.held.as_ref().map(Held::release_at);
+        self.undecided_until().into_iter().chain(release_at).min()
     }
 
     /// Returns the time for which the next frame has to wait, if it has to.
@@ -89,97 +114,146 @@ impl Keyboard {
 
     fn undecided_until(&self) -> Option<Instant> {
         let burst = self.burst.as_ref()?;
-        (burst.may_be_text() || !self.held.is_empty()).then_some(burst.ends_at)
+        (burst.may_be_text() || burst.has_change).then_some(burst.ends_at)
+    }
+
+    /// Ends what has timed out, and returns the changes that have waited long enough.
+    fn advance_to(&mut self, time: Instant, app: &mut App) -> Vec<Task> {
+        if self.burst.as_ref().is_some_and(|burst| burst.ends_at <= time) {
+            self.end_burst(app);
+        }
+        self.typing.advance_to(time);
+        if self.held.as_ref().is_some_and(|held| held.release_at() <= time) {
+            return self.release(app);
+        }
+        Vec::new()
+    }
+
+    /// Returns true for the first key of a further command, if that has to see the held changes.
+    fn builds_on_held(&self, app: &mut App, event: &Event, at: Instant) -> bool {
+        let (Some(held), Event::Key(key)) = (&self.held, event) else { return false };
+        let may_be_text =
+            self.typing.has_ended_word || self.burst.as_ref().is_some_and(|burst| burst.has_change);
+        !may_be_text && held.is_needed_by(Press::new(*key, at, app))
     }
 
     fn handle_event(&mut self, app: &mut App, event: &Event, at: Instant) -> Vec<Task> {
-        let Event::Key(mut key) = *event else {
-            return [self.end_burst(app), app.handle_input(event)].concat();
+        let Event::Key(key) = *event else {
+            let released = self.release(app);
+            if event.is_mouse() {
+                self.typing = Typing::default();
+            }
+            return [released, app.handle_input(event)].concat();
         };
 
-        let mut tasks = Vec::new();
-        if self.burst.as_ref().is_some_and(|burst| burst.ends_at < at) {
-            tasks = self.end_burst(app);
-        }
-
+        let mut press = Press::new(key, at, app);
         let is_enter = key.code == KeyCode::Enter;
         let is_after_carriage_return = mem::replace(&mut self.is_after_carriage_return, is_enter);
-        if key == LINE_FEED && app.meaning_of(&key).1.is_none() {
+        if key == LINE_FEED && press.action.is_none() {
             // Together, the two are one line break.
             if is_after_carriage_return && self.burst.is_some() {
-                return tasks;
+                return Vec::new();
             }
-            key = KeyCode::Enter.into();
+            press = Press::new(KeyCode::Enter.into(), at, app);
         }
 
-        self.pace.record_key(key, at);
-        if occurs_in_text(key) {
-            tasks.extend(self.handle_character(app, key, at));
-        } else {
-            tasks.extend(self.end_burst(app));
-            tasks.extend(app.handle_input(&Event::Key(key)));
+        self.pace.record_key(press.key, at);
+        if press.occurs_in_text() {
+            return self.handle_character(app, press);
         }
-        tasks
+
+        let released = self.release(app);
+        if press.is_escape() {
+            self.typing = Typing::default();
+        }
+        [released, app.handle_input(&Event::Key(press.key))].concat()
     }
 
     /// Returns the tasks that need not wait.
-    fn handle_character(&mut self, app: &mut App, key: KeyEvent, at: Instant) -> Vec<Task> {
-        let meaning = app.meaning_of(&key);
-        let burst = self.burst.get_or_insert_with(|| Burst::new(key.code, at));
-        if self.held.is_empty() {
-            burst.add(key.code, at, meaning);
-        } else {
-            burst.add_after_change(key.code, at);
+    fn handle_character(&mut self, app: &mut App, press: Press) -> Vec<Task> {
+        if self.held.as_ref().is_some_and(|held| held.is_echoed_by(press)) {
+            if let Some(burst) = &mut self.burst {
+                burst.prolong(press.at);
+            }
+            return Vec::new();
         }
 
-        let mut harmless = Vec::new();
-        for task in app.handle_input(&Event::Key(key)) {
-            // A quit that needs a confirmation stops autoscaling or an operation.
-            let is_confirmed = meaning.0 == KeyContext::Dialog;
-            let quit_waits = task == Task::Quit && (is_confirmed || !self.held.is_empty());
-            if quit_waits || changes_cluster(&task) {
-                self.held.push(task);
+        let follows_keys = self.typing.has_keys();
+        self.typing.add(press);
+        self.burst.get_or_insert_with(|| Burst::new(press)).add(press);
+        if press.means_nothing() {
+            app.close_overlay();
+            self.refuse_text(app);
+            return Vec::new();
+        }
+        if let Some(held) = &mut self.held {
+            if held.is_refuted_by(press) {
+                self.refuse_text(app);
             } else {
-                harmless.push(task);
+                held.add_key(press);
             }
+        }
+
+        let tasks = app.handle_input(&Event::Key(press.key));
+        if self.typing.is_text {
+            return self.keep_harmless(tasks, app);
+        }
+        self.hold_changes(tasks, press, follows_keys)
+    }
+
+    /// Returns the other tasks.
+    fn hold_changes(&mut self, tasks: Vec<Task>, press: Press, follows_keys: bool) -> Vec<Task> {
+        // A quit that needs a confirmation stops autoscaling or an operation.
+        let quit_waits = press.context == KeyContext::Dialog || self.held.is_some();
+        let waits = |task: &Task| changes_cluster(task) || (quit_waits && *task == Task::Quit);
+        let (changes, harmless): (Vec<Task>, Vec<Task>) = tasks.into_iter().partition(waits);
+        if changes.is_empty() {
+            return harmless;
+        }
+
+        let earlier = self.held.take().map(Held::into_tasks).unwrap_or_default();
+        self.held = Some(Held::new([earlier, changes].concat(), press, follows_keys));
+        if let Some(burst) = &mut self.burst {
+            burst.has_change = true;
         }
         harmless
     }
 
-    /// Returns the changes of the burst, unless it was text.
-    fn end_burst(&mut self, app: &mut App) -> Vec<Task> {
-        let held = mem::take(&mut self.held);
-        let Some(burst) = self.burst.take() else { return held };
-        if !held.is_empty() && burst.is_text(held.iter().all(is_addition)) {
-            app.toast(Level::Warning, "Ignored what looked like pasted text. Nothing was changed");
-            return Vec::new();
+    /// Lets a key of a text move around, but neither ask nor change anything.
+    fn keep_harmless(&mut self, tasks: Vec<Task>, app: &mut App) -> Vec<Task> {
+        let is_harmful = |task: &Task| changes_cluster(task) || matches!(task, Task::Save { .. });
+        let (harmful, harmless): (Vec<Task>, Vec<Task>) = tasks.into_iter().partition(is_harmful);
+
+        let is_refused = app.is_asking() || self.held.is_some() || !harmful.is_empty();
+        // The warning is repeated, because the message of a harmless key would replace it.
+        if is_refused || self.typing.was_refused {
+            self.refuse_text(app);
         }
-        held
+        harmless
     }
-}
 
-fn occurs_in_text(key: KeyEvent) -> bool {
-    let is_plain = (key.modifiers - KeyModifiers::SHIFT).is_empty();
-    let is_character = matches!(key.code, KeyCode::Char(_) | KeyCode::Enter | KeyCode::Tab);
-    (is_plain && is_character) || key == LINE_FEED
-}
+    fn refuse_text(&mut self, app: &mut App) {
+        self.held = None;
+        self.typing.is_text = true;
+        self.typing.was_refused = true;
+        if app.is_asking() {
+            app.close_overlay();
+        }
+        app.toast(Level::Warning, TEXT_WARNING);
+    }
 
-/// An SSH session counts, because the rest of a paste would run on the droplet.
-fn changes_cluster(task: &Task) -> bool {
-    matches!(
-        task,
-        Task::Ssh(_)
-            | Task::Send(
-                Command::Auto { .. }
-                    | Command::Run { .. }
-                    | Command::Resize { .. }
-                    | Command::Replace { .. }
-                    | Command::Demo(DemoCommand::KillDroplet(_) | DemoCommand::BreakDroplet(_))
-            )
-    )
-}
+    fn end_burst(&mut self, app: &mut App) {
+        if let Some(burst) = self.burst.take()
+            && let Some(held) = &self.held
+            && burst.has_changed_as_text(held.only_adds())
+        {
+            self.refuse_text(app);
+        }
+    }
 
-fn is_addition(task: &Task) -> bool {
-    let Task::Send(Command::Resize { resize: Some(resize), .. }) = task else { return false };
-    matches!(resize.change, Change::Up(_))
+    /// Returns the held changes, unless their burst was text.
+    fn release(&mut self, app: &mut App) -> Vec<Task> {
+        self.end_burst(app);
+        self.held.take().map(Held::into_tasks).unwrap_or_default()
+    }
 }

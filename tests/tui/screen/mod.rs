@@ -39,6 +39,7 @@ mod release;
 mod resize;
 mod second_terminal;
 mod series;
+mod session;
 mod settings;
 mod tabs;
 mod why;

@@ -1,88 +1,10 @@
 //! Pasted text that the terminal does not mark, and the quick keys that resemble it.
 
-use std::time::{Duration, Instant};
-
-use dropscale::tui::keyboard::{Input, Keyboard};
 use proptest::prelude::*;
 use proptest::sample::select;
 
+use super::session::{FRAME_BYTES, Session, TEXT_WARNING, cluster};
 use super::*;
-
-/// About the size of a whole page.
-const FRAME_BYTES: usize = 8000;
-
-/// Feeds the keyboard like the event loop, on a clock of its own.
-struct Session {
-    screen: Screen,
-    keyboard: Keyboard,
-    now: Instant,
-    frames: usize,
-    tasks: Vec<Task>,
-}
-
-impl Session {
-    fn new(fixture: Fixture, keys: &str) -> Self {
-        let mut screen = Screen::with(fixture.max(9).build(), fixtures::options(), (80, 24));
-        screen.keys(keys);
-        let keyboard = Keyboard::default();
-        Self { screen, keyboard, now: Instant::now(), frames: 0, tasks: Vec::new() }
-    }
-
-    fn turn(&mut self) {
-        self.tasks.extend(self.keyboard.handle(&mut self.screen.app, self.now));
-        if self.keyboard.frame_waits_until(self.now).is_none() {
-            self.screen.draw();
-            self.keyboard.record_frame(FRAME_BYTES, self.now);
-            self.frames += 1;
-        }
-    }
-
-    /// Delivers one read, and lets this much time pass.
-    fn send(&mut self, text: &str, pause_ms: u64) -> &mut Self {
-        let key = |character| match character {
-            '\r' => KeyCode::Enter.into(),
-            '\t' => KeyCode::Tab.into(),
-            '\n' => KeyEvent::new(KeyCode::Char('j'), KeyModifiers::CONTROL),
-            _ => KeyCode::Char(character).into(),
-        };
-        let events = text.chars().map(key).map(Event::Key).collect();
-        self.keyboard.receive(Input { events, at: self.now });
-        self.turn();
-
-        let end = self.now + Duration::from_millis(pause_ms);
-        while let Some(at) = self.keyboard.due_at().filter(|at| *at <= end) {
-            self.now = self.now.max(at);
-            self.turn();
-        }
-        self.now = end;
-        self
-    }
-
-    fn type_keys(&mut self, text: &str, pause_ms: u64) -> &mut Self {
-        for key in text.chars() {
-            self.send(&key.to_string(), pause_ms);
-        }
-        self
-    }
-
-    /// Returns everything but what only reads, after the input has ended.
-    fn changes(&mut self) -> Vec<Task> {
-        self.now += Duration::from_secs(1);
-        self.turn();
-        let is_change = |task: &Task| match task {
-            Task::Send(command) => !matches!(
-                command,
-                Command::Refresh { .. }
-                    | Command::Focus { .. }
-                    | Command::Show { .. }
-                    | Command::Range { .. }
-                    | Command::Inspect { .. }
-            ),
-            other => matches!(other, Task::Ssh(_)),
-        };
-        self.tasks.drain(..).filter(is_change).collect()
-    }
-}
 
 const TEXTS: [&str; 42] = [
     "kubectl rollout history",
@@ -132,10 +54,6 @@ const TEXTS: [&str; 42] = [
 /// The keys that open every page, select a clone, or leave a confirmation open.
 const PLACES: [&str; 14] = ["", "j", "p", "T", "e", "R", "w", "o", "c", "fj", "0", "u", "d", "a"];
 
-fn cluster(scales_here: bool) -> Fixture {
-    if scales_here { Fixture::new(4) } else { Fixture::new(4).manual() }
-}
-
 proptest! {
     #[test]
     fn pasted_text_changes_nothing(
@@ -168,14 +86,14 @@ fn no_single_word_changes_anything_when_its_letters_arrive_one_by_one() {
 fn a_dropped_change_is_reported() {
     let mut session = Session::new(cluster(true), "");
     assert_eq!(session.send("apt", 0).changes(), []);
-    session.screen.expect("Ignored what looked like pasted text");
+    session.screen.expect(TEXT_WARNING);
 }
 
 #[test]
 fn pasted_text_does_not_confirm_quitting() {
     let mut session = Session::new(cluster(true), "");
     session.type_keys("query", 20).changes();
-    session.screen.expect("Ignored what looked like pasted text");
+    session.screen.expect(TEXT_WARNING);
 
     session.type_keys("qy", 100);
     assert!(session.tasks.contains(&Task::Quit));
@@ -217,7 +135,7 @@ fn a_script_that_waits_for_each_frame_is_no_paste() {
 fn a_script_that_repeats_the_confirmation_until_it_works_is_no_paste() {
     for pause_ms in [5, 30] {
         let mut session = Session::new(cluster(false), "");
-        session.send("a", pause_ms).type_keys(&"y".repeat(20), pause_ms);
+        session.send("a", pause_ms).type_keys(&"y".repeat(150), pause_ms);
         let start = Task::Send(Command::Auto { cluster: 0, on: true });
         assert!(session.tasks.contains(&start), "it acts while the key still repeats");
         assert_eq!(session.changes(), [start]);

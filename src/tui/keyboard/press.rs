@@ -1,0 +1,50 @@
+//! A key, with the meaning that it has where it is pressed.
+
+use std::time::Instant;
+
+use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::tui::App;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Press {
+    pub key: KeyEvent,
+    pub at: Instant,
+    pub context: KeyContext,
+    pub action: Option<KeyAction>,
+}
+
+impl Press {
+    pub fn new(key: KeyEvent, at: Instant, app: &mut App) -> Self {
+        let (context, action) = app.meaning_of(&key);
+        Self { key, at, context, action }
+    }
+
+    /// Returns true for characters, and for unbound keys such as those that edit a shell's line.
+    pub fn occurs_in_text(self) -> bool {
+        let is_plain = (self.key.modifiers - KeyModifiers::SHIFT).is_empty();
+        let is_character =
+            matches!(self.key.code, KeyCode::Char(_) | KeyCode::Enter | KeyCode::Tab);
+        let is_unbound = self.action.is_none() && !self.is_escape();
+        (is_plain && is_character) || is_unbound || self.key == super::LINE_FEED
+    }
+
+    /// tmux sends Escape and the next key just like that key with alt.
+    pub fn is_escape(self) -> bool {
+        let has_alt = self.key.modifiers.contains(KeyModifiers::ALT);
+        self.key.code == KeyCode::Esc || (has_alt && self.action.is_none())
+    }
+
+    pub fn means_nothing(self) -> bool {
+        self.action.is_none() && self.context != KeyContext::Text
+    }
+
+    pub fn is_space(self) -> bool {
+        self.key.code == KeyCode::Char(' ')
+    }
+
+    pub fn is_enter(self) -> bool {
+        self.key.code == KeyCode::Enter
+    }
+}

@@ -1,0 +1,44 @@
+//! Recognises text at any pace. Keys are text from the first one that means nothing, or from their
+//! second word, until there is a pause.
+
+use std::time::{Duration, Instant};
+
+use super::press::Press;
+use crate::config::keymap::KeyContext;
+
+/// Text ends after a pause of this length.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The keys since the last pause.
+#[derive(Debug, Default)]
+pub struct Typing {
+    last: Option<Press>,
+    /// Whether the last key was a single space after other keys. Two spaces only freeze the display
+    /// and let it go on.
+    pub has_ended_word: bool,
+    pub is_text: bool,
+    /// Whether the user was told that it is text.
+    pub was_refused: bool,
+}
+
+impl Typing {
+    pub fn advance_to(&mut self, time: Instant) {
+        if self.last.is_some_and(|last| last.at + PAUSE <= time) {
+            *self = Self::default();
+        }
+    }
+
+    pub fn has_keys(&self) -> bool {
+        self.last.is_some()
+    }
+
+    pub fn add(&mut self, press: Press) {
+        if self.has_ended_word && !press.is_space() {
+            self.is_text = true;
+        }
+
+        let follows_word = self.last.is_some_and(|last| !last.is_space());
+        self.has_ended_word = follows_word && press.is_space() && press.context == KeyContext::Page;
+        self.last = Some(press);
+    }
+}
