@@ -42,6 +42,7 @@ mod series;
 mod session;
 mod settings;
 mod tabs;
+mod typing;
 mod why;
 
 /// The app on a screen of a certain size.

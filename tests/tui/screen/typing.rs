@@ -1,0 +1,306 @@
+//! Text that is typed into the wrong pane, and the keys of people and scripts that resemble it.
+
+use dropscale::cluster::{Presence, Release, ReleaseState, Version};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::session::{Session, TEXT_WARNING, cluster};
+use super::*;
+use crate::sample::small_or_full;
+
+const SHELL_LINES: [&str; 44] = [
+    "deploy",
+    "clear",
+    "history",
+    "exit",
+    "date",
+    "uptime",
+    "make",
+    "ls -la",
+    "cd ..",
+    "df -h",
+    "du -sh /var/log",
+    "cat file",
+    "cat /etc/hosts",
+    "tail -f access.log",
+    "head log",
+    "type python",
+    "git log --oneline",
+    "git status",
+    "git add -A",
+    "apt update",
+    "apt install -y curl",
+    "aws s3 ls",
+    "ansible-playbook deploy.yml",
+    "awk '{print $1}'",
+    "docker compose up -d",
+    "docker ps -a",
+    "kubectl rollout history",
+    "sudo systemctl restart caddy",
+    "journalctl -u nginx",
+    "bundle exec cap production deploy",
+    "ruby -v",
+    "python3 manage.py migrate",
+    "yarn build",
+    "jq .spec deploy.yaml",
+    "dynamodb",
+    "dropscale status",
+    "terraform apply",
+    "psql -d shop",
+    "SELECT * FROM users;",
+    "ssh root@web-base",
+    "curl -I https://example.com/",
+    "echo $PATH",
+    "export DEBUG=1",
+    "größer als 5",
+];
+
+/// Many of them consist of keys that all mean something, or begin with a working sequence.
+const WORDS: [&str; 48] = [
+    "the", "a", "and", "by", "way", "day", "today", "okay", "pay", "play", "that", "what", "at",
+    "all", "ready", "read", "tidy", "handy", "body", "buddy", "city", "type", "guys", "buy", "bye",
+    "dying", "try", "why", "they", "yes", "we", "it", "is", "up", "down", "had", "please",
+    "thanks", "query", "Friday", "I", "Can", "Do", "Sorry", "See", "Are", "Let's", "look,",
+];
+
+/// The keys that open every page and dialog. Text fields are left out, because they take text.
+const PLACES: [&str; 25] = [
+    "",
+    "j",
+    "j\r",
+    "p",
+    "T",
+    "e",
+    "e\r",
+    "R",
+    "w",
+    "o",
+    "c",
+    "fj",
+    "0",
+    " ",
+    "?",
+    "s",
+    "x",
+    "u",
+    "d",
+    "a",
+    "jb",
+    "jD",
+    "jC",
+    "q",
+    ":pause 2h\r",
+];
+
+fn open(place: &str, scales_here: bool) -> Session {
+    let mut session = Session::new(cluster(scales_here), "");
+    session.type_keys(place, 1000).changes();
+    session
+}
+
+fn any_line() -> impl Strategy<Value = String> {
+    let prose = prop::collection::vec(select(&WORDS), 2..5).prop_map(|words| words.join(" "));
+    prop_oneof![select(&SHELL_LINES).prop_map(str::to_owned), prose]
+}
+
+/// The pauses between keys: of a paste, or from 200 to 40 words a minute with uneven fingers.
+fn any_pace() -> impl Strategy<Value = Vec<u64>> {
+    let typed = (60..=300_u64)
+        .prop_flat_map(|mean_ms| prop::collection::vec(mean_ms / 3..=mean_ms * 5 / 3, 7));
+    prop_oneof![1 => prop::collection::vec(0..=20_u64, 7), 3 => typed]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(small_or_full(20, 500)))]
+
+    #[test]
+    fn shell_lines_and_prose_change_nothing(
+        lines in prop::collection::vec(any_line(), 1..3),
+        pauses_ms in any_pace(),
+        place in select(&PLACES),
+        scales_here: bool,
+    ) {
+        let mut session = open(place, scales_here);
+        let text = lines.join("\r") + "\r";
+        for (key, pause_ms) in text.chars().zip(pauses_ms.into_iter().cycle()) {
+            session.send(&key.to_string(), pause_ms);
+        }
+        prop_assert_eq!(session.changes(), []);
+    }
+}
+
+#[test]
+fn no_shell_line_changes_anything_at_a_slow_pace() {
+    for (line, scales_here) in sample(7, pairs(SHELL_LINES, [false, true])) {
+        let mut session = open("j", scales_here);
+        assert_eq!(session.type_keys(line, 300).send("\r", 0).changes(), [], "{line}");
+    }
+}
+
+#[test]
+fn a_key_that_means_nothing_closes_the_dialog_and_says_so() {
+    let mut session = open("", false);
+    session.type_keys("de", 200).screen.expect_absent("Deletes");
+    session.screen.expect(TEXT_WARNING);
+    assert_eq!(session.type_keys("ploy", 200).changes(), []);
+    session.screen.expect(TEXT_WARNING);
+}
+
+#[test]
+fn a_pause_or_escape_ends_the_text() {
+    assert_eq!(open("", false).send("m", 900).type_keys("uy", 200).changes(), []);
+    assert_eq!(open("", false).send("m", 1000).type_keys("uy", 200).changes(), [up_to(5)]);
+    assert_eq!(open("", false).type_keys("m\x1buy", 200).changes(), [up_to(5)]);
+}
+
+#[test]
+fn text_still_moves_around_and_fills_fields_but_saves_no_file() {
+    let mut session = open("", true);
+    session.type_keys("m/web003\r", 100).screen.expect("matching \"web003\"");
+    session.type_keys("x\r", 100);
+    assert_eq!(session.tasks, []);
+    assert_eq!(session.send("\x03", 0).tasks, [Task::Quit]);
+}
+
+#[test]
+fn erasing_a_mistake_at_once_takes_it_back() {
+    assert_eq!(open("", false).type_keys("dy\x7f", 300).changes(), []);
+}
+
+#[test]
+fn the_sequences_of_people_and_scripts_work() {
+    let cases = [
+        ("dy", down_to(3, &[clone(3)])),
+        ("uuy", resize(6, Change::Up(2))),
+        ("jjdy", down_to(3, &[clone(2)])),
+        ("/web001\rdy", down_to(3, &[clone(1)])),
+        ("ruy", up_to(5)),
+        ("dyyy", down_to(3, &[clone(3)])),
+        ("d\t\r", down_to(3, &[clone(3)])),
+        ("undy", down_to(3, &[clone(3)])),
+        ("u y", up_to(5)),
+        ("e  uy", up_to(5)),
+        ("uyej\r", up_to(5)),
+    ];
+    for ((keys, task), pause_ms) in pairs(cases, [70, 300]) {
+        assert_eq!(open("", false).type_keys(keys, pause_ms).changes(), [task], "{keys:?}");
+    }
+}
+
+#[test]
+fn the_key_that_stops_autoscaling_works_among_other_keys() {
+    for keys in ["a", "a\r", "ra\r", "wae", "eaj\r", ":auto off\r"] {
+        let stop = Task::Send(Command::Auto { cluster: 0, on: false });
+        assert_eq!(open("", true).type_keys(keys, 100).changes(), [stop], "{keys:?}");
+    }
+}
+
+#[test]
+fn the_key_for_ssh_works_unless_a_letter_follows() {
+    for (keys, sessions) in [("jS", 1), ("jS\r", 1), ("jSo", 0)] {
+        assert_eq!(open("", false).type_keys(keys, 200).changes().len(), sessions, "{keys:?}");
+    }
+}
+
+#[test]
+fn a_command_sees_the_change_before_it() {
+    let mut session = open("", true);
+    session.send("a", 100).send("q", 0);
+    assert_eq!(session.tasks, [Task::Send(Command::Auto { cluster: 0, on: false })]);
+
+    session.screen.update(|state| state.clusters[0].auto = false);
+    assert_eq!(session.send("", 100).tasks.last(), Some(&Task::Quit));
+}
+
+#[test]
+fn a_change_starts_although_the_keys_go_on() {
+    let mut session = open("", false);
+    session.type_keys("uy", 100).type_keys(&"jk".repeat(6), 200);
+    assert_eq!(session.tasks, [up_to(5)]);
+}
+
+#[test]
+fn y_with_enter_confirms_once() {
+    let cases = pairs(["d", "a", ":pause 2h\r", ":scale 2\r"], ["y\r", "y\n", "y\r\n", "y\ry\r"]);
+    for (keys, answer) in cases {
+        let mut session = open("", false);
+        session.send(keys, 2).screen.expect("[ Cancel ]");
+        assert_eq!(session.send(answer, 0).changes().len(), 1, "{keys:?} {answer:?}");
+        session.screen.expect("NAME");
+    }
+}
+
+#[test]
+fn y_with_enter_leaves_a_second_question_open() {
+    let mut session = open("j", false);
+    session.screen.update(|state| Arc::make_mut(&mut state.clusters[0].spec).load_balancer.clear());
+    session.screen.update_observation(|seen| seen.load_balancer = None);
+    assert_eq!(session.send("b", 2).send("y\r", 0).changes(), []);
+    session.screen.expect("Interrupt its jobs?");
+}
+
+#[test]
+fn a_y_that_does_not_count_says_so() {
+    for keys in ["dy", "ay", "by"] {
+        let mut session = open("j", false);
+        assert_eq!(session.send(keys, 0).changes(), []);
+        session.screen.expect("Not confirmed: the question was not on the screen yet");
+        assert_eq!(session.send("y", 0).changes().len(), 1, "{keys}");
+    }
+
+    let mut session = open("jA", false);
+    session.send("y", 0).screen.expect("Not confirmed: there is nothing to confirm");
+
+    let mut session = open("u", false);
+    session.screen.update(|state| state.clusters[0] = Fixture::new(5).build().clusters.remove(0));
+    session.send("y", 0).screen.expect("Not confirmed: the plan has just changed");
+}
+
+#[test]
+fn the_word_after_a_y_that_did_not_count_deletes_nothing() {
+    for word in ["deploy", "dynamic", "yarn"] {
+        let mut session = open("", false);
+        assert_eq!(session.send("dy", 2000).type_keys(word, 200).changes(), [], "{word}");
+    }
+}
+
+/// These are the examples in the manual.
+#[test]
+fn a_word_that_is_a_working_sequence_acts() {
+    let cases = [
+        ("j", false, ["by", "way", "pay", "okay", "tidy", "handy", "guy"].as_slice()),
+        ("", true, &["all\r", "apt\r", "add\r", "what", "cat", "already done"]),
+        ("d", false, &["yes", "you", "yum", "yq"]),
+    ];
+    for (place, scales_here, words) in cases {
+        for word in words {
+            assert_eq!(open(place, scales_here).type_keys(word, 200).changes().len(), 1, "{word}");
+        }
+    }
+}
+
+#[test]
+fn beside_a_service_only_a_lone_word_pauses_it() {
+    for (text, changes) in [("apt", 1), ("app", 1), ("apt update\r", 0), ("apply\r", 1)] {
+        let mut session = open("", false);
+        let service = Presence::new(fixtures::now(), true, (1, 9), "bastion");
+        session.screen.update_observation(|seen| seen.presences = vec![service]);
+        assert_eq!(session.type_keys(text, 200).changes().len(), changes, "{text:?}");
+    }
+}
+
+#[test]
+fn during_a_release_only_a_lone_word_rolls_it_back() {
+    for (text, changes) in [("city", 1), ("type", 1), ("type python\r", 0), ("pretty", 0)] {
+        let mut session = open("", false);
+        session.screen.update_observation(|seen| {
+            let size = "s-1vcpu-1gb".to_owned();
+            let in_use = Version { image: seen.snapshot.as_ref().unwrap().id, size };
+            let other = Version { image: 7, ..in_use.clone() };
+            let state = ReleaseState::Trial;
+            seen.release = Some(Release { number: 1, state, in_use, other, has_extra: false });
+            seen.releasing = Some(1);
+        });
+        assert_eq!(session.type_keys(text, 200).changes().len(), changes, "{text:?}");
+    }
+}
