@@ -8,7 +8,8 @@
 //! - Every fifth seed has queue workers, which people also restart and freeze. No request may
 //!   interrupt a job, and every removal must finish.
 //! - In every fourth, a person presses keys in the interface beside a service. A key may only
-//!   remove droplets that its dialog named.
+//!   remove droplets that its dialog named. The person takes some removals back, and the terminal is
+//!   often killed while it does that.
 //! - Three in ten run hooks over simulated SSH, with late keys, dropped connections and a
 //!   `clone.prepare` that outlives its timeout. No clone may be blamed for a failed connection.
 //! - In every second block of 100,000 seeds, reads are stale by up to a minute.
@@ -69,7 +70,7 @@ fn try_seeds(first: u64, count: u64) {
     assert!(sum.refusals > 0 && small_or_full(true, sum.drops > 0 && sum.overruns > 0), "{sum:?}");
     assert!(sum.confirmed > 0, "{sum:?}");
     // These are too rare for the sample.
-    assert!(small_or_full(true, sum.removed_by_key > 0), "{sum:?}");
+    assert!(small_or_full(true, sum.removed_by_key > 0 && sum.taken_back > 0), "{sum:?}");
     assert!(small_or_full(true, sum.series_returned > 0 && sum.series_broken > 0), "{sum:?}");
     assert!(small_or_full(true, sum.snapshots_deleted > 0 && sum.replaced > 0), "{sum:?}");
     assert!(

@@ -66,6 +66,15 @@ impl Chaos {
         died
     }
 
+    /// Kills a controller at one of its next requests.
+    pub fn shorten_life(&mut self, caller: u32, most_requests: u64) {
+        if !self.over
+            && let Some(life) = self.lives.get_mut(&caller)
+        {
+            life.fuse = Some(self.rng.u64(1..=most_requests));
+        }
+    }
+
     /// Ends all faults. Before that, all controllers may be killed.
     pub fn end(&mut self, all_die: bool) {
         self.over = true;

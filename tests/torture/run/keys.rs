@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use crossterm::event::{Event, KeyCode};
 use dropscale::cloud::Cloud;
-use dropscale::control::worker::{ClusterSetup, Command, Handle, Setup, start};
+use dropscale::cluster::Nonce;
+use dropscale::control::worker::{ClusterSetup, Command, EventKind, Handle, Setup, start};
 use dropscale::tui::task::Task;
 use dropscale::tui::{App, Options, fixtures};
 use fastrand::Rng;
@@ -22,6 +23,9 @@ use super::plan::{Actor, ActorKind, Plan};
 
 /// The keys, as often as they are meant to be pressed. `!` stands for Escape.
 const KEYS: &str = "uuuudddddayyyyyy!!jw3";
+
+/// Putting a clone back and ending the operation takes about this many requests.
+const REQUESTS_TO_PUT_BACK: u64 = 12;
 
 const WIDTH: u16 = 80;
 const HEIGHT: u16 = 24;
@@ -60,12 +64,42 @@ impl Interface {
         matching.map(|member| member.droplet.id.0).collect()
     }
 
-    /// Draws the latest state, and returns the droplets that the screen says it deletes.
-    fn draw(&mut self) -> Vec<String> {
+    fn is_resize_waiting(&self) -> bool {
+        self.control_loop.state.borrow().clusters[0].queued.is_some()
+    }
+
+    fn running_operation(&self) -> Option<Nonce> {
+        Some(self.control_loop.state.borrow().clusters[0].running()?.nonce.clone())
+    }
+
+    /// Returns the clones that the control loop promises to put back.
+    async fn ask_to_put_back(&self, command: Command) -> Vec<u64> {
+        let events = || Arc::clone(&self.control_loop.state.borrow().clusters[0].events);
+        let last_known = events().last().map(|event| event.id);
+        self.control_loop.commands.send(command).await.unwrap();
+        sleep(Duration::from_millis(1)).await;
+
+        let mut promised = Vec::new();
+        for event in events().iter().filter(|event| Some(event.id) > last_known) {
+            if let EventKind::Finding { droplet: Some(id), text, .. } = &event.kind
+                && text.starts_with("Putting")
+            {
+                promised.push(id.0);
+            }
+        }
+        promised
+    }
+
+    /// Draws the latest state, and returns the text on the screen.
+    fn draw(&mut self) -> String {
         self.app.set_state(Arc::clone(&self.control_loop.state.borrow()));
         let Ok(frame) = self.terminal.draw(|frame| self.app.draw(frame));
-        let text: String = frame.buffer.content.iter().map(Cell::symbol).collect();
+        frame.buffer.content.iter().map(Cell::symbol).collect()
+    }
 
+    /// Returns the droplets that the screen says it deletes.
+    fn read_deletions(&mut self) -> Vec<String> {
+        let text = self.draw();
         let Some((_, rest)) = text.split_once("│ Deletes ") else { return Vec::new() };
         let names = rest.split_once("with").map_or(rest, |(names, _)| names);
         names.split([' ', ',', '│']).map(str::to_owned).collect()
@@ -77,7 +111,12 @@ impl Living {
         let mut interface = self.open_interface();
         while !self.is_over() {
             for _ in 0..self.rng.u8(1..=6) {
-                self.press_key(&mut interface).await;
+                let key = char::from(self.rng.choice(KEYS.bytes()).unwrap());
+                self.press_key(key, &mut interface).await;
+            }
+            if !self.run.plan.has_jobs() && self.rng.bool() {
+                self.remove_by_mistake(&mut interface).await;
+                self.take_removal_back(&mut interface).await;
             }
             let rest = self.actor.every.mul_f64(self.rng.f64() * 2.0);
             self.follow_operations(&mut interface, rest).await;
@@ -102,8 +141,8 @@ impl Living {
     }
 
     /// Reads the screen, and presses a key a moment later, when the cluster may have changed.
-    async fn press_key(&mut self, interface: &mut Interface) {
-        let on_screen = interface.draw();
+    async fn press_key(&mut self, key: char, interface: &mut Interface) {
+        let on_screen = interface.read_deletions();
         let mut named = interface.droplets_named_in(&on_screen);
         // Droplets that are starting can be on the screen before any list has them.
         self.run.world.with(|world| {
@@ -114,10 +153,7 @@ impl Living {
         self.follow_operations(interface, reaction).await;
         interface.app.set_state(Arc::clone(&interface.control_loop.state.borrow()));
 
-        let key = match self.rng.choice(KEYS.bytes()).map(char::from) {
-            Some('!') | None => KeyCode::Esc,
-            Some(character) => KeyCode::Char(character),
-        };
+        let key = if key == '!' { KeyCode::Esc } else { KeyCode::Char(key) };
         for task in interface.app.handle_input(&Event::Key(key.into())) {
             let Task::Send(command) = task else { continue };
             if let Command::Resize { resize, .. } = &command {
@@ -130,11 +166,53 @@ impl Living {
         }
     }
 
+    /// Confirms a removal, and waits a while for its start.
+    async fn remove_by_mistake(&mut self, interface: &mut Interface) {
+        for key in "!dy".chars() {
+            self.press_key(key, interface).await;
+        }
+        let deadline = Instant::now() + self.run.plan.spec.timing.longest_operation();
+        loop {
+            self.follow_operations(interface, Duration::from_secs(1)).await;
+            if !interface.is_resize_waiting() || Instant::now() >= deadline {
+                return;
+            }
+        }
+    }
+
+    /// Looks at the screen some time later, and presses the key if a step names it.
+    async fn take_removal_back(&mut self, interface: &mut Interface) {
+        let timing = &self.run.plan.spec.timing;
+        let delay = (timing.drain + timing.step_poll).mul_f64(self.rng.f64());
+        self.follow_operations(interface, delay).await;
+        interface.app.handle_input(&Event::Key(KeyCode::Esc.into()));
+        if !interface.draw().contains("A puts") {
+            return;
+        }
+        let Some(operation) = interface.running_operation() else { return };
+        interface.app.handle_input(&Event::Key(KeyCode::Char('A').into()));
+        interface.draw();
+
+        // The shutdown can begin while the person reads the question.
+        let reaction = Duration::from_millis(self.rng.u64(50..3000));
+        self.follow_operations(interface, reaction).await;
+        if self.rng.bool() {
+            lock(&self.run.chaos).shorten_life(self.caller, REQUESTS_TO_PUT_BACK);
+        }
+        for task in interface.app.handle_input(&Event::Key(KeyCode::Char('y').into())) {
+            let Task::Send(command) = task else { continue };
+            for id in interface.ask_to_put_back(command).await {
+                lock(&self.run.checker).takes_back(&self.run.clock, id, operation.clone());
+            }
+        }
+    }
+
     /// Waits, and meanwhile tells the checker what each operation of a key may delete.
     async fn follow_operations(&self, interface: &mut Interface, how_long: Duration) {
         let end = Instant::now() + how_long;
         let state = &mut interface.control_loop.state;
         while timeout_at(end, state.changed()).await.is_ok_and(|changed| changed.is_ok()) {
+            interface.app.set_state(Arc::clone(&state.borrow()));
             if let Some(operation) = state.borrow().clusters[0].running()
                 && operation.reason == "requested by hand"
             {

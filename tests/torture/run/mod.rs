@@ -83,6 +83,8 @@ pub struct Tally {
     pub confirmed: u64,
     /// Removals that those started.
     pub removed_by_key: u64,
+    /// Removals that were taken back in time.
+    pub taken_back: u64,
     /// Droplets that dropscale created.
     pub created: u64,
     /// Droplets that dropscale deleted.
@@ -136,6 +138,7 @@ impl Tally {
             by_hand: self.by_hand + other.by_hand,
             confirmed: self.confirmed + other.confirmed,
             removed_by_key: self.removed_by_key + other.removed_by_key,
+            taken_back: self.taken_back + other.taken_back,
             created: self.created + other.created,
             deleted: self.deleted + other.deleted,
             drained: self.drained + other.drained,

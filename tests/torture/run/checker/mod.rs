@@ -19,7 +19,7 @@ mod snapshots;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use dropscale::cluster::{ClusterSpec, Lock, elapsed};
+use dropscale::cluster::{ClusterSpec, Lock, Nonce, elapsed};
 use dropscale::policy::Policy;
 use dropscale::simulator::{Call, SshServers, World};
 use jiff::Timestamp;
@@ -36,6 +36,8 @@ pub struct Checker {
     pub requested: BTreeSet<u64>,
     /// The droplets that a dialog has named, by the nonce of the operation that it started.
     pub named: BTreeMap<String, BTreeSet<u64>>,
+    /// The clones that a person has asked for in time, and the operation that was removing them.
+    taken_back: BTreeMap<u64, Nonce>,
     spec: ClusterSpec,
     pub(super) configured: Policy,
     /// With the limits that apply now.
@@ -108,6 +110,7 @@ impl Checker {
             kinds: plan.actors.iter().map(|actor| actor.kind).collect(),
             requested: BTreeSet::new(),
             named: BTreeMap::new(),
+            taken_back: BTreeMap::new(),
             touched: BTreeMap::new(),
             disturbed: Timestamp::UNIX_EPOCH,
             others: BTreeMap::new(),
@@ -240,6 +243,7 @@ impl Checker {
             }
         }
         faults.extend(self.check_named(before));
+        faults.extend(self.check_taken_back(call));
         faults.extend(self.check_minimum(call, before, now));
         faults.extend(self.check_mass_failure(call, before, now));
         faults.extend(self.check_shutdown(call, before, now));
