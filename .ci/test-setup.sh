@@ -9,7 +9,7 @@ if [ -f /etc/debian_version ]; then
   export DROPSCALE_TEST_SERVERS=1
 
   # For tests/multiplexers/run.
-  hash tmux screen 2> /dev/null || .ci/apt-install tmux screen
+  hash tmux screen expect 2> /dev/null || .ci/apt-install tmux screen expect
   # For the lints.
   hash shellcheck 2> /dev/null || .ci/apt-install shellcheck
 fi
