@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use super::press::Press;
-use crate::config::keymap::KeyContext;
+use crate::config::keymap::KeyAction;
 
 /// Text ends after a pause of this length.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -38,7 +38,9 @@ impl Typing {
         }
 
         let follows_word = self.last.is_some_and(|last| !last.is_space());
-        self.has_ended_word = follows_word && press.is_space() && press.context == KeyContext::Page;
+        // In a dialog or with the user's own binding, a space can be part of a command.
+        let only_freezes = press.is_space() && press.action == Some(KeyAction::Pause);
+        self.has_ended_word = follows_word && only_freezes;
         self.last = Some(press);
     }
 }

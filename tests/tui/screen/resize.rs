@@ -277,7 +277,7 @@ fn an_arrow_that_opens_the_dialog_then_selects_its_button() {
     assert_eq!(screen.press(KeyCode::Enter), [up_to(5)]);
 }
 
-fn with_keys(bindings: &str) -> Screen {
+pub fn with_keys(bindings: &str) -> Screen {
     let text = format!(
         "[keys]\n{bindings}\n[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
          'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n"

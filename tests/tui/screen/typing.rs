@@ -4,6 +4,7 @@ use dropscale::cluster::{Presence, Release, ReleaseState, Version};
 use proptest::prelude::*;
 use proptest::sample::select;
 
+use super::resize::with_keys;
 use super::session::{Session, TEXT_WARNING, cluster};
 use super::*;
 use crate::sample::small_or_full;
@@ -185,6 +186,13 @@ fn the_sequences_of_people_and_scripts_work() {
     for ((keys, task), pause_ms) in pairs(cases, [70, 300]) {
         assert_eq!(open("", false).type_keys(keys, pause_ms).changes(), [task], "{keys:?}");
     }
+}
+
+#[test]
+fn a_space_that_the_user_has_bound_ends_no_word() {
+    let mut session = open("", false);
+    session.screen = with_keys("scale_down = 'space'");
+    assert_eq!(session.type_keys("j y", 200).changes(), [down_to(3, &[clone(1)])]);
 }
 
 #[test]
