@@ -149,15 +149,23 @@ impl Checker<'_> {
         None
     }
 
-    /// Returns what the CPU alone asks for, if the rise fills the first droplets. They then count one
-    /// and a half times, and only a target for requests could answer before that sample.
+    /// Returns what the CPU alone asks for, if a rise fills the droplets of that time. They then count
+    /// one and a half times, and only a target for requests could answer before that sample.
     fn most_for_full_processors(&self) -> usize {
         let plan = self.plan;
-        let factor = plan.rise.map_or(1.0, |rise| rise.factor);
-        let are_full = plan.rate * factor >= plan.droplets as f64 * 100.0;
-        let lacks_target =
-            plan.fault.kind() == Some(REQUESTS) && plan.targets().contains(&REQUESTS);
-        if are_full && lacks_target { (plan.droplets * 150).div_ceil(60) } else { 0 }
+        if plan.targets().contains(&REQUESTS) && plan.fault.kind() != Some(REQUESTS) {
+            return 0;
+        }
+
+        let mut most = 0;
+        for rise in [plan.rise, plan.second_rise].into_iter().flatten() {
+            let Some(tick) = self.outcome.between(rise.at_s, plan.until_s).next() else { continue };
+            // An idle droplet uses 2%, and counts as full from 95%.
+            if plan.rate * rise.factor >= tick.droplets as f64 * 93.0 {
+                most = most.max((tick.droplets * 150).div_ceil(60));
+            }
+        }
+        most
     }
 
     pub(super) fn check_source_removes_nothing(&self) -> Option<String> {
