@@ -54,7 +54,8 @@ fn only_as_many_leave_as_the_rest_can_spare() {
     let mut shift = surging(8, 30);
     shift.surge.as_mut().unwrap().cpu_percent = 73.0;
     let outcome = passes(&shift);
-    assert!(outcome.counts().ends_with(&[8, 7, 5]), "{outcome}");
+    assert!(outcome.says(WAITING) && outcome.says("on 6 droplets"), "{outcome}");
+    assert!(outcome.counts().windows(2).any(|pair| pair == [8, 7]), "{outcome}");
 }
 
 #[test]

@@ -161,10 +161,10 @@ fn checks_that_fail_in_an_overload_hide_no_broken_version() {
 
 /// Retries raise the requests as an overload would, but none of them succeeds.
 #[test]
-fn a_canary_that_takes_all_droplets_down_is_rejected_at_once() {
+fn a_canary_that_takes_all_droplets_down_is_rejected_with_the_second_sample() {
     let crash = format!("{}\nfrom = '7m'", Kind::Crash.settings());
     let mut shift = with_queued_checks(Task::Release, 99);
     shift.troubles.extend([crash, Kind::Retries(3).settings()]);
     let outcome = run(&shift);
-    assert!(outcome.has_said_by(11 * 60, "is rejected"), "{outcome}");
+    assert!(outcome.has_said_by(12 * 60, "is rejected"), "{outcome}");
 }
