@@ -13,7 +13,9 @@ use crate::config::keymap::released::KeyAction;
 use crate::control::worker::AppState;
 use crate::model::cluster::Droplet;
 use crate::tui::task::Task as New;
-use crate::tui::{App, Context, LiveRequest, LogRequest, Options, Tab, TuiError, TuiExit, show};
+use crate::tui::{
+    App, Context, LiveRequest, LogRequest, Options, Tab, TerminalSettings, TuiError, TuiExit, show,
+};
 
 /// Something that the event loop does.
 #[derive(Debug, Clone, PartialEq)]
@@ -104,5 +106,6 @@ pub fn run(
     thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
     let (_, reviews) = watch::channel(Arc::default());
     let (_, config) = watch::channel(None);
-    show(state, reviews, config, sender, options, None, palette::parse)
+    let settings = TerminalSettings { options, appearance: None };
+    show(state, reviews, config, sender, settings, None, palette::parse)
 }

@@ -36,8 +36,6 @@ const RENAMED: &[(NameScope, &str, &str)] = &[
     (Value("colors"), "8", "16"),
     (Value("colors"), "true", "256"),
     (Value("theme"), "terminal", "default"),
-    (Value("theme"), "dark", "default"),
-    (Value("theme"), "light", "default"),
     (Value("theme"), "mono", "high-contrast"),
     (Table("keys"), "overview", "clusters"),
     (Table("keys"), "quit_at_once", "quit_now"),

@@ -16,10 +16,11 @@ use super::command::CommandParser;
 use super::keyboard::{Input, Keyboard};
 use super::live_feed::{LiveFeed, LiveRequest};
 use super::log_feed::{self, LogRequest};
+use super::palette::Background;
 use super::replay_feed::ReplayFeed;
-use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
+use super::terminal::{self, Control, Multiplexer, TerminalSession, Tty, TuiError};
 use super::view::Task;
-use super::{App, Options, export};
+use super::{App, Appearance, Options, export};
 use crate::config::Config;
 use crate::control::recording::Recorder;
 use crate::control::worker::{AppState, Command, Reviews};
@@ -48,6 +49,12 @@ impl TuiExit {
     }
 }
 
+pub(crate) struct TerminalSettings {
+    pub options: watch::Receiver<Options>,
+    /// Adapts the theme of the options to the terminal's background. Without it, the theme stays.
+    pub appearance: Option<Appearance>,
+}
+
 /// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on
 /// the main thread and outside of any runtime. A signal ends the process within two seconds, even
 /// if this thread is stuck in a write.
@@ -56,7 +63,7 @@ pub(crate) fn show(
     reviews: watch::Receiver<Reviews>,
     config: watch::Receiver<Option<Arc<Config>>>,
     commands: mpsc::Sender<Command>,
-    options: watch::Receiver<Options>,
+    TerminalSettings { options, appearance }: TerminalSettings,
     recorder: Option<Arc<Recorder>>,
     parse_command: CommandParser,
 ) -> Result<TuiExit, TuiError> {
@@ -75,7 +82,8 @@ pub(crate) fn show(
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
-    runtime.block_on(EventLoop { replay, ..event_loop }.run(input, control, reviews, config))
+    let event_loop = EventLoop { replay, appearance, ..event_loop };
+    runtime.block_on(event_loop.run(input, control, reviews, config))
 }
 
 /// The name of a saved file, or the error.
@@ -90,6 +98,9 @@ struct EventLoop {
     /// Commands that wait until the control loop accepts them.
     unsent: VecDeque<Command>,
     options: watch::Receiver<Options>,
+    appearance: Option<Appearance>,
+    /// The terminal's last answer.
+    background: Option<Background>,
     /// The folder for saved files.
     folder: PathBuf,
     send_saved: mpsc::Sender<Saved>,
@@ -125,6 +136,8 @@ impl EventLoop {
             commands,
             unsent: VecDeque::new(),
             options,
+            appearance: None,
+            background: None,
             folder: std::env::current_dir().unwrap_or_default(),
             send_saved,
             saved,
@@ -144,6 +157,10 @@ impl EventLoop {
         mut config: watch::Receiver<Option<Arc<Config>>>,
     ) -> Result<TuiExit, TuiError> {
         self.app.set_config(config.borrow_and_update().clone());
+        if self.ask_for_background().is_err() {
+            return Ok(TuiExit::Hangup);
+        }
+
         let commands = self.commands.clone();
         loop {
             if self.is_suspended {
@@ -193,10 +210,7 @@ impl EventLoop {
                     let state = Arc::clone(&self.state.borrow_and_update());
                     self.needs_redraw |= self.app.set_state(state);
                 }
-                Ok(()) = self.options.changed() => {
-                    self.app.set_options(self.options.borrow_and_update().clone());
-                    self.needs_redraw = true;
-                }
+                Ok(()) = self.options.changed() => self.apply_options(),
                 Ok(()) = reviews.changed() => {
                     self.app.set_reviews(Arc::clone(&reviews.borrow_and_update()));
                     self.needs_redraw = true;
@@ -222,6 +236,35 @@ impl EventLoop {
                 () = sleep(redraw_after) => self.needs_redraw = true,
             }
         }
+    }
+
+    fn ask_for_background(&self) -> io::Result<()> {
+        let multiplexer = self.options.borrow().multiplexer;
+        // screen gives the answer to the window that has the focus. Ours only has it for certain if
+        // the user has just started the program from a shell.
+        let may_lack_focus = multiplexer == Multiplexer::Screen
+            && (self.background.is_some() || !terminal::has_shell());
+        if may_lack_focus || !self.appearance.is_some_and(|it| it.follows_background()) {
+            return Ok(());
+        }
+        self.session.ask_for_background(multiplexer)
+    }
+
+    /// The user may have switched the terminal's colours, or attached to tmux from another one.
+    fn ask_again_for_background(&self) -> io::Result<()> {
+        if self.background.is_none() || self.is_suspended {
+            return Ok(());
+        }
+        self.ask_for_background()
+    }
+
+    fn apply_options(&mut self) {
+        let mut options = self.options.borrow_and_update().clone();
+        if let Some(appearance) = &self.appearance {
+            options.theme = appearance.theme(self.background);
+        }
+        self.app.set_options(options);
+        self.needs_redraw = true;
     }
 
     /// Call this after drawing, because some requests depend on what is on the screen.
@@ -274,6 +317,11 @@ impl EventLoop {
             Control::Suspend => self.suspend(terminal::stop_self),
             Control::Resize => {
                 self.needs_redraw = true;
+                self.ask_again_for_background()
+            }
+            Control::Background(background) => {
+                self.background = Some(background);
+                self.apply_options();
                 Ok(())
             }
             Control::Resume => {
@@ -309,7 +357,9 @@ impl EventLoop {
                     self.save(name, text);
                     Ok(())
                 }
-                Task::Redraw => self.session.repaint(),
+                Task::Redraw => {
+                    self.session.repaint().and_then(|()| self.ask_again_for_background())
+                }
                 Task::Suspend if terminal::has_shell() => self.suspend(terminal::stop_job),
                 Task::Suspend => {
                     self.app.toast(Level::Info, "There is no shell to return to");

@@ -350,7 +350,8 @@ fn is_disconnected(cluster: &ClusterState) -> bool {
 fn badge(text: &str, style: Style) -> Span<'static> {
     // PuTTY draws bold, reversed text in the colour of its background. tmux turns light colours
     // into bold ones for it.
-    let is_light = matches!(style.fg, Some(Color::LightBlue | Color::LightRed));
+    let is_light =
+        matches!(style.fg, Some(Color::LightBlue | Color::LightRed | Color::LightMagenta));
     let style = if is_light { Style::new() } else { style };
     Span::styled(text.to_owned(), style).not_bold().reversed()
 }

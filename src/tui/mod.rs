@@ -7,13 +7,14 @@
 //! `keyboard` keeps text from changing anything, and `terminal` writes each frame at once and
 //! always restores the terminal.
 //!
-//! Colours are mid-tones of the 256-colour palette, and the terminal is never queried. Copied text
+//! The terminal is only asked for its background, and no frame waits for the answer. Copied text
 //! leaves with the next frame as an escape sequence, and a separate thread saves files so that a
 //! slow disk blocks nothing. A click refers to the last frame, and counts only if it is released on
 //! the same item. The last step of each frame removes control characters, and in ASCII mode
 //! everything that is not ASCII.
 
 mod app;
+mod appearance;
 mod autoscaling;
 mod command;
 mod connecting;
@@ -36,6 +37,7 @@ mod mouse;
 mod options;
 mod overlays;
 mod pages;
+mod palette;
 mod removal;
 mod replay_feed;
 mod report;
@@ -50,10 +52,11 @@ mod view;
 mod widgets;
 
 pub use app::App;
+pub(crate) use appearance::{Appearance, ThemeChoice};
 pub(crate) use command::{CommandError, Request, limits_until};
 pub use demo::DemoVersions;
 pub use event_loop::TuiExit;
-pub(crate) use event_loop::show;
+pub(crate) use event_loop::{TerminalSettings, show};
 pub use live_feed::LiveRequest;
 pub use log_feed::LogRequest;
 pub use options::Options;

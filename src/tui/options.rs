@@ -1,21 +1,20 @@
-//! The options of the interface, and what the environment says about the terminal. The terminal
-//! itself is never asked: it may not answer, and a slow connection delays it.
+//! The options of the interface, and what the environment says about the terminal.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
 
+use super::appearance::{Appearance, ThemeChoice};
 use super::demo::DemoVersions;
 use super::terminal::Multiplexer;
-use super::theme::names_palette;
 use super::{Colors, Theme};
 use crate::config::column::Column;
 use crate::config::keymap::Keymap;
 use crate::io::cloud::{Clock, SystemClock};
 use crate::io::live::LiveSource;
 use crate::io::logs::LogReader;
-use crate::io::multiplexer::{OuterTerminal, is_multiplexed};
+use crate::io::multiplexer::OuterTerminal;
 use crate::io::ssh::Ssh;
 
 #[derive(Clone)]
@@ -79,8 +78,18 @@ impl Options {
         ascii: bool,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Self {
+        let appearance = Appearance::detect(ThemeChoice::of(theme), colors, outer, &variable);
+        Self::with_appearance(&appearance, outer, ascii, variable)
+    }
+
+    pub(crate) fn with_appearance(
+        appearance: &Appearance,
+        outer: &OuterTerminal,
+        ascii: bool,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Self {
         Self {
-            theme: fit_theme(theme, colors, outer, &variable),
+            theme: appearance.theme(None),
             ascii: ascii || !outer.shows_utf8(&variable),
             multiplexer: Multiplexer::detect(&variable),
             keymap: Keymap::default(),
@@ -102,29 +111,6 @@ impl Options {
             command_flags: String::new(),
         }
     }
-}
-
-/// Returns the theme as this terminal can show it. `setting` overrides the detected colours.
-fn fit_theme(
-    theme: Theme,
-    setting: Option<Colors>,
-    outer: &OuterTerminal,
-    variable: impl Fn(&str) -> Option<String>,
-) -> Theme {
-    let colors = setting.unwrap_or_else(|| Colors::detect(&variable));
-    if !is_multiplexed(&variable) {
-        return theme.with_colors(colors);
-    }
-
-    let is_reduced = match colors {
-        Colors::None => false,
-        Colors::Basic => true,
-        Colors::Indexed => outer.limiting_term.as_deref().is_some_and(|term| !names_palette(term)),
-    };
-    if is_reduced && setting.is_none() && theme.has_built_in_colors() {
-        return Theme::REDUCED;
-    }
-    theme.with_colors(colors).with_lighter_greys()
 }
 
 #[cfg(test)]

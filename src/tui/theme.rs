@@ -1,12 +1,12 @@
-//! Colours by meaning. They are mid-tones from the fixed part of the 256-colour palette, which look
-//! the same in every terminal and are readable on dark and light backgrounds, without asking the
-//! terminal which one it has.
+//! Colours by meaning. `palette` has the built-in ones, and `appearance` fits them to the terminal.
 
 use std::path::Path;
 
-use ratatui::style::{Color, Modifier, Style};
+use ratatui::style::{Color, Style};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
+use super::palette::{BOLD, COLOUR_BLIND, DEFAULT, DIM, HIGH_CONTRAST, PLAIN};
 use super::style;
 use crate::model::cluster::{Busy, Metric};
 use crate::model::findings::Level;
@@ -115,68 +115,13 @@ pub struct Theme {
     pub selected: Style,
 }
 
-const fn color(index: u8) -> Style {
-    Style::new().fg(Color::Indexed(index))
-}
-
-const PLAIN: Style = Style::new();
-const BOLD: Style = PLAIN.add_modifier(Modifier::BOLD);
-const DIM: Style = PLAIN.add_modifier(Modifier::DIM);
-
-const DEFAULT: Theme = Theme {
-    text: PLAIN,
-    label: color(243),
-    border: color(241),
-    ok: color(29),
-    warning: color(130),
-    error: color(196),
-    calm: color(31),
-    busy: color(166),
-    capacity: color(98),
-    selected: color(255).bg(Color::Indexed(24)),
-};
-
-/// Blue and orange, which remain distinguishable with every common kind of colour blindness.
-const COLOUR_BLIND: Theme =
-    Theme { ok: color(31), error: color(166), capacity: color(96), ..DEFAULT };
-
-/// The colours of charts, each with a more vivid one for the upper edge. Dimming the area instead
-/// would leave it a contrast of about 2 to 1 on black.
-const EDGES: [(Color, Color); 8] = [
-    (Color::Indexed(31), Color::Indexed(33)),
-    (Color::Indexed(96), Color::Indexed(103)),
-    (Color::Indexed(98), Color::Indexed(135)),
-    (Color::Indexed(130), Color::Indexed(136)),
-    (Color::Indexed(166), Color::Indexed(202)),
-    (Color::LightBlue, Color::LightBlue),
-    (Color::LightRed, Color::LightRed),
-    (Color::Magenta, Color::Magenta),
+const THEMES: [(&str, Theme); 5] = [
+    ("default", DEFAULT.unknown),
+    ("dark", DEFAULT.dark),
+    ("light", DEFAULT.light),
+    ("colour-blind", COLOUR_BLIND.unknown),
+    ("high-contrast", HIGH_CONTRAST),
 ];
-
-/// Returns the style of a chart's upper edge, if its colour is a built-in one.
-pub(super) fn vivid_edge(style: Style) -> Option<Style> {
-    let (_, edge) = EDGES.iter().find(|(area, _)| style.fg == Some(*area))?;
-    Some(style.fg(*edge))
-}
-
-const REVERSED: Style = PLAIN.fg(Color::Reset).bg(Color::Reset).add_modifier(Modifier::REVERSED);
-
-/// Neither colours nor dimmed text.
-const HIGH_CONTRAST: Theme = Theme {
-    text: PLAIN,
-    label: PLAIN,
-    border: PLAIN,
-    ok: PLAIN,
-    warning: BOLD,
-    error: BOLD.add_modifier(Modifier::UNDERLINED),
-    calm: PLAIN,
-    busy: BOLD,
-    capacity: PLAIN,
-    selected: REVERSED,
-};
-
-const THEMES: [(&str, Theme); 3] =
-    [("default", DEFAULT), ("colour-blind", COLOUR_BLIND), ("high-contrast", HIGH_CONTRAST)];
 
 /// A theme that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -197,37 +142,18 @@ pub enum ThemeError {
 
 impl Default for Theme {
     fn default() -> Self {
-        DEFAULT
+        DEFAULT.unknown
     }
 }
 
 impl Theme {
-    /// For tmux and screen without the palette. Of the basic colours, only these are readable both
-    /// on xterm's white and on PuTTY's black.
-    pub(super) const REDUCED: Self = Self {
-        text: PLAIN,
-        label: DIM,
-        border: DIM,
-        ok: PLAIN,
-        warning: PLAIN.fg(Color::Magenta),
-        error: BOLD.fg(Color::LightRed),
-        calm: PLAIN.fg(Color::LightBlue),
-        busy: PLAIN.fg(Color::LightRed),
-        capacity: PLAIN.fg(Color::LightBlue),
-        selected: PLAIN.fg(Color::White).bg(Color::Blue).remove_modifier(Modifier::DIM),
-    };
-
     pub fn named(name: &str) -> Result<Self, ThemeError> {
         let theme = THEMES.iter().find(|(known, _)| *known == name).map(|(_, theme)| *theme);
         theme.ok_or_else(|| ThemeError::Unknown { name: name.to_owned() })
     }
 
     pub fn load(path: &Path) -> Result<Self, ThemeError> {
-        let name = || path.display().to_string();
-        let text = crate::util::input::read_small_file(path)
-            .map_err(|error| ThemeError::Unreadable { path: name(), error })?;
-        toml::from_str(&crate::util::toml_text::normalize(&text))
-            .map_err(|error| ThemeError::Invalid { path: name(), error })
+        read_theme_file(path)
     }
 
     /// Returns the theme for a terminal with this number of colours.
@@ -252,24 +178,6 @@ impl Theme {
         }
     }
 
-    pub(super) fn has_built_in_colors(&self) -> bool {
-        [DEFAULT, COLOUR_BLIND].contains(self)
-    }
-
-    /// Replaces the default greys by the darkest one that tmux does not turn black for a terminal
-    /// with eight colours, which can attach at any time.
-    pub(super) fn with_lighter_greys(mut self) -> Self {
-        const GREY: Style = color(244);
-
-        if self.label == DEFAULT.label {
-            self.label = GREY;
-        }
-        if self.border == DEFAULT.border {
-            self.border = GREY;
-        }
-        self
-    }
-
     /// Returns the style and the symbol of a message.
     pub fn level(&self, level: Level) -> (&'static str, Style) {
         match level {
@@ -288,6 +196,14 @@ impl Theme {
             Zone::Busy => self.busy,
         }
     }
+}
+
+pub(super) fn read_theme_file<T: DeserializeOwned>(path: &Path) -> Result<T, ThemeError> {
+    let name = || path.display().to_string();
+    let text = crate::util::input::read_small_file(path)
+        .map_err(|error| ThemeError::Unreadable { path: name(), error })?;
+    toml::from_str(&crate::util::toml_text::normalize(&text))
+        .map_err(|error| ThemeError::Invalid { path: name(), error })
 }
 
 /// The highest value in a chart, as a multiple of the limit.

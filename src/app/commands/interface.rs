@@ -31,7 +31,9 @@ use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::io::multiplexer::OuterTerminal;
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::Group;
-use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
+use crate::tui::{
+    self, Appearance, Colors, Options, TerminalSettings, Theme, ThemeChoice, ThemeError, TuiError,
+};
 use crate::util::advice::add_flags;
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
@@ -109,8 +111,9 @@ fn watch_account(
         focus: Some(cluster),
         ..Setup::new(Vec::new(), random_nonces())
     };
-    let options =
-        with_config(&account.config, options(global, Some(&account.config), environment, console)?);
+    let Detected { options, appearance } =
+        detect(global, Some(&account.config), environment, console)?;
+    let options = with_config(&account.config, options);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
 
     account.client.stop_waiting_for_limits();
@@ -128,7 +131,7 @@ fn watch_account(
         command_flags,
         ..options
     });
-    show(runtime, sources, options, None)
+    show(runtime, sources, options, appearance, None)
 }
 
 fn show_clusters(
@@ -156,7 +159,8 @@ fn show_clusters(
     };
 
     let shows_clusters = config.chosen.is_none() && config.clusters.len() > 1;
-    let options = with_config(config, options(global, Some(config), environment, console)?);
+    let Detected { options, appearance } = detect(global, Some(config), environment, console)?;
+    let options = with_config(config, options);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
     let (options_sender, options_receiver) = watch::channel(Options {
         cluster: config.selected(),
@@ -195,7 +199,7 @@ fn show_clusters(
         sources.handle.commands.clone(),
         InterfaceUpdates { options: options_sender, config: config_sender },
     ));
-    show(runtime, sources, options_receiver, session.recorder.clone())
+    show(runtime, sources, options_receiver, appearance, session.recorder.clone())
 }
 
 /// Shows the warnings about which account is used on its page and in the selected cluster. The
@@ -339,14 +343,19 @@ fn cluster_names(config: &Config) -> Vec<&str> {
     config.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect()
 }
 
+pub struct Detected {
+    pub options: Options,
+    pub appearance: Appearance,
+}
+
 /// Returns the options of the terminal interface, from flags, configuration and environment. The
 /// demo has no configuration. An invalid theme in the configuration is only a warning.
-pub fn options(
+pub fn detect(
     global: &Global,
     config: Option<&Config>,
     environment: &Environment,
     console: Console,
-) -> Result<Options, Failure> {
+) -> Result<Detected, Failure> {
     let variable = |name: &str| environment.variable(name).map(str::to_owned);
     let colors = match global.color {
         ColorChoice::Auto => config.and_then(|config| Colors::parse(&config.colors)),
@@ -362,23 +371,20 @@ pub fn options(
             Ok(theme) => theme,
             Err(error) => {
                 console.warn(&describe_theme_error(&error, config));
-                Theme::default()
+                ThemeChoice::default()
             }
         }
     } else {
-        Theme::default()
+        ThemeChoice::default()
     };
 
-    Ok(Options {
+    let outer = OuterTerminal::ask(variable);
+    let appearance = Appearance::detect(theme, colors, &outer, variable);
+    let options = Options {
         mouse: global.flags.mouse,
-        ..Options::detect_behind(
-            &OuterTerminal::ask(variable),
-            theme,
-            colors,
-            global.ascii,
-            variable,
-        )
-    })
+        ..Options::with_appearance(&appearance, &outer, global.ascii, variable)
+    };
+    Ok(Detected { options, appearance })
 }
 
 /// Loads a theme by path or name. The user's own themes take precedence. Paths in the configuration
@@ -388,7 +394,7 @@ fn theme(
     global: &Global,
     config: Option<&Config>,
     environment: &Environment,
-) -> Result<Theme, ThemeError> {
+) -> Result<ThemeChoice, ThemeError> {
     let file =
         config.and_then(|config| config.file.clone()).or_else(|| environment.default_config_path());
     let folder = file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
@@ -396,14 +402,14 @@ fn theme(
     let has_extension = Path::new(name).extension().is_some_and(|extension| extension == "toml");
     if name.contains('/') || has_extension {
         let folder = if global.flags.theme.is_some() { Path::new("") } else { &folder };
-        return Theme::load(&environment.resolve(name, folder));
+        return ThemeChoice::load(&environment.resolve(name, folder));
     }
 
     let user_theme = folder.join("themes").join(format!("{name}.toml"));
     if user_theme.exists() {
-        Theme::load(&user_theme)
+        ThemeChoice::load(&user_theme)
     } else {
-        Theme::named(current_value("theme", name))
+        Theme::named(current_value("theme", name)).map(ThemeChoice::of)
     }
 }
 
@@ -467,6 +473,7 @@ pub fn show(
     runtime: Runtime,
     Sources { handle, reviews, config }: Sources,
     options: watch::Receiver<Options>,
+    appearance: Appearance,
     recorder: Option<Arc<Recorder>>,
 ) -> Result<Exit, Failure> {
     if let Some(recorder) = &recorder {
@@ -479,7 +486,7 @@ pub fn show(
         reviews,
         config,
         handle.commands.clone(),
-        options,
+        TerminalSettings { options, appearance: Some(appearance) },
         recorder,
         super::palette::parse,
     );
@@ -515,12 +522,13 @@ mod tests {
         std::fs::create_dir_all(&themes).unwrap();
         std::fs::write(themes.join("own.toml"), "ok = 34").unwrap();
         std::fs::write(themes.join("default.toml"), "ok = 35").unwrap();
+        std::fs::write(themes.join("dark.toml"), "ok = 36").unwrap();
         std::fs::write(themes.join("wrong.toml"), "\ngod = 1").unwrap();
         let environment = Environment::new(home.path(), [("TERM", "xterm-256color")]);
         let options = |theme: &str| {
             let cli = Cli::parse_from(["dropscale", "--theme", theme]);
             let console = Console::new(&cli.global, &environment);
-            options(&cli.global, None, &environment, console).map(|options| options.theme)
+            detect(&cli.global, None, &environment, console).map(|detected| detected.options.theme)
         };
         let ok = |theme: &str| options(theme).unwrap().ok.fg;
         assert_eq!(ok("own"), Some(ratatui::style::Color::Indexed(34)));
@@ -529,6 +537,8 @@ mod tests {
             Some(ratatui::style::Color::Indexed(35)),
             "the user's own themes take precedence"
         );
+        assert_eq!(ok("dark"), Some(ratatui::style::Color::Indexed(36)));
+        assert_eq!(ok("light"), Theme::named("light").unwrap().ok.fg);
         assert_eq!(ok("colour-blind"), Theme::named("colour-blind").unwrap().ok.fg);
         assert_eq!(
             ok("~/.config/dropscale/themes/own.toml"),
@@ -547,7 +557,7 @@ mod tests {
         let config = crate::config::load(&cli.global.flags.clone(), &environment).unwrap();
         let console = Console::new(&cli.global, &environment);
         let with_default =
-            super::options(&cli.global, Some(&config), &environment, console).unwrap();
+            detect(&cli.global, Some(&config), &environment, console).unwrap().options;
         assert_eq!(
             with_default.theme,
             Theme::default(),

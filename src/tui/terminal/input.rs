@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
 
-const ESCAPE: u8 = 0x1b;
+pub const ESCAPE: u8 = 0x1b;
 
 /// How long the rest of a sequence may take. A network can divide it.
-const SEQUENCE_TIMEOUT: Duration = Duration::from_millis(30);
+pub const SEQUENCE_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// How much longer [`CSI`] waits for the rest of a mouse report. As a key it is rare, so the delay
 /// hardly shows.

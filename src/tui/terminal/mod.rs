@@ -1,9 +1,11 @@
 //! Uses the terminal and always restores it: after an error, a panic or a signal. `tty` is the
-//! device, `screen` writes frames, `signals` receives input and signals, `input` parses keys, and
-//! [`TerminalSession`] combines them.
+//! device, `screen` writes frames, `signals` receives input and signals, `input` parses keys,
+//! `question` and `answer` find out the background, and [`TerminalSession`] combines them.
 
+mod answer;
 mod clipboard;
 mod input;
+mod question;
 mod screen;
 mod signals;
 mod tty;
@@ -14,6 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::{panic, thread};
 
 pub use clipboard::Multiplexer;
+use question::Expectation;
 use ratatui::layout::Size;
 use ratatui::{Frame, Terminal};
 use screen::Screen;
@@ -84,6 +87,16 @@ impl TerminalSession {
     /// Copies a text to the terminal's clipboard with the next frame.
     pub fn copy(&mut self, text: &str, multiplexer: Multiplexer) {
         self.terminal.backend_mut().send(&multiplexer.copy(text));
+    }
+
+    /// Asks for the terminal's background, unless the last answer has yet to come. It arrives as
+    /// [`Control::Background`].
+    pub fn ask_for_background(&self, multiplexer: Multiplexer) -> io::Result<()> {
+        if self.tty.question.expectation() != Expectation::None {
+            return Ok(());
+        }
+        self.tty.question.open();
+        self.tty.write_frame(question::sequence(multiplexer).as_bytes())
     }
 
     /// Restores the terminal until [`Self::resume`]. What was not written yet is dropped.

@@ -1,6 +1,5 @@
 //! Writes the difference between two frames. Each frame is one write inside a synchronized update,
-//! so that it never appears half drawn. Without a difference, nothing is written. The terminal is
-//! never queried.
+//! so that it never appears half drawn. Without a difference, nothing is written.
 
 use std::fmt::Write as _;
 use std::io;

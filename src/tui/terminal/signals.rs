@@ -13,9 +13,12 @@ use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 use tokio::sync::mpsc::Sender;
 
 use super::Tty;
+use super::answer::{AnswerFilter, Piece};
 use super::input::InputParser;
+use super::question::Expectation;
 use super::tty::INPUT_POLL;
 use crate::tui::keyboard::Input;
+use crate::tui::palette::Background;
 
 /// How long the main thread may take to end the process.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);
@@ -36,6 +39,8 @@ pub enum Control {
     Resume,
     /// The terminal has another size.
     Resize,
+    /// The terminal has named its background.
+    Background(Background),
 }
 
 /// Returns the exit code after this signal, as in a shell.
@@ -98,15 +103,31 @@ pub fn watch_hangup(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> {
 /// Reads input, except while another program uses the terminal.
 pub fn read_input(tty: Arc<Tty>, input: Sender<Input>, control: Sender<Control>) -> io::Result<()> {
     thread::Builder::new().name("input".to_owned()).spawn(move || {
+        let mut filter = AnswerFilter::default();
         let mut parser = InputParser::default();
-        while let Ok(bytes) = Tty::read(parser.timeout().unwrap_or(INPUT_POLL)) {
+        while let Ok(bytes) = Tty::read(filter.timeout().or(parser.timeout()).unwrap_or(INPUT_POLL))
+        {
             let at = Instant::now();
-            let events = parser.parse(&bytes);
-            if !events.is_empty() && input.blocking_send(Input { events, at }).is_err() {
+            let mut events = Vec::new();
+            for piece in filter.split(&bytes, tty.question.expectation()) {
+                match piece {
+                    Piece::Input(bytes) => events.extend(parser.parse(&bytes)),
+                    Piece::Pause => events.extend(parser.parse(&[])),
+                    Piece::Background(background) => {
+                        let _ = control.try_send(Control::Background(background));
+                    }
+                    Piece::LastAnswer => tty.question.close(),
+                }
+            }
+
+            let has_ended =
+                !events.is_empty() && input.blocking_send(Input { events, at }).is_err();
+            if has_ended && tty.question.expectation() == Expectation::None {
                 return;
             }
             tty.wait_for_input();
         }
+        tty.question.close();
         let _ = control.try_send(Control::Hangup);
     })?;
     Ok(())

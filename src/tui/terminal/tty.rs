@@ -19,6 +19,7 @@ use rustix::stdio::{stdin, stdout};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 
 use super::TuiError;
+use super::question::OpenQuestion;
 
 /// Switches to the alternate screen and clears it, because some terminals have only one.
 const ENTER: &[u8] = b"\x1b[?1049h\x1b[0m\x1b[2J";
@@ -47,6 +48,7 @@ pub struct Tty {
     /// Held while another program reads the input.
     input: Mutex<()>,
     lent: AtomicBool,
+    pub question: OpenQuestion,
 }
 
 /// How long the thread that reads the input may take to notice that another program wants to.
@@ -69,6 +71,7 @@ impl Tty {
             entered: AtomicBool::new(false),
             input: Mutex::default(),
             lent: AtomicBool::new(false),
+            question: OpenQuestion::default(),
         })
     }
 
@@ -119,6 +122,7 @@ impl Tty {
     /// may be gone.
     pub fn leave(&self) {
         if self.is_entered() {
+            self.question.wait_for_answer();
             let _ = self.write_frame(&self.restore_sequences());
             let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
             // The thread that ends the process relies on this.

@@ -6,7 +6,7 @@ use ratatui::layout::{Position, Rect};
 use ratatui::style::{Modifier, Style};
 
 use crate::tui::Options;
-use crate::tui::theme::vivid_edge;
+use crate::tui::palette::Shades;
 
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -49,6 +49,7 @@ pub struct Graph {
     is_braille: bool,
     /// What sets the area off from its upper edge, for colours without a vivid variant.
     fill: Modifier,
+    shades: Shades,
 }
 
 impl Graph {
@@ -58,7 +59,8 @@ impl Graph {
         let may_dim = is_braille
             && area.height >= MIN_HEIGHT_WITH_FILL
             && options.theme.border != Style::new();
-        Self { area, is_braille, fill: if may_dim { Modifier::DIM } else { Modifier::empty() } }
+        let fill = if may_dim { Modifier::DIM } else { Modifier::empty() };
+        Self { area, is_braille, fill, shades: Shades::of(&options.theme) }
     }
 
     pub fn values_per_column(self) -> u16 {
@@ -155,11 +157,18 @@ impl Graph {
 
         let style = (curve.style)(bar.peak_index, value);
         let is_below_edge = top_step < bar.edge;
-        match vivid_edge(style) {
-            Some(edge) if !is_below_edge && !self.fill.is_empty() => edge,
-            None if is_below_edge => style.add_modifier(self.fill),
-            _ => style,
+        let Some(shade) = style.fg.and_then(|color| self.shades.find(color)) else {
+            return if is_below_edge { style.add_modifier(self.fill) } else { style };
+        };
+
+        // Blocks are solid, and would outshine the text in its own colour.
+        if !self.is_braille {
+            return style.fg(shade.area);
         }
+        if self.fill.is_empty() {
+            return style;
+        }
+        style.fg(if is_below_edge { shade.area } else { shade.edge })
     }
 
     /// Returns the character that is filled by this many steps on each side.
@@ -233,7 +242,8 @@ mod tests {
 
     fn draw(area: Rect, is_braille: bool, curve: &Curve) -> Buffer {
         let mut buffer = Buffer::empty(area);
-        Graph { area, is_braille, fill: Modifier::DIM }.draw(&mut buffer, curve);
+        let shades = Shades::of(&crate::tui::Theme::default());
+        Graph { area, is_braille, fill: Modifier::DIM, shades }.draw(&mut buffer, curve);
         buffer
     }
 

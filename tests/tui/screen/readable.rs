@@ -39,14 +39,23 @@ fn rgb(color: Color) -> [u8; 3] {
     }
 }
 
-/// Returns the lower of the contrasts on black and on white, as WCAG defines them.
-fn contrast(color: Color) -> f64 {
-    let [red, green, blue] = rgb(color).map(|part| {
+fn luminance(rgb: [u8; 3]) -> f64 {
+    let [red, green, blue] = rgb.map(|part| {
         let part = f64::from(part) / 255.0;
         if part <= 0.04045 { part / 12.92 } else { ((part + 0.055) / 1.055).powf(2.4) }
     });
-    let luminance = 0.2126 * red + 0.7152 * green + 0.0722 * blue;
-    ((luminance + 0.05) / 0.05).min(1.05 / (luminance + 0.05))
+    0.2126 * red + 0.7152 * green + 0.0722 * blue
+}
+
+/// Returns the contrast as WCAG defines it.
+fn contrast_on(color: Color, background: [u8; 3]) -> f64 {
+    let ratio = (luminance(rgb(color)) + 0.05) / (luminance(background) + 0.05);
+    ratio.max(ratio.recip())
+}
+
+/// Returns the lower of the contrasts on black and on white.
+fn contrast(color: Color) -> f64 {
+    contrast_on(color, [0; 3]).min(contrast_on(color, [255; 3]))
 }
 
 fn assert_contrast(style: Style, least: f64) {
@@ -94,6 +103,32 @@ fn charts_stand_out_from_black_and_white() {
 }
 
 #[test]
+fn on_a_known_background_every_letter_has_a_contrast_of_four_and_a_half() {
+    // Black, and the backgrounds of Ubuntu, Solarized and One Dark.
+    let dark = [[0; 3], [48, 10, 36], [0, 43, 54], [40, 44, 52]].map(|paper| ("dark", paper));
+    let light = [[255; 3], [250; 3]].map(|paper| ("light", paper));
+
+    for (name, paper) in dark.into_iter().chain(light) {
+        let options = Options { theme: Theme::named(name).unwrap(), ..fixtures::options() };
+        let state = Fixture::new(4).load(0.9).findings().build();
+        let mut screen = Screen::with(state, options, (120, 36));
+        for keys in ["", "j", "j", "j", "e", "w", "u"] {
+            screen.keys(keys);
+            for cell in screen.buffer().content.iter().filter(|cell| cell.fg != Color::Reset) {
+                let least = match cell.symbol().chars().next().unwrap() {
+                    letter if letter.is_alphanumeric() => 4.5,
+                    '⠁'..='⣿' | '▁'..='█' => 2.4,
+                    _ => continue,
+                };
+                let behind = if cell.bg == Color::Reset { paper } else { rgb(cell.bg) };
+                let contrast = contrast_on(cell.fg, behind);
+                assert!(contrast >= least, "{contrast:.2} on {paper:?}: {cell:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn xterm_and_putty_get_the_palette() {
     for term in ["xterm", "putty"] {
         assert_eq!(theme_in(&[("TERM", term)], ""), Theme::default(), "{term}");
@@ -116,7 +151,7 @@ fn own_themes_and_the_setting_are_kept() {
     let own_colour = Style::new().fg(Color::Indexed(51));
     let own = Theme { calm: own_colour, label: own_colour, ..Theme::default() };
     let shown = detect(own, None, &[TMUX], PUTTY_ANSWER).theme;
-    assert_eq!([shown.calm, shown.label], [own_colour; 2]);
+    assert_eq!(shown, own);
     let is_dimmed = |cell: &ratatui::buffer::Cell| cell.modifier.contains(Modifier::DIM);
     assert!(chart_cells(own).iter().any(is_dimmed));
 

@@ -86,13 +86,14 @@ pub fn run(
         ..Setup::new(clusters, random_nonces())
     };
 
+    let detected = interface::detect(global, None, environment, console)?;
     let mut options = Options {
         range,
         first_page: (args.scenario == NIGHT_SCENARIO).then_some(PageName::Events.word()),
         demo_versions,
         demo_samples: Some(Arc::new(world.clone())),
         demo_logs: Some(Arc::new(world.clone())),
-        ..interface::options(global, None, environment, console)?
+        ..detected.options
     };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
     if global.flags.config.is_some() {
@@ -105,7 +106,7 @@ pub fn run(
     let control_loop = std::mem::replace(&mut sources.handle.commands, sender);
     runtime.spawn(handle_commands(world, commands, control_loop));
     let (_sender, options) = watch::channel(options);
-    let exit = interface::show(runtime, sources, options, recorder.clone());
+    let exit = interface::show(runtime, sources, options, detected.appearance, recorder.clone());
     if let Some(recorder) = recorder {
         // The recording's folder is about to be deleted, and a later write would create it again.
         recorder.flush(Duration::from_secs(1));

@@ -9,7 +9,7 @@ use super::pty::Pty;
 use crate::launcher;
 
 /// Little traffic, and droplets that boot at once.
-const QUICK: &str = r#"
+pub const QUICK: &str = r#"
 description = "a quick one"
 # Otherwise the first sample can be older than the first health check, and autoscaling adds droplets.
 history = "1m"
@@ -30,7 +30,7 @@ limits = { hour = 0, minute = 0 }
 workload = { base = 160.0 }
 "#;
 
-fn demo(arguments: &[&str]) -> Command {
+pub fn demo(arguments: &[&str]) -> Command {
     // The demo needs no home folder.
     let mut command = launcher::dropscale(Path::new("/nonexistent"));
     command.env("LANG", "C.UTF-8").arg("demo").args(arguments);

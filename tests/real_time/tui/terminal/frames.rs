@@ -80,7 +80,7 @@ fn every_frame_is_complete() {
     pty.assert_restored();
     let (started, ended) = (pty.count(BEGIN), pty.count(END));
     assert_eq!(ended, started + 1, "restoring the terminal ends another one");
-    assert_eq!(pty.count("\x1b[6n"), 0, "the terminal is never queried");
+    assert_eq!(pty.count("\x1b[6n"), 0, "no frame waits for the position of the cursor");
 }
 
 #[test]

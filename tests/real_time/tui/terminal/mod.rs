@@ -1,8 +1,9 @@
 //! The terminal interface in a real pseudo-terminal, which `pty` provides. `session` tests the
 //! start, the end and the keys, `frames` what is written, and `mouse` the mouse, all with the fake
-//! worker in `actor`. `demo` and `cloud` run the real program.
+//! worker in `actor`. `background`, `demo` and `cloud` run the real program.
 
 mod actor;
+mod background;
 mod cloud;
 mod demo;
 mod frames;
