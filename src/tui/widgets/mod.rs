@@ -47,7 +47,7 @@ use ratatui::widgets::{
 pub use release::{
     PendingRelease, format_minutes, is_attaching, release_clock, release_outline, release_steps,
 };
-pub use selection::RowSelection;
+pub use selection::{RowSelection, highlight_row};
 pub use sparkline::draw_cpu_sparkline;
 pub use story::{awaits_metrics, draw_story};
 pub use timeline::Timeline;

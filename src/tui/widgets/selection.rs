@@ -4,9 +4,12 @@ use std::ops::Range;
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
+use ratatui::style::Modifier;
 
 use super::scrollbar;
 use crate::config::keymap::KeyAction;
+use crate::tui::Theme;
+use crate::tui::palette::Shades;
 use crate::tui::view::{Context, Target};
 
 /// The selected row of a list.
@@ -97,6 +100,31 @@ impl RowSelection {
     /// Returns the ids of the rows that were last drawn.
     pub fn visible_ids(&self) -> &[u64] {
         &self.visible_ids
+    }
+}
+
+/// Highlights a row of a table, and most of all its name. Where the theme allows, values keep the
+/// colours that say how they are.
+pub fn highlight_row(frame: &mut Frame, theme: &Theme, row: Rect, name: Rect) {
+    let shades = Shades::of(theme);
+    let is_reversed = theme.selected.add_modifier.contains(Modifier::REVERSED);
+
+    for position in row.intersection(frame.area()).positions() {
+        let cell = &mut frame.buffer_mut()[position];
+        if let Some(background) = shades.row
+            && !name.contains(position)
+        {
+            cell.bg = background;
+            cell.fg = shades.find(cell.fg).map_or(cell.fg, |shade| shade.on_row);
+            continue;
+        }
+
+        // A reversed bar would show the opposite of its value.
+        let is_bar = cell.symbol().starts_with(|symbol| ('▁'..='█').contains(&symbol));
+        if !(is_reversed && is_bar) {
+            cell.modifier.remove(Modifier::DIM);
+            cell.set_style(theme.selected);
+        }
     }
 }
 

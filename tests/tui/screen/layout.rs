@@ -146,3 +146,34 @@ fn each_cluster_has_its_state_of_autoscaling_and_its_operation() {
     assert!(row_with(&screen, "3 of 3").ends_with("on here"), "{}", screen.text());
     screen.expect("off          Scaling up");
 }
+
+#[test]
+fn the_whole_selected_row_is_highlighted() {
+    for (name, keys) in pairs(["default", "dark", "light"], ["j", "o"]) {
+        let options = Options { theme: Theme::named(name).unwrap(), ..fixtures::options() };
+        let mut screen = Screen::with(two_clusters(), options, (80, 24));
+        screen.keys(keys);
+        let rows = screen.buffer().content.chunks(80).skip(1);
+        let lengths = rows.map(|row| row.iter().filter(|cell| cell.bg != Color::Reset).count());
+        let highlighted: Vec<usize> = lengths.filter(|length| *length > 0).collect();
+        assert!(matches!(highlighted[..], [length] if length >= 76), "{name}, {keys}: {highlighted:?}");
+    }
+}
+
+#[test]
+fn the_list_names_its_order() {
+    for size in [(80, 24), (120, 36)] {
+        let mut screen = Screen::with(Fixture::new(4).build(), fixtures::options(), size);
+        screen.expect("Each droplet oldest first");
+        screen.expect("AGE▼");
+        screen.update_observation(|seen| {
+            seen.members[2].health = dropscale::cluster::Health::Unhealthy;
+        });
+        screen.expect("problems first, then oldest");
+
+        screen.keys(":sort cpu");
+        screen.press(KeyCode::Enter);
+        screen.expect_absent("oldest");
+        screen.expect_absent("AGE▼");
+    }
+}

@@ -144,10 +144,7 @@ impl AccountPage {
             } else {
                 let is_selected = self.selection.id() == Some(row.id());
                 let is_folded = self.is_folded(row.group, context);
-                frame.render_widget(
-                    text::heading(context, row.group, is_selected, is_folded),
-                    place,
-                );
+                text::draw_heading(frame, place, context, row.group, is_selected, is_folded);
             }
         }
         table.draw_rows(frame, header, &droplets, self.selection.id());

@@ -17,7 +17,9 @@ use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
 use crate::tui::widgets::account::{configured_cluster, init_line, notes, savings_line};
-use crate::tui::widgets::{self, Chart, Curve, Heading, draw_story, indented, rows_of, wrap};
+use crate::tui::widgets::{
+    self, Chart, Curve, Heading, draw_story, highlight_row, indented, rows_of, wrap,
+};
 
 const MIN_HEIGHT_WITH_FOOT: u16 = 18;
 const MIN_CHART: u16 = 5;
@@ -77,16 +79,18 @@ fn inventory(context: &Context) -> Option<Line<'static>> {
     })
 }
 
-/// Returns the name of a group, with what it is and what its listed droplets cost.
-pub fn heading(
+/// Draws the name of a group, with what it is and what its listed droplets cost.
+pub fn draw_heading(
+    frame: &mut Frame,
+    row: Rect,
     context: &Context,
     group: &Group,
     is_selected: bool,
     is_folded: bool,
-) -> Line<'static> {
+) {
     let theme = context.theme();
     let name = fit(&group.name, MAX_NAME).bold();
-    let name = if is_selected { name.patch_style(theme.selected) } else { name };
+    let name_cell = Rect { width: u16::try_from(name.width()).unwrap_or(row.width), ..row };
 
     let ellipsis = if is_folded { " …" } else { "" };
     let kind = describe_kind(context, group);
@@ -94,7 +98,10 @@ pub fn heading(
         Some(droplets) => format!("{ellipsis}  {droplets}  {kind}"),
         None => format!("{ellipsis}  {kind}"),
     };
-    Line::from(vec![name, Span::styled(details, theme.label)])
+    frame.render_widget(Line::from(vec![name, Span::styled(details, theme.label)]), row);
+    if is_selected {
+        highlight_row(frame, theme, row, name_cell);
+    }
 }
 
 fn describe_droplets(context: &Context, group: &Group) -> Option<String> {

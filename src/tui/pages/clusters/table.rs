@@ -10,7 +10,7 @@ use crate::tui::autoscaling::Autoscaling;
 use crate::tui::format::{UNKNOWN, fit_name, monthly};
 use crate::tui::status::Status;
 use crate::tui::view::Context;
-use crate::tui::widgets::{RunningOperation, Value, draw_cpu_sparkline};
+use crate::tui::widgets::{RunningOperation, Value, draw_cpu_sparkline, highlight_row};
 
 const SPACING: u16 = 2;
 const MIN_SPARKLINE_WIDTH: u16 = 8;
@@ -145,6 +145,7 @@ pub fn draw(
 ) {
     let theme = clusters[selected].theme();
     let mut x = header.x;
+    let mut highlighted = None;
     for FilledColumn { column, cells, width } in columns(clusters, header.width) {
         let title = Rect { x, width, ..header }.intersection(header);
         frame.render_widget(Span::styled(column.title(), theme.label), title);
@@ -156,8 +157,12 @@ pub fn draw(
             if column == Column::Sparkline {
                 draw_cpu_sparkline(frame, place, &clusters[index]);
             } else if column == Column::Name && index == selected {
-                frame.buffer_mut().set_style(place, theme.selected);
+                highlighted = Some([row, place]);
             }
         }
+    }
+
+    if let Some([row, name]) = highlighted {
+        highlight_row(frame, theme, row, name);
     }
 }

@@ -19,7 +19,9 @@ use serde_json::json;
 
 use super::graph::{Curve, Graph, highest};
 use super::live::droplet_values;
-use super::{Period, RowSelection, Value, end_with, heading, indented, note, panel, value};
+use super::{
+    Period, RowSelection, Value, end_with, heading, highlight_row, indented, note, panel, value,
+};
 use crate::config::column::Column;
 use crate::io::live::{Anomaly, Gauge, ProgramUsage};
 use crate::io::ssh::check_running;
@@ -108,13 +110,7 @@ impl<'a> DropletTable<'a> {
     pub fn height(&self, frame: &Frame) -> u16 {
         let unfiltered = self.context.cluster.observation.as_ref().map_or(0, |seen| seen.count());
         let count = self.members.len().max(unfiltered.clamp(1, KEPT_BY_FILTER));
-        let around = if has_border(frame) {
-            3
-        } else if self.is_filtered() {
-            2
-        } else {
-            1
-        };
+        let around = if has_border(frame) { 3 } else { 2 };
         u16::try_from(count).unwrap_or(u16::MAX).saturating_add(around)
     }
 
@@ -122,13 +118,14 @@ impl<'a> DropletTable<'a> {
         !self.context.filter.trim().is_empty()
     }
 
-    /// Draws the table. In a small terminal, it only has a title while it is filtered.
+    /// Draws the table. In a small terminal, its title gives way to a droplet unless it is filtered.
     pub fn draw(&self, frame: &mut Frame, area: Rect, selection: &mut RowSelection) {
         let theme = self.context.theme();
         let area = if has_border(frame) { area } else { indented(area) };
+        let has_spare_row = usize::from(area.height) > self.members.len() + 1;
         let block = if has_border(frame) {
             panel(theme, self.title()).title(self.counts())
-        } else if self.is_filtered() {
+        } else if self.is_filtered() || has_spare_row {
             heading(theme, self.title()).title(self.counts())
         } else {
             Block::new()
@@ -179,7 +176,7 @@ impl<'a> DropletTable<'a> {
             rows.iter().find(|(_, member)| selected == Some(member.droplet.id.0))
         {
             let name_cell = Rect { width: columns[0].width, ..*row };
-            frame.buffer_mut().set_style(name_cell, theme.selected);
+            highlight_row(frame, theme, *row, name_cell);
         }
     }
 
@@ -227,13 +224,22 @@ impl<'a> DropletTable<'a> {
         }
     }
 
-    fn title(&self) -> Span<'static> {
-        let filter = self.context.filter.trim();
+    fn title(&self) -> Line<'static> {
         if self.is_filtered() {
-            format!("Droplets matching {filter:?}").bold()
-        } else {
-            "Each droplet".bold()
+            return format!("Droplets matching {:?}", self.context.filter.trim()).bold().into();
         }
+
+        let mut title = Line::from("Each droplet".bold());
+        if self.has_default_order() && self.members.len() > 1 {
+            let order = order::describe_default(&self.members, self.context, &self.outliers);
+            title.push_span(Span::styled(format!(" {order}"), self.context.theme().label));
+        }
+        title
+    }
+
+    /// The account has an order of its own, and the arrow at a column names a chosen one.
+    fn has_default_order(&self) -> bool {
+        self.column_set != ColumnSet::Account && self.context.settings.sort.is_none()
     }
 
     fn counts(&self) -> Line<'static> {
@@ -257,7 +263,9 @@ impl<'a> DropletTable<'a> {
 
     fn column_title(&self, column: Column, width: u16) -> Line<'static> {
         let settings = self.context.settings;
-        let arrow = if settings.sort != Some(column) {
+        let arrow = if column == Column::Age && self.has_default_order() {
+            "▼"
+        } else if settings.sort != Some(column) {
             ""
         } else if settings.is_reversed {
             "▼"

@@ -41,6 +41,17 @@ pub(super) fn sort<'a>(
     keyed.into_iter().map(|(_, member)| member).collect()
 }
 
+/// Names the order that droplets have until the user sorts them.
+pub(super) fn describe_default(
+    members: &[&Member],
+    context: &Context,
+    outliers: &Outliers,
+) -> &'static str {
+    let starts_with_problem =
+        members.first().is_some_and(|first| importance(first, context, outliers) > 0);
+    if starts_with_problem { "problems first, then oldest" } else { "oldest first" }
+}
+
 /// Searches name, status, role, address and tags.
 fn matches(member: &Member, context: &Context, wanted: &str) -> bool {
     let contains = |text: &str| contains_ignoring_case(text, wanted);

@@ -153,15 +153,15 @@ impl DropletTable<'_> {
         }
 
         let block = boxed_panel(theme, title)
-            .border_style(self.border_style(member))
+            .border_style(self.border_style(member, is_selected))
             .title(cpu.right_aligned())
             .title_bottom(status)
             .title_bottom(Line::from(version_label).right_aligned());
         frame.render_widget(block, area);
     }
 
-    /// Returns the style of the droplet's worst anomaly, or the usual one.
-    fn border_style(&self, member: &Member) -> Style {
+    /// Returns the style of the droplet's worst anomaly, or else that of its selection.
+    fn border_style(&self, member: &Member, is_selected: bool) -> Style {
         let theme = self.context.theme();
         if let Some(live) = self.context.live
             && let Some(worst) = live.anomalies_of(member.droplet.id).map(level).max()
@@ -169,7 +169,7 @@ impl DropletTable<'_> {
             let (_, style) = theme.level(worst);
             return style;
         }
-        theme.border
+        if is_selected { theme.calm } else { theme.border }
     }
 
     fn meter(
