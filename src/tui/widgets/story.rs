@@ -4,7 +4,8 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::{ChartSubject, Charts, value};
-use crate::model::cluster::Metric;
+use crate::model::cluster::{Metric, elapsed};
+use crate::tui::format::age;
 use crate::tui::view::Context;
 use crate::util::sort::Sort;
 
@@ -98,7 +99,7 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
     let max_per_row = usize::from(area.width / MIN_WIDTH).max(1);
     let has_two_rows = area.height >= 2 * MIN_HEIGHT && subjects.len() > FIRST_ROW;
     if !has_two_rows {
-        draw_row(frame, area, context, &arrange(subjects, max_per_row, context));
+        draw_row(frame, area, context, &arrange(subjects, max_per_row, context), true);
         return;
     }
 
@@ -109,8 +110,8 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
 
     let upper_count = FIRST_ROW.min(max_per_row);
     let shown = arrange(subjects, upper_count + max_per_row, context);
-    draw_row(frame, upper, context, &shown[..upper_count]);
-    draw_row(frame, lower, context, &shown[upper_count..]);
+    draw_row(frame, upper, context, &shown[..upper_count], true);
+    draw_row(frame, lower, context, &shown[upper_count..], false);
 }
 
 /// Keeps the most important charts, and orders them from cause to effect.
@@ -131,10 +132,32 @@ fn arrange(
     subjects
 }
 
-fn draw_row(frame: &mut Frame, row: Rect, context: &Context, subjects: &[ChartSubject]) {
-    let charts = Charts::new(context);
+/// Says how old the newest sample of a chart is, in whole minutes, so that the screen rarely changes.
+fn describe_age(subject: ChartSubject, context: &Context) -> Option<String> {
+    let (ChartSubject::Total(metric) | ChartSubject::Metric(metric)) = subject else { return None };
+    let newest = value::series(context.cluster, metric, None)?.last()?;
+    let time = elapsed(newest.at, context.now);
+    let time = if time.as_secs() < 60 { "<1m".to_owned() } else { age(time) };
+    Some(format!("data {time} old"))
+}
+
+/// With `shows_age`, the first chart that has samples says how old they are.
+fn draw_row(
+    frame: &mut Frame,
+    row: Rect,
+    context: &Context,
+    subjects: &[ChartSubject],
+    mut shows_age: bool,
+) {
     let places = Layout::horizontal(vec![Constraint::Fill(1); subjects.len()]).split(row);
     for (&subject, &place) in subjects.iter().zip(places.iter()) {
+        let mut note = String::new();
+        if shows_age && let Some(age) = describe_age(subject, context) {
+            note = age;
+            shows_age = false;
+        }
+
+        let charts = Charts::new(context).noting(&note);
         if subject == ChartSubject::Metric(Metric::Disk) {
             // The mean would hide one full disk.
             let fullest = context.cluster.observation.as_ref().and_then(|seen| seen.fullest_disk());

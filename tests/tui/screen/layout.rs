@@ -177,3 +177,18 @@ fn the_list_names_its_order() {
         screen.expect_absent("AGE▼");
     }
 }
+
+#[test]
+fn the_age_of_the_data_changes_once_a_minute() {
+    let after = |seconds, size| {
+        let now = fixtures::now() + jiff::SignedDuration::from_secs(seconds);
+        let clock = Arc::new(dropscale::simulator::TokioClock::starting_at(now));
+        let options = Options { clock, ..fixtures::options() };
+        let text = Screen::with(Fixture::new(4).build(), options, size).text();
+        let age = regex::Regex::new(r"data (\S+) old").unwrap();
+        age.captures(&text).unwrap_or_else(|| panic!("{text}"))[1].to_owned()
+    };
+    for size in [(60, 14), (80, 24), (200, 60)] {
+        assert_eq!([0, 20, 65].map(|seconds| after(seconds, size)), ["1m", "1m", "2m"]);
+    }
+}

@@ -12,7 +12,7 @@ use ratatui::text::{Line, Span};
 use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, highest};
 use super::{Period, RunningOperation, Value, end_with, value};
-use crate::model::cluster::{Busy, Member, Metric, Sample, Scope, Series, format_duration};
+use crate::model::cluster::{Busy, Member, Metric, Sample, Series, format_duration};
 use crate::model::policy::target::droplets_at_target;
 use crate::tui::autoscaling::format_end;
 use crate::tui::format::UNKNOWN;
@@ -140,9 +140,6 @@ impl<'a> Charts<'a> {
             {
                 series = Some(recorded);
             }
-            if metric.scope() == Scope::Droplet && self.has_unrecorded_removal(chart.capacity()) {
-                note = "without deleted droplets";
-            }
             // The rows of the droplets show live values then.
             if self.ends_now
                 && let Some(live) = Value::live_mean(context, metric)
@@ -162,19 +159,6 @@ impl<'a> Charts<'a> {
             None => Vec::new(),
         };
         self.draw_metric(frame, &chart, metric, heading, &end_with(values, current.get()));
-    }
-
-    fn has_unrecorded_removal(&self, columns: usize) -> bool {
-        let counts = self.period.counts(&self.context.cluster.history.serving, columns);
-        counts.windows(2).enumerate().any(|(column, pair)| {
-            let has_shrunk = matches!(pair, [Some(before), Some(after)] if after < before);
-            has_shrunk && !self.is_recorded(column, columns)
-        })
-    }
-
-    fn is_recorded(&self, column: usize, columns: usize) -> bool {
-        let Some(past) = self.context.recorded else { return false };
-        self.period.start_of(column, columns).is_some_and(|at| past.replay.covers(at))
     }
 
     /// Draws the mean of a metric over some droplets.
@@ -235,7 +219,8 @@ impl<'a> Charts<'a> {
         let values = &self.period.values(&series, chart.capacity(), Busy::High);
         let curve =
             Curve { values, top: round_up(highest(values).max(1.0) * 1.05), style: &|_, _| calm };
-        self.finish(frame, chart, Heading { name, value, note: Span::default() }, &curve, &[]);
+        let note = Span::styled(self.note, context.theme().label);
+        self.finish(frame, chart, Heading { name, value, note }, &curve, &[]);
     }
 
     /// Draws the number of serving droplets, and above it those that were missing.
