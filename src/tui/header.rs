@@ -27,8 +27,6 @@ const MAX_NAME: usize = 20;
 /// A name is not shortened to fewer columns than this for the sake of the tabs.
 const MIN_NAME: usize = 8;
 
-const MIN_STATUS: usize = 10;
-
 /// Below this width, the parts beside the tabs are short.
 const NARROW: u16 = 90;
 
@@ -53,7 +51,7 @@ enum TabForm {
 
 /// Each form, with the columns that it has to leave for the health and for autoscaling.
 const TAB_FORMS: [(TabForm, usize); 4] =
-    [(TabForm::Spaced, 50), (TabForm::Tight, 40), (TabForm::Dense, 20), (TabForm::WithoutKeys, 18)];
+    [(TabForm::Spaced, 50), (TabForm::Tight, 40), (TabForm::Dense, 15), (TabForm::WithoutKeys, 18)];
 
 /// How much is said about autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,12 +89,12 @@ pub fn draw_header(
     links.extend(tab_links(context, location, form));
 
     let room = usize::from(area.width).saturating_sub(total_width(&links));
-    let (status, mode) = status_and_mode(context, room, is_narrow);
-    let mut spare = room.saturating_sub(status.width() + mode.width());
-    let mut left = Line::from(status);
+    let States { health, mode, overflow } = fit_states(context, room, is_narrow);
+    let mut spare = room.saturating_sub(health.width() + mode.width());
+    let mut left = Line::from(health);
     let mut right = Line::from(mode);
 
-    let mut overflow = Line::default();
+    let mut overflow = Line::from_iter(overflow);
     for badge in badges(context).into_iter().rev() {
         let line = if take_room(&mut spare, &badge) { &mut right } else { &mut overflow };
         line.spans.insert(0, badge);
@@ -138,35 +136,52 @@ fn take_room(spare: &mut usize, part: &Span) -> bool {
     fits
 }
 
-/// Returns the health and the state of autoscaling in the longest forms that fit.
-fn status_and_mode(
-    context: &Context,
-    room: usize,
-    is_narrow: bool,
-) -> (Span<'static>, Span<'static>) {
+/// The health and the state of autoscaling.
+struct States {
+    health: Span<'static>,
+    mode: Span<'static>,
+    /// The words of the health, if the header only has room for its symbol.
+    overflow: Option<Span<'static>>,
+}
+
+/// Returns the longest forms that fit with a gap between them. No word is cut.
+fn fit_states(context: &Context, room: usize, is_narrow: bool) -> States {
+    let theme = context.theme();
+    let indented = |span: Span<'static>| Span::styled(format!(" {}", span.content), span.style);
     let status = Status::of_cluster(context);
-    let mut health = status.span(context.theme());
-    if !is_narrow {
-        health.content = format!(" {}", health.content).into();
-    }
+    let long = indented(status.span(theme));
+    let short = indented(status.shortened().span(theme));
+    let symbol = indented(Span::styled(status.symbol, long.style));
 
-    let mode = describe_mode(context, if is_narrow { ModeForm::Short } else { ModeForm::Full });
-    if health.width() + mode.width() <= room {
-        return (health, mode);
-    }
+    let usual = describe_mode(context, if is_narrow { ModeForm::Short } else { ModeForm::Full });
+    let bare = describe_mode(context, ModeForm::Bare);
+    let tight_usual = without_padding(&usual);
+    let tight = without_padding(&bare);
+
     // If all is well, the symbol says enough.
-    if status.level == Level::Done && mode.width() + 2 <= room {
-        return (Span::styled(status.symbol, health.style), mode);
+    let forms = if status.level == Level::Done {
+        [
+            [&long, &usual],
+            [&symbol, &usual],
+            [&symbol, &tight_usual],
+            [&long, &bare],
+            [&symbol, &bare],
+        ]
+    } else {
+        [[&long, &usual], [&long, &bare], [&long, &tight], [&short, &bare], [&short, &tight]]
+    };
+    for [health, mode] in forms {
+        if health.width() + mode.width() < room {
+            return States { health: health.clone(), mode: mode.clone(), overflow: None };
+        }
     }
+    States { health: symbol, mode: bare, overflow: Some(long) }
+}
 
-    let mut mode = describe_mode(context, ModeForm::Bare);
-    // Only a badge stands apart from the health without a space.
+/// Only a badge stands apart from the health without its spaces.
+fn without_padding(mode: &Span<'static>) -> Span<'static> {
     let is_badge = mode.style.add_modifier.contains(Modifier::REVERSED);
-    if is_badge && health.width() + mode.width() > room {
-        mode.content = mode.content.trim().to_owned().into();
-    }
-    let text = fit(&health.content, room.saturating_sub(mode.width()));
-    (Span::styled(text, health.style), mode)
+    if is_badge { Span::styled(mode.content.trim().to_owned(), mode.style) } else { mode.clone() }
 }
 
 /// A part of the header that can be clicked.
@@ -245,18 +260,14 @@ fn tab_links(context: &Context, location: &Location, form: TabForm) -> Vec<Link>
 /// Returns a tab, which is equally wide whether it is open or not.
 fn tab_line(context: &Context, tab: Tab, form: TabForm, is_open: bool) -> Line<'static> {
     let theme = context.theme();
-    let gap = match form {
-        TabForm::Spaced => "  ",
-        TabForm::Tight => " ",
-        _ => "",
-    };
     // The key that goes back leads to the overview, too.
     let hides_key =
         form == TabForm::WithoutKeys || (form == TabForm::Dense && tab == Tab::Overview);
     let key = if hides_key {
         String::new()
     } else {
-        context.first_key(KeyContext::Page, tab.key_action())
+        let gap = if form == TabForm::Spaced { "  " } else { " " };
+        gap.to_owned() + &context.first_key(KeyContext::Page, tab.key_action())
     };
 
     let style = if is_open {
@@ -266,10 +277,7 @@ fn tab_line(context: &Context, tab: Tab, form: TabForm, is_open: bool) -> Line<'
     } else {
         theme.label
     };
-    Line::from(vec![
-        format!("{gap}{key}").bold(),
-        Span::styled(format!(" {} ", tab.title()), style),
-    ])
+    Line::from(vec![key.bold(), Span::styled(format!(" {} ", tab.title()), style)])
 }
 
 /// Returns the open tab between the keys that lead to the others.
@@ -328,10 +336,10 @@ fn describe_other_clusters(context: &Context, room: usize) -> Option<Span<'stati
         let status = Status::of_cluster(&Context { cluster, ..*context });
         if status.level == Level::Error {
             let name = fit(&cluster.spec.name, MAX_NAME);
-            // A word of the status is worth showing, and less is not.
-            let text_room = room.saturating_sub(name.len() + "  ✗ : ".len());
-            let text = fit(&status.text, text_room);
-            texts.push(if text_room < MIN_STATUS { name } else { format!("{name}: {text}") });
+            let forms = [status.text.clone(), status.shortened().text];
+            let mut forms = forms.iter().map(|text| format!("{name}: {text}"));
+            let fitting = forms.find(|text| text.width() + "  ✗ ".width() < room);
+            texts.push(fitting.unwrap_or(name));
         }
     }
 
@@ -415,7 +423,8 @@ fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
         return badge(text, state.style(theme));
     }
     if state == Autoscaling::Here && is_disconnected(context.cluster) {
-        return badge(" AUTO WAITS ", theme.warning);
+        let text = if form == ModeForm::Bare { " WAITS " } else { " AUTO WAITS " };
+        return badge(text, theme.warning);
     }
 
     let subject = if form == ModeForm::Full || state.is_on() { "AUTO " } else { "" };

@@ -25,6 +25,8 @@ use crate::model::policy::{Refusal, ScalingAction};
 pub struct Status {
     pub symbol: &'static str,
     pub text: String,
+    /// The same in about eight columns, if the text is longer.
+    short_text: Option<String>,
     /// How important it is.
     pub level: Level,
 }
@@ -37,7 +39,43 @@ impl Status {
             Level::Warning => "!",
             Level::Error => "✗",
         };
-        Self { symbol, text: text.into(), level }
+        Self { symbol, text: text.into(), short_text: None, level }
+    }
+
+    fn or_short(self, text: impl Into<String>) -> Self {
+        Self { short_text: Some(text.into()), ..self }
+    }
+
+    /// Returns it in fewer words, for a narrow header.
+    pub fn shortened(&self) -> Self {
+        let text = self.short_text.as_ref().unwrap_or(&self.text).clone();
+        Self { text, short_text: None, ..*self }
+    }
+
+    fn of_count(level: Level, count: usize, noun: &str) -> Self {
+        let ending = if count == 1 { "" } else { "s" };
+        Self::new(level, plural(count, noun)).or_short(format!("{noun}{ending}"))
+    }
+
+    fn of_harm(harm: Harm) -> Self {
+        let status = Self::new(Level::Warning, harm.title().to_lowercase());
+        match harm {
+            Harm::Down => status,
+            Harm::Errors { .. } => status.or_short("errors"),
+            Harm::Overloaded { .. } => status.or_short("overload"),
+            Harm::Slow { .. } => status.or_short("slow"),
+        }
+    }
+
+    fn of_failure(kind: &CloudErrorKind) -> Self {
+        let error = |text| Self::new(Level::Error, text);
+        match kind {
+            CloudErrorKind::InvalidToken => error("token rejected").or_short("token"),
+            CloudErrorKind::MissingScope { .. } => error("scope missing").or_short("no scope"),
+            CloudErrorKind::RateLimited { .. } => error("rate limited").or_short("API limit"),
+            CloudErrorKind::Unreachable => error("API unreachable").or_short("no API"),
+            _ => error("API failing").or_short("API fails"),
+        }
     }
 
     pub fn style(&self, theme: &Theme) -> Style {
@@ -55,19 +93,20 @@ impl Status {
     pub fn of_cluster(context: &Context) -> Self {
         let cluster = context.cluster;
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
-            return Self::new(Level::Error, describe_failure(kind));
+            return Self::of_failure(kind);
         }
         let Some(observation) = &cluster.observation else {
-            return Self::new(Level::Info, "connecting");
+            return Self::new(Level::Info, "connecting").or_short("loading");
         };
 
         if observation.serving().next().is_none() {
             let is_global = observation.load_balancer.as_ref().is_some_and(LoadBalancer::is_global);
             match observation.count() {
                 0 if is_global => return Self::new(Level::Info, "global"),
-                0 => return Self::new(Level::Warning, "no droplets"),
+                0 => return Self::new(Level::Warning, "no droplets").or_short("empty"),
                 count if cluster.group.is_none() => {
-                    return Self::new(Level::Error, format!("down: 0 of {count} serving"));
+                    let text = format!("down: 0 of {count} serving");
+                    return Self::new(Level::Error, text).or_short("down");
                 }
                 _ => {}
             }
@@ -90,25 +129,26 @@ impl Status {
         let is_too_small = needs_droplets(context) && (is_stuck(cluster) || problems.count() > 0);
 
         if let Some(percent) = error_percent(cluster) {
-            Self::new(Level::Error, Harm::Errors { percent }.evidence())
+            Self::new(Level::Error, Harm::Errors { percent }.evidence()).or_short("errors")
         } else if problems.has_error() && is_too_small {
-            Self::new(Level::Error, "too few droplets")
+            Self::new(Level::Error, "too few droplets").or_short("too few")
         } else if problems.has_error() {
-            Self::new(Level::Error, plural(problems.count(), "problem"))
+            Self::of_count(Level::Error, problems.count(), "problem")
         } else if outdated_for(cluster, context.now).is_some() {
             Self::new(Level::Warning, "outdated")
         } else if let Some(trouble) = release_trouble(cluster) {
-            Self::new(Level::Warning, trouble)
+            Self::new(Level::Warning, trouble).or_short("release")
         } else if unhealthy > 0 {
             Self::new(Level::Warning, format!("{unhealthy} unhealthy"))
+                .or_short(format!("{unhealthy} failing"))
         } else if is_too_small {
-            Self::new(Level::Warning, "too few droplets")
+            Self::new(Level::Warning, "too few droplets").or_short("too few")
         } else if let Some(harm) = Harm::find(context) {
-            Self::new(Level::Warning, harm.title().to_lowercase())
+            Self::of_harm(harm)
         } else if problems.count() > 0 {
-            Self::new(Level::Warning, plural(problems.count(), "warning"))
+            Self::of_count(Level::Warning, problems.count(), "warning")
         } else if is_backing_off(cluster) {
-            Self::new(Level::Warning, "scaling failed")
+            Self::new(Level::Warning, "scaling failed").or_short("failed")
         } else if !is_known_healthy {
             Self::new(Level::Done, "running")
         } else {
@@ -167,16 +207,6 @@ fn is_stuck(cluster: &ClusterState) -> bool {
     }
     let mut refusals = cluster.decision.iter().flat_map(|decision| &decision.blocked_by);
     !Autoscaling::of(cluster).is_on() || refusals.any(Refusal::needs_attention)
-}
-
-fn describe_failure(kind: &CloudErrorKind) -> &'static str {
-    match kind {
-        CloudErrorKind::InvalidToken => "token rejected",
-        CloudErrorKind::MissingScope { .. } => "scope missing",
-        CloudErrorKind::RateLimited { .. } => "rate limited",
-        CloudErrorKind::Unreachable => "API unreachable",
-        _ => "API failing",
-    }
 }
 
 /// What a droplet is doing during a phase.

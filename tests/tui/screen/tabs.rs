@@ -150,7 +150,7 @@ fn a_long_name_is_shortened_before_the_tabs_lose_their_keys() {
     for (width, name) in [(80, " sh…uction "), (100, " shop-production ")] {
         let screen = Screen::with(state.clone(), fixtures::options(), (width, 24));
         assert!(screen.text().starts_with(name), "{}", screen.text());
-        screen.expect("p Live T Logs e Events R Release w Why");
+        screen.expect("p Live  T Logs  e Events  R Release  w Why");
     }
 }
 
@@ -174,4 +174,31 @@ fn the_key_of_the_overview_returns_to_the_present() {
         screen.keys("i");
         assert!(!is_past(&screen), "{keys:?}");
     }
+}
+
+#[test]
+fn a_narrow_header_shortens_its_words_and_keeps_its_gaps() {
+    let busy = || Fixture::new(6).max(30).findings();
+    let overloaded = |fixture| super::headline::with_targets(fixture, &[(100.0, 100.0); 2]);
+    for (state, end) in [
+        (Fixture::new(3).build(), "w Why  ● healthy   AUTO ON"),
+        (overloaded(busy()), "w Why  ✗ too few   AUTO ON"),
+        (overloaded(busy().manual()), "w Why  ✗ too few    no auto"),
+    ] {
+        let text = Screen::with(state, fixtures::options(), (80, 24)).text();
+        assert!(text.lines().next().unwrap().ends_with(end), "{text}");
+    }
+
+    for (state, width) in pairs(fixtures(), [50, 60, 70, 80, 90, 100]) {
+        let text = Screen::with(state, fixtures::options(), (width, 24)).text();
+        assert!(!text.lines().next().unwrap().contains('…'), "{text}");
+    }
+}
+
+#[test]
+fn a_state_without_room_in_the_header_moves_to_the_footer() {
+    let mut state = Fixture::new(3).api_down().build();
+    "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
+    let text = Screen::with(state, fixtures::options(), (80, 24)).text();
+    assert!(text.lines().last().unwrap().contains("✗ API"), "{text}");
 }
