@@ -392,3 +392,19 @@ async fn the_key_that_scales_names_the_init_command_on_every_row() {
         visit.keys("j");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_room_below_a_short_list_has_the_charts_of_the_selected_droplet() {
+    let charts_of = |name: &'static str| {
+        move |screen: &str| {
+            let is_title = |line: &str| line.starts_with("╭ CPU ") && line.contains(name);
+            screen.lines().any(is_title) && screen.contains('⣿')
+        }
+    };
+    for size in [(80, 24), (120, 36)] {
+        let mut visit = Visit::start(cluster_of(2), size);
+        visit.until(charts_of("web-base")).await;
+        visit.keys("G");
+        visit.until(charts_of("web001")).await;
+    }
+}

@@ -1,10 +1,12 @@
 //! All droplets of the account in their groups, with what is wrong, and what autoscaling would have
 //! saved.
 
+mod foot;
 mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use foot::Foot;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
@@ -103,6 +105,13 @@ impl AccountPage {
 
     fn selected<'a>(&self, rows: &[AccountRow<'a>]) -> Option<AccountRow<'a>> {
         rows.iter().find(|row| Some(row.id()) == self.selection.id()).copied()
+    }
+
+    /// Returns the selected droplet, or the first one below the selected heading.
+    fn charted<'a>(&self, rows: &[AccountRow<'a>]) -> Option<&'a Member> {
+        let selected = self.selected(rows)?;
+        let mut of_group = rows.iter().filter(|row| row.index == selected.index);
+        selected.member.or_else(|| of_group.find_map(|row| row.member))
     }
 
     /// Puts the row first in `shown`. Another key may ask for it before the next frame is drawn.
@@ -284,10 +293,9 @@ impl View for AccountPage {
         let rows = self.rows(&table, context);
         self.selection.update(&ids(&rows));
 
-        let foot = self
-            .selected(&rows)
-            .map(|row| text::Foot::new(context, row.group, row.droplet(), area));
-        let min_foot_height = foot.as_ref().map_or(0, text::Foot::least_height);
+        let foot =
+            self.selected(&rows).map(|row| Foot::new(context, row.group, row.droplet(), area));
+        let min_foot_height = foot.as_ref().map_or(0, Foot::least_height);
         let [list_area, foot_area] = split_list_and_foot(body, rows_of(&rows), min_foot_height);
 
         self.shown.clear();
@@ -295,7 +303,7 @@ impl View for AccountPage {
             self.draw_list(frame, indented(list_area), &table, &rows, context);
         }
         if let Some(foot) = foot {
-            foot.draw(frame, foot_area, context);
+            foot.draw(frame, foot_area, context, self.charted(&rows));
         }
     }
 }

@@ -1,30 +1,22 @@
-//! What the page of the account shows besides its droplets: the summary, the headings, and the
-//! selected group.
+//! What the page of the account shows besides its droplets: the summary and the headings.
 
 use std::collections::BTreeSet;
 
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Paragraph;
 
-use crate::control::backtest::savings::Savings;
 use crate::control::observe::Gap;
-use crate::model::cluster::{Cost, DropletId, Group, GroupId, dollars, plural, short_list};
+use crate::model::cluster::{Cost, Group, GroupId, dollars, plural, short_list};
 use crate::model::findings::ListedProblem;
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
-use crate::tui::widgets::account::{configured_cluster, init_line, notes, savings_line};
-use crate::tui::widgets::{
-    self, Chart, Curve, Heading, draw_story, highlight_row, indented, rows_of, wrap,
-};
+use crate::tui::widgets::account::{configured_cluster, notes};
+use crate::tui::widgets::{highlight_row, wrap};
 
-const MIN_HEIGHT_WITH_FOOT: u16 = 18;
-const MIN_CHART: u16 = 5;
-const MAX_CHART: u16 = 20;
-const MAX_NAME: usize = 30;
+pub const MAX_NAME: usize = 30;
 
 /// Returns what the account has and costs, what is wrong, and what is missing.
 pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
@@ -142,103 +134,4 @@ fn describe_empty(context: &Context, group: &Group) -> Option<String> {
     let Some(balancer) = &group.balancer else { return Some("no droplets".to_owned()) };
     let price = context.state.account.as_ref()?.balancer_price(balancer)?;
     Some(format!("no droplets, and still billed ({}/mo)", dollars(price.monthly)))
-}
-
-/// What is shown of the selected group below the list.
-pub struct Foot<'a> {
-    group: &'a Group,
-    /// What autoscaling would have saved, and how to get it.
-    lines: Vec<Line<'static>>,
-}
-
-impl<'a> Foot<'a> {
-    pub fn new(
-        context: &Context,
-        group: &'a Group,
-        droplet: Option<DropletId>,
-        page: Rect,
-    ) -> Self {
-        let width = indented(page).width;
-        let mut lines = Vec::new();
-        if configured_cluster(context, group).is_none() && page.height >= MIN_HEIGHT_WITH_FOOT {
-            if let Some(savings) = savings_line(context, group) {
-                lines.extend(wrap(&savings, width));
-            }
-            lines.extend(wrap(&init_line(context, group, droplet), width));
-        }
-        Self { group, lines }
-    }
-
-    pub fn least_height(&self) -> u16 {
-        if self.lines.is_empty() { 0 } else { rows_of(&self.lines) + 1 }
-    }
-
-    pub fn draw(self, frame: &mut Frame, area: Rect, context: &Context) {
-        if let Some(index) = configured_cluster(context, self.group) {
-            return draw_story(
-                frame,
-                area,
-                &Context { cluster: &context.state.clusters[index], ..*context },
-            );
-        }
-
-        let [text, chart] =
-            Layout::vertical([Constraint::Length(self.least_height()), Constraint::Fill(1)])
-                .areas(area);
-        let block = widgets::heading(context.theme(), fit(&self.group.name, MAX_NAME).bold());
-        frame.render_widget(Paragraph::new(self.lines).block(block), indented(text));
-
-        let savings =
-            context.state.account.as_ref().and_then(|account| account.savings.get(&self.group.id));
-        if chart.height >= MIN_CHART
-            && let Some(Ok(savings)) = savings.map(AsRef::as_ref)
-        {
-            draw_needed(
-                frame,
-                Rect { height: chart.height.min(MAX_CHART), ..chart },
-                context,
-                savings,
-                self.group.members.len(),
-            );
-        }
-    }
-}
-
-/// Spreads counts over columns, and returns the highest one in each.
-fn peaks(counts: &[Option<usize>], columns: usize) -> Vec<Option<f64>> {
-    let start_of = |column: usize| column * counts.len() / columns;
-    (0..columns)
-        .map(|column| {
-            let start = start_of(column);
-            let end = start_of(column + 1).max(start + 1);
-            let peak = counts.get(start..end)?.iter().flatten().max()?;
-            Some(*peak as f64)
-        })
-        .collect()
-}
-
-/// Draws how many droplets autoscaling would have run, below a line for those that run now.
-fn draw_needed(
-    frame: &mut Frame,
-    area: Rect,
-    context: &Context,
-    savings: &Savings,
-    current: usize,
-) {
-    let theme = context.theme();
-    let serving = &savings.outcome.serving;
-    let chart = Chart::new(area, context);
-    let values = peaks(serving, chart.capacity());
-    let top = serving.iter().flatten().copied().fold(current, usize::max) + 1;
-
-    let value = Span::styled(format!("instead of {current}"), theme.label).into();
-    let heading = Heading { name: "Droplets with autoscaling", value, note: Span::default() };
-    chart.draw(
-        frame,
-        heading,
-        &Curve { values: &values, top: top as f64, style: &|_, _| theme.capacity },
-        &[current as f64],
-    );
-    chart.draw_time(frame, 0, &format!("-{}", savings.period()), theme.label);
-    chart.draw_time(frame, chart.capacity(), "now", theme.label);
 }
