@@ -269,7 +269,7 @@ fn the_odd_droplets_are_at_the_top_of_the_list() {
             .collect()
     };
     assert_eq!(names(&screen), ["web090", "web070", "web-base"]);
-    screen.expect("CPU 97%, others 44%");
+    screen.expect("CPU high, others 44%");
     screen.keys(":sort address");
     screen.press(KeyCode::Enter);
     screen.keys("g");

@@ -351,7 +351,15 @@ impl<'a> DropletTable<'a> {
         {
             return anomaly.to_string();
         }
-        self.outliers.find(member).map(Oddity::text).unwrap_or_default()
+        match self.outliers.find(member) {
+            // The row has a newer value than the mean that was compared, so that is left out.
+            Some(Oddity::Far(metric, mean, median)) => {
+                let side = if mean > median { "high" } else { "low" };
+                format!("{} {side}, others {}", metric.title(), metric.format(median))
+            }
+            Some(oddity) => oddity.text(),
+            None => String::new(),
+        }
     }
 
     /// Returns its busiest program. Without a sample, returns the age of the API's values and the
