@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use dropscale::cluster::{
-    DropletStatus, Estimate, Health, Member, Metric, Observation, Sample, Series,
+    DropletStatus, Estimate, Health, Member, Metric, Nonce, Observation, OperationTag, Sample,
+    Series,
 };
 use dropscale::policy::{ForecastMode, Policy, ScalingAction, decide};
 use proptest::prelude::*;
@@ -201,4 +202,16 @@ proptest! {
         let why = decide(&seen, &spec(), &Policy { scale_up, scale_down, ..super::policy() }).why();
         prop_assert!(why.chars().count() <= 67 && !why.is_empty() && !why.ends_with('…'), "{why}");
     }
+}
+
+#[test]
+fn a_high_expected_value_is_not_explained_by_the_wait_for_a_removal() {
+    let policy = Policy { forecast: ForecastMode::Full, ..policy() };
+    let mut seen = moving(4.0, [90.0, 41.0], [300.0, 200.0]);
+    let operation = OperationTag { at: seen.at, nonce: Nonce::new(1) };
+    for member in &mut seen.members[2..] {
+        member.droplet.tags.push(operation.pending());
+    }
+    let text = decide(&seen, &spec(), &policy).describe(&seen);
+    assert!(text.contains("CPU is expected to reach 82% with 2 droplets serving"), "{text}");
 }

@@ -271,6 +271,9 @@ impl Need {
         let is_rise_unconfirmed = needed_by_sample > decision.current;
         let needed = plural(needed_now, "droplet");
         if let Some(forecast) = self.forecast {
+            if is_kept_higher && let Some(text) = self.explain_expected_load(decision) {
+                return text;
+            }
             if is_kept_higher {
                 return match forecast.later {
                     Some(later) => {
@@ -296,6 +299,20 @@ impl Need {
             return without_target(&format!(" needs {needed} with room for peaks"));
         }
         with_target(&format!(", needs {}", plural(needed_by_sample, "droplet")))
+    }
+
+    /// Explains a count that stays while the value is only expected. If that value is high, nobody
+    /// wonders why no droplet is removed.
+    fn explain_expected_load(&self, decision: &Decision) -> Option<String> {
+        let value = self.expected(decision)?;
+        if value < self.limit() {
+            return None;
+        }
+
+        let expectation =
+            format!("{} is expected to reach {}", self.title(), self.metric.format(value));
+        let serving = plural(decision.serving, "droplet");
+        Some(first_fitting([format!("{expectation} with {serving} serving"), expectation]))
     }
 
     /// Explains why a metric from which no count can be calculated changes nothing.
