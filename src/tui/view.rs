@@ -49,6 +49,11 @@ pub trait View {
         KeyContext::Page
     }
 
+    /// The actions of the page that an overlay offers, too, unless their keys mean something else.
+    fn borrowed_keys(&self) -> &'static [KeyAction] {
+        &[]
+    }
+
     /// Returns true if it draws the headline, with the running operation, itself.
     fn shows_operation(&self, _context: &Context) -> bool {
         false

@@ -47,7 +47,11 @@ impl App {
     pub(in crate::tui) fn meaning_of(&mut self, key: &KeyEvent) -> (KeyContext, Option<KeyAction>) {
         let (view, _) = self.front();
         let context = view.key_context();
-        (context, self.shared.options.keymap.action_of(context, self.shared.state.demo, key))
+        let borrowed = view.borrowed_keys();
+        let action_in =
+            |context| self.shared.options.keymap.action_of(context, self.shared.state.demo, key);
+        let of_page = action_in(KeyContext::Page).filter(|action| borrowed.contains(action));
+        (context, action_in(context).or(of_page))
     }
 
     /// Returns true while a confirmation is open.

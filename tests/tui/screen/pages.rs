@@ -337,3 +337,12 @@ fn a_failed_droplet_is_named_as_the_cause() {
     });
     screen.expect("Needs another droplet: press u  web002 failed, and the minimum is 3");
 }
+
+#[test]
+fn the_help_lists_the_filter_and_opens_the_commands() {
+    let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
+    screen.keys("?");
+    screen.expect(": /    Command, filter");
+    screen.keys(":range 12h");
+    screen.expect("Show the last 12h");
+}

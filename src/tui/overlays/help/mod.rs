@@ -148,6 +148,10 @@ impl View for Help {
         KeyContext::List
     }
 
+    fn borrowed_keys(&self) -> &'static [KeyAction] {
+        &[KeyAction::Palette]
+    }
+
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Back, "close"),
@@ -164,6 +168,7 @@ impl View for Help {
             KeyAction::First => None,
             KeyAction::Last => Some(u16::MAX),
             KeyAction::Open => return Some(vec![Effect::Close]),
+            KeyAction::Palette => return Some(vec![Effect::Close, Effect::Press(action)]),
             _ => return None,
         };
         Some(Vec::new())

@@ -71,7 +71,7 @@ const SECTIONS: [Section; 6] = [
     (
         "dropscale",
         &[
-            (&[KeyAction::Palette], "Command"),
+            (&[KeyAction::Palette, KeyAction::Filter], "Command, filter"),
             (&[KeyAction::Pause], "Freeze the display"),
             (&[KeyAction::Refresh], "Refresh"),
             (&[KeyAction::Quit], "Quit"),
