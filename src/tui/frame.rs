@@ -7,10 +7,9 @@ use ratatui::layout::Rect;
 use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::Line;
 
-use super::format::fit;
 use super::status::Status;
 use super::view::{Context, Hint, Target};
-use super::widgets::key_hint;
+use super::widgets::{key_hint, shorten};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::model::findings::Level;
 use crate::util::text::{clean, is_safe, to_ascii};
@@ -108,9 +107,11 @@ fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<Foote
 /// Draws a message in the row of the keys, where it hides no data. Returns the room that is left.
 pub fn draw_toast(frame: &mut Frame, area: Rect, context: &Context, toast: &Toast) -> Rect {
     let (symbol, style) = context.theme().level(toast.level);
-    let text =
-        format!(" {symbol} {} ", fit(&toast.text, usize::from(area.width).saturating_sub(8)));
-    let line = Line::styled(text, style).bold();
+    let text = context.highlight(clean(&toast.text).into_owned());
+    let mut line = shorten(text, usize::from(area.width).saturating_sub(8), context.theme());
+    line.spans.insert(0, format!(" {symbol} ").into());
+    line.push_span(" ");
+    let line = line.style(style).bold();
     let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(area.width);
     let place = Rect { x: area.right() - width, width, ..area };
     frame.render_widget(line, place);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Position, Rect};
+use ratatui::text::Line;
 use tui_input::InputRequest;
 
 use super::command::{CommandParser, adapt_advice};
@@ -16,6 +17,7 @@ use super::live::Live;
 use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 pub use super::task::Task;
+use super::widgets::highlight_commands;
 use super::{Options, Theme};
 use crate::config::Config;
 use crate::config::column::{self, Column};
@@ -220,6 +222,11 @@ impl<'a> Context<'a> {
     /// Replaces the commands in a message by what works here.
     pub fn complete(&self, message: &str) -> String {
         adapt_advice(message, self)
+    }
+
+    /// Shows the keys and commands in a line of our own without their backticks.
+    pub(super) fn highlight(&self, line: impl Into<Line<'static>>) -> Line<'static> {
+        highlight_commands(line.into(), self.theme())
     }
 
     /// Starts a sentence. A name at its beginning stays as it is.

@@ -6,8 +6,8 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
+use super::advice::shorten_below;
 use super::{Autoscaler, indented, wrap};
-use crate::tui::format::fit;
 use crate::tui::view::Context;
 
 /// What the first row is wider than the others.
@@ -69,6 +69,7 @@ pub fn fit_news(news: &[Line<'static>], area: Rect, context: &Context) -> Vec<Li
 
     let mut rows = Vec::new();
     for (index, item) in shown.iter().enumerate() {
+        let item = &context.highlight(item.clone());
         let fits_first_row = index == 0 && item.width() <= area.width.into();
         let width = if fits_first_row { area.width } else { area.width.saturating_sub(INDENT) };
         let mut wrapped = wrap(item, width);
@@ -78,7 +79,8 @@ pub fn fit_news(news: &[Line<'static>], area: Rect, context: &Context) -> Vec<Li
         let is_last = index + 1 == shown.len();
         let more = if is_last && hidden > 0 { format!("  +{hidden} more") } else { String::new() };
         let room = usize::from(width).saturating_sub(more.len());
-        let mut last = cut(join(wrapped.split_off(row_count - 1)), room);
+        let rest = join(wrapped.split_off(row_count - 1));
+        let mut last = shorten_below(&rows, rest, room, context.theme());
         last.push_span(Span::styled(more, context.theme().label));
         rows.extend(wrapped);
         rows.push(last);
@@ -99,24 +101,4 @@ fn join(rows: Vec<Line<'static>>) -> Line<'static> {
         joined.spans.extend(row.spans.into_iter().skip(1));
     }
     joined
-}
-
-/// Ends a line with an ellipsis if it is too long.
-fn cut(line: Line<'static>, width: usize) -> Line<'static> {
-    if line.to_string().trim_end().chars().count() <= width {
-        return line;
-    }
-
-    let mut spans = Vec::new();
-    let mut room = width;
-    for span in line.spans {
-        if span.width() >= room {
-            // The space makes a span that just fits too long, so that it gets the ellipsis.
-            spans.push(Span::styled(fit(&format!("{} ", span.content), room), span.style));
-            break;
-        }
-        room -= span.width();
-        spans.push(span);
-    }
-    Line::from(spans).style(line.style)
 }

@@ -1,6 +1,7 @@
 //! What pages are made of, besides ratatui's own widgets.
 
 pub mod account;
+mod advice;
 mod autoscaler;
 mod chart;
 mod charts;
@@ -22,6 +23,7 @@ mod story;
 mod timeline;
 pub mod value;
 
+pub use advice::{command_style, highlight_commands, shorten};
 pub use autoscaler::Autoscaler;
 pub use chart::{Chart, Heading};
 pub use charts::{ChartSubject, Charts, describe_limits, needed_droplets};

@@ -170,5 +170,5 @@ fn ask_person(decision: &Decision, context: &Context) -> String {
     if key.is_empty() || is_other_droplet || context.state.refusal().is_some() {
         return need;
     }
-    format!("{need}: press {key}")
+    format!("{need}: press `{key}`")
 }

@@ -11,7 +11,7 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 use super::palette::is_available;
 use crate::config::keymap::{Binding, KeyAction, KeyContext, MOUSE, MOUSE_TITLE};
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{boxed_panel, note, overlay_area, rows_of, scrollbar};
+use crate::tui::widgets::{boxed_panel, command_style, note, overlay_area, rows_of, scrollbar};
 
 const SYMBOLS: [(&str, &str); 6] = [
     ("●", "healthy"),
@@ -137,8 +137,8 @@ fn row(
     width: usize,
     description: impl Into<String>,
 ) -> Line<'static> {
-    Line::from(vec![
-        Span::styled(format!("{keys:<width$} "), context.theme().calm).bold(),
+    context.highlight(vec![
+        Span::styled(format!("{keys:<width$} "), command_style(context.theme())),
         description.into().into(),
     ])
 }

@@ -38,8 +38,8 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
         lines.push(Line::from(vec![Span::styled("! ", theme.warning), problems.join("; ").into()]));
     }
     lines
-        .iter()
-        .flat_map(|line| wrap(line, area.width))
+        .into_iter()
+        .flat_map(|line| wrap(&context.highlight(line), area.width))
         .take(usize::from(area.height / 3))
         .collect()
 }

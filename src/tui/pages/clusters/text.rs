@@ -60,7 +60,7 @@ fn worst_problem(context: &Context) -> Option<Problem> {
     let mut all = connection_problem(context.cluster).into_iter().chain(problems(context));
     let (level, text) = all.find(|(level, _)| *level > Level::Info)?;
     let (symbol, style) = context.theme().level(level);
-    let line = Line::from(vec![
+    let line = context.highlight(vec![
         Span::styled(format!("{symbol} "), style),
         Span::styled(format!("{}  ", context.cluster.spec.name), style).bold(),
         context.complete(&text).into(),

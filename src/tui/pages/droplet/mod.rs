@@ -119,7 +119,7 @@ impl DropletPage {
             for (level, text) in problems {
                 let (symbol, style) = context.theme().level(level);
                 let symbol = Span::styled(format!("{symbol} "), style);
-                lines.push(Line::from(vec![symbol, context.complete(&text).into()]));
+                lines.push(context.highlight(vec![symbol, context.complete(&text).into()]));
             }
         }
         lines

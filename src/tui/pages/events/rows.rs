@@ -17,7 +17,9 @@ use crate::model::cluster::{DropletId, ScalingRecord};
 use crate::model::policy::ScalingAction;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::view::Context;
+use crate::tui::widgets::shorten;
 use crate::util::sort::Sort;
+use crate::util::text::clean;
 
 #[derive(Debug, Clone)]
 pub struct EventRow {
@@ -93,7 +95,10 @@ impl EventRow {
         let count =
             if self.event.count > 1 { format!(" ×{}", self.event.count) } else { String::new() };
         let free_width = usize::from(width).saturating_sub(line.width() + count.width());
-        let text = fit(&context.complete(&text), free_width);
+        let is_heading = matches!(self.place, Place::Heading(_));
+        let text = context.complete(&clean(&text));
+        let text = context.highlight(if is_heading { text.bold() } else { text.into() });
+        let text = shorten(text, free_width, theme);
 
         // If the extra text fits, it takes the place of the count.
         let gap = "  ";
@@ -101,9 +106,8 @@ impl EventRow {
         let shows_extra = !extra.is_empty() && width_with_extra <= free_width;
         let suffix = if shows_extra { format!("{gap}{}", fit(extra, free_width)) } else { count };
 
-        let is_heading = matches!(self.place, Place::Heading(_));
-        line.push_span(if is_heading { text.bold() } else { text.into() });
-        line.push_span(Span::styled(suffix, theme.label));
+        line.spans.extend(text.spans);
+        line.spans.extend(context.highlight(Span::styled(suffix, theme.label)).spans);
         line
     }
 

@@ -230,7 +230,10 @@ impl<'a> Comparison<'a> {
                 return Some(Evidence {
                     title: "Last failure".to_owned(),
                     note: clock(event.at, &context.options.zone),
-                    lines: wrap(&Line::from(context.complete(&context.sentence(text))), width),
+                    lines: wrap(
+                        &context.highlight(context.complete(&context.sentence(text))),
+                        width,
+                    ),
                 });
             }
         }

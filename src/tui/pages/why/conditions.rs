@@ -152,7 +152,11 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     // The headline has the other refusals. During an operation, only that operation is in the way.
     if !cluster.is_operating() {
         let waits = decision.blocked_by.iter().filter(|refusal| refusal.holds_only_autoscaling());
-        lines.extend(waits.map(|refusal| item(context.complete(&cluster.explain(refusal)))));
+        lines.extend(
+            waits.map(|refusal| {
+                context.highlight(item(context.complete(&cluster.explain(refusal))))
+            }),
+        );
     }
     if let Some(observation) = &cluster.observation
         && let Some((at, limits)) = cluster.policy.next_limits(observation)

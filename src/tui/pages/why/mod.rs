@@ -110,7 +110,8 @@ fn problem_list(context: &Context) -> Panel {
     let problems = connection_problem(context.cluster).into_iter().chain(problems(context));
     let problem = |(level, text): (_, String)| {
         let (symbol, style) = context.theme().level(level);
-        Line::from(vec![Span::styled(format!("{symbol} "), style), context.complete(&text).into()])
+        let symbol = Span::styled(format!("{symbol} "), style);
+        context.highlight(vec![symbol, context.complete(&text).into()])
     };
     Panel::new("Problems", problems.map(problem).collect())
 }
