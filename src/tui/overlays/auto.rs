@@ -311,7 +311,8 @@ impl View for AutoDialog {
         }
         self.drawn = Some(choices);
 
-        let lines = self.lines(context);
+        let lines: Vec<Line> =
+            self.lines(context).into_iter().map(|line| context.highlight(line)).collect();
         let width = WIDTH.min(area.width.saturating_sub(2));
         let text_width = width.saturating_sub(FRAME_COLUMNS);
         let rows: usize = lines.iter().map(|line| wrap(line, text_width).len()).sum();

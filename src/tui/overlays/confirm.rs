@@ -109,6 +109,7 @@ impl Dialog {
         if !self.remarks.is_empty() {
             lines.extend([Line::default(), Line::styled(self.remarks.clone(), theme.label)]);
         }
+        lines = lines.into_iter().map(|line| context.highlight(line)).collect();
         if !self.requests.is_empty() {
             lines.extend([Line::default(), "These API requests would be sent:".bold().into()]);
             lines.extend(self.requests.iter().flat_map(|request| request.lines()).map(plain));

@@ -69,7 +69,7 @@ impl EventDetails {
                 Span::styled(format!("{} ", clock(event.at, &context.options.zone)), theme.label);
             lines.push(Line::from(vec![time, context.complete(&event.text()).into()]));
         }
-        lines
+        lines.into_iter().map(|line| context.highlight(line)).collect()
     }
 }
 

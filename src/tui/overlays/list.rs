@@ -150,8 +150,10 @@ impl List {
                 Typed::Invalid(reason) => reason.as_str(),
                 _ => "No match",
             };
-            let lines: Vec<Line> =
-                text.lines().map(|line| Line::styled(line, theme.label)).collect();
+            let lines: Vec<Line> = text
+                .lines()
+                .map(|line| context.highlight(Line::styled(line.to_owned(), theme.label)))
+                .collect();
             scrolled_text(frame, indented(area), &lines, &mut 0);
         }
     }

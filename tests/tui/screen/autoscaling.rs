@@ -96,7 +96,7 @@ fn a_single_run_says_when_it_was_and_is_not_on() {
     // A timer may run it again, so it can still be paused.
     screen.expect("a pause auto");
     screen.keys("a");
-    screen.expect("bastion ran `dropscale auto` 1m ago");
+    screen.expect("bastion ran dropscale auto 1m ago");
 }
 
 #[test]

@@ -85,11 +85,11 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
         ("reboot web001 --interrupt-jobs", "always asks first. Leave out"),
         ("scale 5 --dry-run", "--dry-run is a global option"),
         ("--cluster other down web001", "--cluster is a global option"),
-        ("doctor --fix", "`dropscale doctor` only works in a shell"),
-        ("run -- uname", "`dropscale run` only works in a shell"),
-        ("deploy --size s-2vcpu-4gb", "`deploy --size` only works in a shell"),
-        ("logs --since 2h", "`logs --since` only works in a shell"),
-        ("top web001", "`top NAME` only works in a shell"),
+        ("doctor --fix", "dropscale doctor only works in a shell"),
+        ("run -- uname", "dropscale run only works in a shell"),
+        ("deploy --size s-2vcpu-4gb", "deploy --size only works in a shell"),
+        ("logs --since 2h", "logs --since only works in a shell"),
+        ("top web001", "top NAME only works in a shell"),
         ("logs --on web001,web002", "one droplet or all"),
         ("grow 3", "No match"),
     ];
@@ -179,9 +179,9 @@ fn advice_names_what_works_here() {
         screen
     };
     let screen = advice(Fixture::new(3));
-    screen.expect("to roll back, press `t`");
-    screen.expect(&format!("remove it with `:down {}`", clone(1)));
-    advice(Fixture::new(3).read_only()).expect("to roll back, run `dropscale rollback`");
+    screen.expect("to roll back, press t");
+    screen.expect(&format!("remove it with :down {}", clone(1)));
+    advice(Fixture::new(3).read_only()).expect("to roll back, run dropscale rollback");
 }
 
 #[test]
@@ -202,11 +202,11 @@ fn advice_names_the_key_for_a_rollback_only_while_that_concerns_the_same_version
         state.clusters[0].findings =
             vec![Finding { command, ..Finding::for_cluster(errors) }].into();
     });
-    screen.expect("to roll back, press `t`");
+    screen.expect("to roll back, press t");
 
     let next = Release { number: 4, in_use: version(903), other: version(902), ..release };
     screen.update_observation(|observation| observation.release = Some(next.clone()));
-    screen.expect("to roll back, type `:rollback --from 902`");
+    screen.expect("to roll back, type :rollback --from 902");
     screen.keys(":rollback --from 902");
     screen.expect("was already superseded");
     assert_eq!(screen.press(KeyCode::Enter), []);

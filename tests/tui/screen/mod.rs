@@ -344,3 +344,13 @@ fn pages_and_overlays_look_as_expected() {
 pub fn clone(number: u64) -> DropletId {
     DropletId(BASE.0 + number)
 }
+
+#[test]
+fn keys_and_commands_have_no_backticks() {
+    for (state, keys) in sample(5, pairs(fixtures(), ["", "e", "w", "o", "R", "a", "u", "d", "?G"]))
+    {
+        let mut screen = Screen::with(state, fixtures::options(), (200, 60));
+        screen.keys(keys);
+        screen.expect_absent("`");
+    }
+}

@@ -123,7 +123,7 @@ async fn a_snapshot_that_was_never_requested_stops_being_shown() {
         world.tag_droplet(&tag, id).unwrap();
     });
     overview.frames_until("● Snapshot").await;
-    assert!(overview.frames_until("`:attach web-base`").await.len() <= 5);
+    assert!(overview.frames_until(":attach web-base").await.len() <= 5);
     overview.screen.expect_absent("● Snapshot");
 }
 

@@ -70,7 +70,7 @@ impl<'a> Text<'a> {
             }
             Step::Refused(refusal) => {
                 let reason = self.context.complete(&self.context.cluster.explain(refusal));
-                lines.push(self.context.sentence(&reason).into());
+                lines.push(self.context.highlight(self.context.sentence(&reason)));
             }
             Step::Nothing(reason) => lines.push(reason.clone().into()),
         }
@@ -93,7 +93,7 @@ impl<'a> Text<'a> {
 
     fn row(&self, label: &str, mut spans: Vec<Span<'static>>) -> Line<'static> {
         spans.insert(0, Span::styled(format!("{label:<9} "), self.context.theme().label));
-        Line::from(spans)
+        self.context.highlight(spans)
     }
 
     fn remark(&self, text: &str) -> Span<'static> {
@@ -300,7 +300,7 @@ impl<'a> Text<'a> {
             lines.push(warning(self.context.sentence(obstacle), self.context));
         }
         lines.extend(self.undoing().map(Line::from));
-        lines.extend(self.keeping());
+        lines.extend(self.keeping().map(|line| self.context.highlight(line)));
 
         if let Some(plan) = self.proposal.plan() {
             let mut texts = Vec::new();
@@ -401,7 +401,7 @@ impl<'a> Text<'a> {
 }
 
 pub fn warning(text: String, context: &Context) -> Line<'static> {
-    Line::from(vec![Span::styled("! ", context.theme().warning), text.into()])
+    context.highlight(vec![Span::styled("! ", context.theme().warning), text.into()])
 }
 
 /// Returns the name of a clone, with its ID if another droplet has the same name.
