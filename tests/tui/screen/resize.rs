@@ -362,3 +362,11 @@ fn the_message_of_a_dialog_ends_with_the_next_one() {
     screen.keys("y");
     screen.expect_absent("Press y");
 }
+
+#[test]
+fn a_load_that_does_not_change_has_no_arrow() {
+    let mut screen = Screen::new(cluster(40).max(50).load(0.105));
+    screen.keys("u");
+    screen.expect("stays at about");
+    screen.expect_absent("→ about");
+}

@@ -181,7 +181,9 @@ impl<'a> Text<'a> {
             _ => self.describe_basis(metric),
         };
 
-        let before = format!("{} → ", Value::of_cluster(self.context, metric).text());
+        let current = Value::of_cluster(self.context, metric).text();
+        let stays = current == metric.format(after) && !load.is_overloaded();
+        let before = if stays { "stays at ".to_owned() } else { format!("{current} → ") };
         let label = self.context.sentence(metric.title());
         Some(self.row(&label, vec![before.into(), result.bold(), self.remark(&remark)]))
     }
