@@ -249,9 +249,8 @@ impl EventKind {
             }
             Self::Configured => "The changed configuration applies now".to_owned(),
             Self::ConfigurationProblem(problem) => problem.clone(),
-            // A record also counts the droplets that do not serve.
             Self::Scaled(ScalingRecord { from, to, reason, host, .. }) => {
-                format!("{from} → {to} in total: {reason} ({host})")
+                format!("{from} → {to} droplets: {reason} ({host})")
             }
             Self::ServingChanged { from, to } => format!("{from} → {to} droplets serving"),
             Self::Finding { text, .. } | Self::FindingResolved { text, .. } => text.clone(),

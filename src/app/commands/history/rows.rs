@@ -350,7 +350,7 @@ fn plain_row(at: Timestamp, texts: [&str; 5], style: Style) -> Vec<Cell> {
 
 fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
     let kind = if entry.to > entry.from { "up" } else { "down" };
-    let counts = format!("{} → {} in total", entry.from, entry.to);
+    let counts = format!("{} → {} droplets", entry.from, entry.to);
     let reason = entry.reason.to_string();
     plain_row(entry.at, [kind, "", &counts, &reason, &entry.host], style)
 }
