@@ -24,7 +24,8 @@ use crate::config::keymap::PageName;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::control::recording::{Recorder, record_state};
 use crate::control::worker::{
-    self, AccountSetup, AppState, ClusterSetup, Command, Handle, Reviews, Setup, start_reviews,
+    self, AccountSetup, AppState, ClusterSetup, Command, Handle, Reviews, Setup, SharedCache,
+    start_reviews,
 };
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{Hooks, Processes, SharedSettings};
@@ -123,6 +124,7 @@ fn watch_account(
         Arc::new(Processes),
         SharedSettings::none(),
         setup,
+        None,
     );
     repeat_warnings(&sources.handle, &account.config, global, environment);
     let (_sender, options) = watch::channel(Options {
@@ -178,6 +180,7 @@ fn show_clusters(
         session.final_logs.clone(),
         session.settings.clone(),
         setup,
+        session.shared_cache(),
     );
     repeat_warnings(&sources.handle, config, global, environment);
     if let Some(context) = &session.doctl_context {
@@ -460,9 +463,10 @@ pub fn start(
     hooks: Arc<dyn Hooks>,
     settings: SharedSettings,
     setup: Setup,
+    cache: Option<SharedCache>,
 ) -> Sources {
     let _context = runtime.enter();
-    let handle = worker::start(Arc::clone(&cloud), hooks, settings.clone(), setup);
+    let handle = worker::start_with_cache(cloud.clone(), hooks, settings.clone(), setup, cache);
     let reviews = start_reviews(cloud, Some(settings), handle.state.clone());
     let (_, config) = watch::channel(None);
     Sources { handle, reviews, config }

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::control::observe::{
     CachedMetrics, CachedResponse, CachedSeries, CachedStatus, CreationTime,
 };
+use crate::control::worker::CacheStore;
 use crate::model::cluster::{
     ClusterSpec, DropletId, LabelledSeries, LoadBalancerId, Metric, Sample, Series, elapsed,
 };
@@ -160,6 +161,29 @@ fn to_series(samples: Vec<(i64, f64)>) -> Series {
     Series::new(samples.into_iter().filter_map(sample))
 }
 
+/// The files of all clusters of an account.
+#[derive(Clone)]
+pub struct CacheFolder {
+    pub path: PathBuf,
+    pub api_url: String,
+}
+
+impl CacheFolder {
+    pub fn of(&self, spec: &ClusterSpec) -> RequestCache {
+        RequestCache::new(&self.path, &self.api_url, spec)
+    }
+}
+
+impl CacheStore for CacheFolder {
+    fn load(&self, spec: &ClusterSpec) -> CachedMetrics {
+        self.of(spec).load()
+    }
+
+    fn save(&self, spec: &ClusterSpec, metrics: CachedMetrics) {
+        self.of(spec).save(metrics);
+    }
+}
+
 /// The file of one cluster.
 #[derive(Clone)]
 pub struct RequestCache {
@@ -215,7 +239,7 @@ impl RequestCache {
     fn update(&self, metrics: &CachedMetrics) {
         let stored = self.read().unwrap_or_default();
         let has_better_requests = has_better_requests(metrics, &stored);
-        if !has_better_requests && !has_newer_series(metrics, &stored) {
+        if !has_better_requests && metrics.last_fetch() <= stored.last_fetch() {
             return;
         }
 
@@ -268,19 +292,6 @@ fn has_better_requests(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool 
             stored.requests.last().is_none_or(|last| elapsed(last.at, newest.at) >= MAX_AGE)
         }
     }
-}
-
-fn has_newer_series(fetched: &CachedMetrics, stored: &CachedMetrics) -> bool {
-    last_fetch(fetched) > last_fetch(stored)
-}
-
-fn last_fetch(metrics: &CachedMetrics) -> Option<Timestamp> {
-    let mut times: Vec<Timestamp> = metrics.shown.iter().map(|series| series.fetched_at).collect();
-    if let Some(status) = &metrics.status {
-        times.extend(status.series.iter().map(|series| series.fetched_at));
-        times.extend(status.responses.iter().map(|response| response.fetched_at));
-    }
-    times.into_iter().max()
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::cluster_flags::ClusterFlags;
 use super::console::Console;
 use super::exit::{Exit, Failure};
 use super::json::SCALE_GO_METRICS;
-use super::request_cache::RequestCache;
+use super::request_cache::CacheFolder;
 use super::token_expiry::advise_renewal;
 use crate::app::program::options::Global;
 use crate::config::{self, Config, Environment, Flags, ProgramConfig, Subscription, Token};
@@ -18,7 +18,7 @@ use crate::control::journal::{Author, JournalWriter};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection};
 use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
 use crate::control::scaling::Nonces;
-use crate::control::worker::ClusterController;
+use crate::control::worker::{ClusterController, SharedCache};
 use crate::io::cloud::ConsistentCloud;
 use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource, WaitListener};
 use crate::io::hook::SharedSettings;
@@ -56,7 +56,7 @@ pub struct Session {
     /// Flags to append to suggested commands, so that they reach the same cluster.
     pub command_flags: ClusterFlags,
     journal_writer: Option<Arc<JournalWriter>>,
-    request_cache: Option<RequestCache>,
+    cache_folder: Option<CacheFolder>,
 }
 
 impl Session {
@@ -96,8 +96,8 @@ impl Session {
 
         let api_url = config.api_url.to_string();
         let state_folder = environment.state_folder();
-        let request_cache =
-            state_folder.as_deref().map(|folder| RequestCache::new(folder, &api_url, spec));
+        let cache_folder =
+            state_folder.clone().map(|path| CacheFolder { path, api_url: api_url.clone() });
 
         let author = author(environment);
         let mut recorder = None;
@@ -128,13 +128,18 @@ impl Session {
             dry_run: global.dry_run,
             command_flags,
             journal_writer,
-            request_cache,
+            cache_folder,
         })
     }
 
     /// The journal writer, unless `journal = false` is set.
     pub fn journal_writer(&self) -> Option<Arc<JournalWriter>> {
         self.journal_writer.clone()
+    }
+
+    /// The cache of the commands, for a control loop.
+    pub(crate) fn shared_cache(&self) -> Option<SharedCache> {
+        self.cache_folder.clone().map(SharedCache::new)
     }
 
     /// Waits until the journal is written, and warns if it cannot be.
@@ -198,7 +203,8 @@ impl Session {
         .with_journal(self.journal_writer());
         controller.show(&metrics, Duration::ZERO);
 
-        let Some(cache) = self.request_cache.clone() else { return controller };
+        let Some(folder) = &self.cache_folder else { return controller };
+        let cache = folder.of(self.spec());
         let cached = usable_part(cache.load(), cache_use, has_forecast);
         let save = move |metrics| cache.save(usable_part(metrics, cache_use, has_forecast));
         controller.with_cache(cached, Arc::new(save))
@@ -250,8 +256,7 @@ fn usable_part(
         metrics.status = None;
     }
     if !has_forecast {
-        metrics.requests = Arc::default();
-        metrics.complete_until = None;
+        metrics.forget_requests();
     }
     metrics
 }

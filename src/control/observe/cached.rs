@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::ClusterObserver;
 use super::creation::CreationTime;
 use super::job::{Fetched, Job, Span};
-use super::schedule::is_same_step;
+use super::schedule::{before, decision_range, is_same_step};
 use crate::io::cloud::{DynCloud, Window};
 use crate::model::cluster::{
     DropletId, LabelledSeries, LoadBalancerId, Metric, Observation, Series, Timing, elapsed,
@@ -24,6 +24,24 @@ pub(crate) struct CachedMetrics {
     pub shown: Vec<CachedSeries>,
     /// What only `status` takes over. A command that changes something reads it again.
     pub status: Option<CachedStatus>,
+}
+
+impl CachedMetrics {
+    /// Returns when a series was last read from the API.
+    pub fn last_fetch(&self) -> Option<Timestamp> {
+        let mut times: Vec<Timestamp> = self.shown.iter().map(|series| series.fetched_at).collect();
+        if let Some(status) = &self.status {
+            times.extend(status.series.iter().map(|series| series.fetched_at));
+            times.extend(status.responses.iter().map(|response| response.fetched_at));
+        }
+        times.into_iter().max()
+    }
+
+    /// Without a forecast, the requests cover too short a time to be of use to one.
+    pub fn forget_requests(&mut self) {
+        self.requests = Arc::default();
+        self.complete_until = None;
+    }
 }
 
 /// What a decision depends on, as far as the control loop would not read it twice in a step either.
@@ -103,11 +121,15 @@ impl ClusterObserver {
         observation: &Observation,
         is_wanted: impl Fn(Metric) -> bool,
     ) -> Vec<CachedSeries> {
+        // An interface may keep a week, and no command needs that.
+        let since = before(observation.at, decision_range(&self.spec.timing));
         let mut fetched = Vec::new();
         for metric in Metric::ALL.into_iter().filter(|metric| is_wanted(*metric)) {
             for droplet in observation.members.iter().map(|member| member.droplet.id) {
                 if let Some(fetched_at) = self.schedule.droplet_fetched_at(droplet, metric) {
-                    let series = self.samples.droplet(droplet, metric).cloned().unwrap_or_default();
+                    let mut series =
+                        self.samples.droplet(droplet, metric).cloned().unwrap_or_default();
+                    series.forget_before(since);
                     fetched.push(CachedSeries { droplet, metric, fetched_at, series });
                 }
             }

@@ -27,6 +27,7 @@ mod overdue;
 mod presence;
 mod release;
 mod review;
+mod shared_cache;
 mod start;
 mod state;
 mod upgrade;
@@ -47,6 +48,8 @@ pub(crate) use expected::ExpectedCluster;
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
 pub(crate) use review::{Review, Reviews, start_reviews};
+pub(crate) use shared_cache::{CacheStore, SharedCache};
+pub(crate) use start::start_with_cache;
 pub use start::{ClusterSetup, Handle, Setup, start};
 pub use state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics,

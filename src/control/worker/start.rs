@@ -15,7 +15,7 @@ use super::account::AccountTask;
 use super::cluster_task::{ClusterTask, Inbox, ResizeQueue};
 use super::{
     AccountSetup, AccountState, AppState, ClusterState, Command, ConnectionState, DemoCommand,
-    EventKind, event,
+    EventKind, SharedCache, event,
 };
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::{Nonces, OperationKind};
@@ -118,6 +118,7 @@ pub(super) struct Shared {
     pub nonces: Nonces,
     pub journal_writer: Option<Arc<JournalWriter>>,
     pub live: Option<Arc<dyn LiveSource>>,
+    pub cache: Option<SharedCache>,
     /// The reason why nothing may be changed, if there is one.
     pub refusal: Option<Refusal>,
     /// Cancelled when the control loop ends.
@@ -145,14 +146,16 @@ pub fn start(
     settings: SharedSettings,
     setup: Setup,
 ) -> Handle {
-    spawn_tasks(cloud, hooks, settings, setup)
+    start_with_cache(cloud, hooks, settings, setup, None)
 }
 
-fn spawn_tasks(
+/// Like [`start`], and shares the metrics with other commands.
+pub(crate) fn start_with_cache(
     cloud: Arc<dyn DynCloud>,
     hooks: Arc<dyn Hooks>,
     settings: SharedSettings,
     setup: Setup,
+    cache: Option<SharedCache>,
 ) -> Handle {
     let stopped = CancellationToken::new();
     let stop = stopped.clone().drop_guard();
@@ -167,6 +170,7 @@ fn spawn_tasks(
         nonces: setup.nonces,
         journal_writer: setup.journal_writer,
         live: setup.live,
+        cache,
         refusal,
         stopped: stopped.clone(),
     });

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::launcher;
 use crate::release::site::{NAMES, Site};
 use crate::simulated_api::scenario;
+use crate::tui::terminal::pty::Pty;
 
 const MINUTE_LIMIT: u64 = 250;
 
@@ -32,6 +34,17 @@ fn ten_looks_at_ten_droplets_fit_into_a_minute() {
         let requests: Vec<u64> = (0..10).map(|_| sent(&site.run("status", 0).document)).collect();
         assert!(requests.iter().sum::<u64>() < MINUTE_LIMIT, "{settings}: {requests:?}");
     }
+}
+
+#[test]
+fn the_interface_and_status_share_what_they_have_read() {
+    let site = ten_droplets("target.cpu = 60\nforecast = 'full'");
+    let cache = launcher::state_folder(site.home.path()).join("requests-web.json");
+    let mut interface = Pty::run(&mut site.command("--read-only"), (120, 36));
+    interface.wait_for("the cache", |_| cache.exists());
+
+    let status = site.run("status", 0).document;
+    assert!(sent(&status) <= 15, "{status}");
 }
 
 #[test]

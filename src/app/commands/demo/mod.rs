@@ -101,7 +101,7 @@ pub fn run(
         options = interface::with_config(&config, options);
     }
 
-    let mut sources = interface::start(&runtime, Arc::new(client), hooks, settings, setup);
+    let mut sources = interface::start(&runtime, Arc::new(client), hooks, settings, setup, None);
     let (sender, commands) = mpsc::channel(sources.handle.commands.max_capacity());
     let control_loop = std::mem::replace(&mut sources.handle.commands, sender);
     runtime.spawn(handle_commands(world, commands, control_loop));

@@ -125,7 +125,7 @@ impl<'a> ClusterTask<'a> {
 
         let range = state.history.range;
         let may_upgrade = shared.refusal.is_none();
-        let controller = ClusterController::new(
+        let mut controller = ClusterController::new(
             Arc::clone(&shared.cloud),
             Arc::clone(&shared.hooks),
             shared.settings.clone(),
@@ -137,6 +137,9 @@ impl<'a> ClusterTask<'a> {
         .with_journal(shared.journal_writer.clone())
         .with_upgrade(may_upgrade)
         .with_checks_beside_refresh();
+        if let Some(cache) = &shared.cache {
+            controller = cache.attach(controller);
+        }
 
         let (progress_sender, progress) = mpsc::unbounded_channel();
         let reporter = Arc::new(move |operation: &OperationState| {
