@@ -13,11 +13,12 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::control::observe::{
-    CachedMetrics, CachedResponse, CachedSeries, CachedStatus, CreationTime,
+    CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus, CreationTime,
 };
 use crate::control::worker::CacheStore;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LabelledSeries, LoadBalancerId, Metric, Sample, Series, elapsed,
+    ClusterSpec, DropletId, Firewall, LabelledSeries, LoadBalancerId, Metric, Sample, Series,
+    elapsed,
 };
 use crate::util::hang::{FILE_LIMIT, block_unless_hanging};
 
@@ -50,6 +51,7 @@ struct StoredStatus {
     newest_clone: Option<DropletId>,
     creation_time: Option<Duration>,
     next_legacy_search: Option<Timestamp>,
+    firewalls: Option<StoredFirewalls>,
 }
 
 impl StoredStatus {
@@ -61,6 +63,7 @@ impl StoredStatus {
             newest_clone: cached.creation_time.clone,
             creation_time: cached.creation_time.duration,
             next_legacy_search: cached.next_legacy_search,
+            firewalls: cached.firewalls.as_ref().map(StoredFirewalls::new),
         }
     }
 
@@ -71,6 +74,52 @@ impl StoredStatus {
             responses: self.responses.into_iter().filter_map(StoredResponse::restore).collect(),
             creation_time: CreationTime { clone: self.newest_clone, duration: self.creation_time },
             next_legacy_search: self.next_legacy_search,
+            firewalls: self.firewalls.map(StoredFirewalls::restore),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredFirewalls {
+    read_at: Timestamp,
+    of_base: Vec<StoredFirewall>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredFirewall {
+    id: String,
+    name: String,
+    droplets: Vec<DropletId>,
+    tags: Vec<String>,
+    rule_tags: Vec<String>,
+}
+
+impl StoredFirewalls {
+    fn new(cached: &CachedFirewalls) -> Self {
+        let store = |Firewall { id, name, droplets, tags, rule_tags }| StoredFirewall {
+            id,
+            name,
+            droplets,
+            tags,
+            rule_tags,
+        };
+        Self {
+            read_at: cached.read_at,
+            of_base: cached.of_base.iter().cloned().map(store).collect(),
+        }
+    }
+
+    fn restore(self) -> CachedFirewalls {
+        let restore = |StoredFirewall { id, name, droplets, tags, rule_tags }| Firewall {
+            id,
+            name,
+            droplets,
+            tags,
+            rule_tags,
+        };
+        CachedFirewalls {
+            read_at: self.read_at,
+            of_base: self.of_base.into_iter().map(restore).collect(),
         }
     }
 }

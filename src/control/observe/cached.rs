@@ -11,7 +11,8 @@ use super::job::{Fetched, Job, Span};
 use super::schedule::{before, decision_range, is_same_step};
 use crate::io::cloud::{DynCloud, Window};
 use crate::model::cluster::{
-    DropletId, LabelledSeries, LoadBalancerId, Metric, Observation, Series, Timing, elapsed,
+    DropletId, Firewall, LabelledSeries, LoadBalancerId, Metric, Observation, Series, Timing,
+    elapsed,
 };
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -54,6 +55,14 @@ pub(crate) struct CachedStatus {
     pub responses: Vec<CachedResponse>,
     pub creation_time: CreationTime,
     pub next_legacy_search: Option<Timestamp>,
+    pub firewalls: Option<CachedFirewalls>,
+}
+
+/// The firewalls of the base droplet.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct CachedFirewalls {
+    pub read_at: Timestamp,
+    pub of_base: Vec<Firewall>,
 }
 
 /// The recent samples of a load balancer's metric, as the API has returned them.
@@ -91,7 +100,13 @@ impl ClusterObserver {
     }
 
     fn restore_status(&mut self, status: CachedStatus) {
-        if is_same_step(status.at, self.cloud.clock().now(), &self.spec.timing) {
+        let now = self.cloud.clock().now();
+        if let Some(CachedFirewalls { read_at, of_base }) = status.firewalls
+            && is_same_step(read_at, now, &self.spec.timing)
+        {
+            self.names.set_firewalls(of_base, read_at);
+        }
+        if is_same_step(status.at, now, &self.spec.timing) {
             self.creation_time = status.creation_time;
             self.next_legacy_search = status.next_legacy_search;
         }
@@ -106,6 +121,7 @@ impl ClusterObserver {
             responses: self.responses.clone(),
             creation_time: self.creation_time,
             next_legacy_search: self.next_legacy_search,
+            firewalls: self.sound_firewalls(observation),
         };
         CachedMetrics {
             requests: Arc::clone(&self.requests),
@@ -113,6 +129,17 @@ impl ClusterObserver {
             shown: self.fetched_series(observation, |metric| self.is_only_shown(metric)),
             status: Some(status),
         }
+    }
+
+    /// A firewall with a problem is always read again, so that its repair shows at once.
+    fn sound_firewalls(&self, observation: &Observation) -> Option<CachedFirewalls> {
+        let balancer = observation.load_balancer.as_ref();
+        let of_base = observation.firewalls.clone();
+        let are_sound = of_base.iter().all(|firewall| firewall.covers_clones(&self.spec, balancer));
+        if observation.base.is_none() || !are_sound {
+            return None;
+        }
+        Some(CachedFirewalls { read_at: self.names.firewalls_read_at()?, of_base })
     }
 
     /// Includes empty series, because a droplet without an agent costs as many requests as others.

@@ -58,7 +58,9 @@ pub(crate) use account::{Gap, listing_requests, read_account};
 use account_tags::AccountTags;
 pub(crate) use allowance::Allowance;
 pub use budget::{detail_interval, steps_per_reading};
-pub(crate) use cached::{CachedMetrics, CachedResponse, CachedSeries, CachedStatus};
+pub(crate) use cached::{
+    CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus,
+};
 pub(crate) use certificates::CertificateWatch;
 pub(crate) use creation::CreationTime;
 use failing::FailingSources;

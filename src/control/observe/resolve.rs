@@ -108,6 +108,14 @@ impl NameCache {
         self.account = self.account.take().map(Cached::expired);
     }
 
+    pub fn firewalls_read_at(&self) -> Option<Timestamp> {
+        self.firewalls.as_ref().map(|cached| cached.at)
+    }
+
+    pub fn set_firewalls(&mut self, firewalls: Vec<Firewall>, read_at: Timestamp) {
+        self.firewalls = Some(Cached { at: read_at, value: firewalls });
+    }
+
     /// Finds what the configuration names.
     pub async fn resolve(
         &mut self,

@@ -44,7 +44,7 @@ fn the_interface_and_status_share_what_they_have_read() {
     interface.wait_for("the cache", |_| cache.exists());
 
     let status = site.run("status", 0).document;
-    assert!(sent(&status) <= 15, "{status}");
+    assert!(sent(&status) <= 8, "{status}");
 }
 
 #[test]

@@ -156,7 +156,10 @@ fn the_whole_selected_row_is_highlighted() {
         let rows = screen.buffer().content.chunks(80).skip(1);
         let lengths = rows.map(|row| row.iter().filter(|cell| cell.bg != Color::Reset).count());
         let highlighted: Vec<usize> = lengths.filter(|length| *length > 0).collect();
-        assert!(matches!(highlighted[..], [length] if length >= 76), "{name}, {keys}: {highlighted:?}");
+        assert!(
+            matches!(highlighted[..], [length] if length >= 76),
+            "{name}, {keys}: {highlighted:?}"
+        );
     }
 }
 
