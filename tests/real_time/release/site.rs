@@ -69,7 +69,9 @@ impl Site {
 
     /// An account whose clock stands still, so that it gets no new samples.
     pub fn at_one_moment(scenario: &Scenario) -> Self {
-        let clock = ManualClock::starting_at(Timestamp::now().as_second());
+        // Steps change at whole minutes, and a client only knows the server's time roughly.
+        let second = Timestamp::now().as_second() / 20 * 20 + 10;
+        let clock = ManualClock::starting_at(second);
         let api = Api::serve(SharedWorld::new(scenario, 1, clock).unwrap());
         Self { api, home: tempfile::tempdir().unwrap() }
     }
