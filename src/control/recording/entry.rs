@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::symptom::{Sighting, Symptom};
+use crate::control::worker::Witness;
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::FetchedFinalLogs;
@@ -205,11 +206,23 @@ pub struct RecordedEvent {
     /// The anomaly that it reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub symptom: Option<Symptom>,
+    /// Who has reported it, if a releasing process and a watching one may both report the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<Witness>,
 }
 
 impl RecordedEvent {
     pub(crate) fn new(at: i64, level: Level, droplet: Option<u64>, text: String) -> Self {
-        Self { at, level, text, droplet, operation: None, ended: None, symptom: None }
+        Self {
+            at,
+            level,
+            text,
+            droplet,
+            operation: None,
+            ended: None,
+            symptom: None,
+            witness: None,
+        }
     }
 }
 

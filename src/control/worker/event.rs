@@ -11,7 +11,9 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use super::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, OperationKind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
-use crate::model::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration, plural};
+use crate::model::cluster::{
+    DropletId, Role, Sample, ScalingRecord, elapsed, format_duration, plural,
+};
 use crate::model::findings::Level;
 use crate::model::policy::{Decision, Refusal};
 use crate::util::sort::Sort;
@@ -123,13 +125,28 @@ pub enum EventKind {
     FewRequestsLeft(Usage),
 }
 
+/// How a process knows of a step of a release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Witness {
+    /// It has taken the step.
+    Actor,
+    /// It has seen a change that such a step would explain.
+    Observer,
+}
+
 impl EventKind {
+    /// Reports what another dropscale has done. No other finding has this level.
+    pub(super) fn done_elsewhere(droplet: Option<DropletId>, text: String) -> Self {
+        Self::Finding { level: Level::Done, droplet, text }
+    }
+
     /// [`Self::DropletsRemoved`] is a warning, and this is the routine of a release or of scaling.
     pub(super) fn removed_elsewhere(droplets: &[DropletId], names: &str) -> Self {
         let droplet = only_droplet(droplets);
         let was = if droplet.is_some() { "was" } else { "were" };
         let text = format!("{} {was} removed by another dropscale", describe(droplets, names));
-        Self::Finding { level: Level::Done, droplet, text }
+        Self::done_elsewhere(droplet, text)
     }
 
     /// How important it is.
@@ -405,6 +422,26 @@ impl ClusterState {
                 operation.started_at.as_second() <= event.at.as_second() + 1
             }),
             _ => false,
+        }
+    }
+
+    /// Returns `None` for an event that cannot be about a step of a release.
+    pub(crate) fn witness(&self, event: &Event) -> Option<Witness> {
+        let is_unmanaged = |id: &DropletId| {
+            let member = self.observation.as_ref().and_then(|seen| seen.member(*id));
+            member.is_some_and(|member| member.role == Role::Guest)
+        };
+        match &event.kind {
+            EventKind::OperationEnded { kind, outcome: Outcome::Done(_), .. }
+                if kind.id().is_of_release() =>
+            {
+                Some(Witness::Actor)
+            }
+            EventKind::DropletsAdded { droplets, .. } if droplets.iter().any(is_unmanaged) => None,
+            EventKind::DropletsAdded { .. }
+            | EventKind::ServingChanged { .. }
+            | EventKind::Finding { level: Level::Done, .. } => Some(Witness::Observer),
+            _ => None,
         }
     }
 

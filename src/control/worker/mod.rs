@@ -43,7 +43,7 @@ pub use driver::reboots::RebootSeries;
 #[doc(hidden)]
 pub use driver::replacement::Replacement;
 pub(crate) use driver::{Driver, DriverError, cancelled_by};
-pub use event::{Event, EventKind};
+pub use event::{Event, EventKind, Witness};
 pub(crate) use expected::ExpectedCluster;
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::control::worker::AppState;
+use dropscale::control::worker::{AppState, Event, EventKind, Witness};
 use dropscale::recording::{FinalLogs, LiveRecorder, Playback, find_incidents, read_live};
 use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
@@ -174,4 +174,49 @@ fn a_newer_recording_changes_no_cell_of_a_frozen_overview() {
     screen.keys(" ");
     screen.expect_absent("FROZEN");
     assert_ne!(*screen.buffer(), without_recording, "the recording is shown afterwards");
+}
+
+#[test]
+fn a_step_of_a_release_is_listed_once_although_two_processes_have_seen_it() {
+    let (mut state, mut past) = recorded_night(3);
+    let now = fixtures::now();
+    let recorded = |ago_s, text: &str, witness: Witness| {
+        let at = now.as_second() - ago_s;
+        let event =
+            serde_json::json!({ "at": at, "level": "done", "text": text, "witness": witness });
+        serde_json::from_value(event).unwrap()
+    };
+    Arc::make_mut(&mut past.replay).events = vec![
+        recorded(900, "web007 was removed by another dropscale", Witness::Observer),
+        recorded(20, "web001 with v2 is serving", Witness::Actor),
+        recorded(10, "web009 was removed by another dropscale", Witness::Observer),
+    ];
+    let kind = EventKind::DropletsAdded { droplets: vec![super::clone(1)], names: "web001".into() };
+    state.clusters[0].events = Arc::new(vec![Event { id: 0, at: now, kind, count: 1 }]);
+
+    let mut screen = Screen::with(state, fixtures::options(), (200, 60));
+    screen.keys("e");
+    screen.expect("web001 joined the cluster");
+    screen.app.set_past(past);
+    screen.draw();
+    screen.expect("web001 with v2 is serving");
+    screen.expect("web007 was removed");
+    screen.expect_absent("web001 joined the cluster");
+    screen.expect_absent("web009 was removed");
+}
+
+#[test]
+fn advice_is_in_the_headline_and_not_among_the_events() {
+    let mut screen = Screen::new(Fixture::new(3).load(0.9).manual());
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        let decision = cluster.decision.clone().unwrap();
+        let kind = EventKind::Recommendation { decision, is_autoscaling: false };
+        cluster.events = Arc::new(vec![Event { id: 0, at: fixtures::now(), kind, count: 1 }]);
+    });
+    for keys in ["", "e"] {
+        screen.keys(keys);
+        screen.expect("Needs another droplet: press u");
+        screen.expect_absent("Autoscaling is off here");
+    }
 }

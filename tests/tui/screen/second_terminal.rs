@@ -205,3 +205,24 @@ async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_events_have_the_start_and_the_end_of_what_others_do() {
+    let bench = cluster(1, "");
+    let mut page = Watcher::open(&bench, "e").await;
+    page.screen.resize(140, 60);
+
+    let clone = bench.look().await.members.last().unwrap().droplet.id;
+    for (change, event) in [
+        (dropscale::scaling::Change::Detach(clone), "web001 was taken out"),
+        (dropscale::scaling::Change::Attach(clone), "✓ web001 is behind the load balancer again"),
+    ] {
+        assert!(bench.run(change).await.outcome.unwrap().is_done());
+        page.frames_until(event).await;
+    }
+
+    bench.world.with(|world| world.add_snapshot("next", Flaw::None));
+    let _deploy = release_elsewhere(&bench, "next").await;
+    page.frames_until("✓ The release has ended: next runs on all clones").await;
+    page.screen.expect("next is being released");
+}

@@ -1,5 +1,6 @@
 //! Finds what is new in a refresh, so that each change is reported once.
 
+mod ends;
 mod notices;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -7,6 +8,7 @@ use std::mem::{self, Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use ends::find_ends;
 use jiff::{SignedDuration, Timestamp};
 use notices::ReportedNotices;
 
@@ -240,14 +242,14 @@ impl Changes {
             unreported.retain(|finding| !is_release(finding));
         }
 
-        group_findings(unreported)
-            .iter()
-            .map(|group| EventKind::Finding {
-                level: group.level(),
-                droplet: only_droplet(group),
-                text: group.lasting_text(),
-            })
-            .collect()
+        let report = |group: &FindingGroup| {
+            let text = group.lasting_text();
+            if group.findings().iter().any(|finding| is_release(finding)) {
+                return EventKind::done_elsewhere(None, text);
+            }
+            EventKind::Finding { level: group.level(), droplet: only_droplet(group), text }
+        };
+        group_findings(unreported).iter().map(report).collect()
     }
 
     fn find_ended_problems(

@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-use super::changes::Changes;
+use super::changes::{Changes, find_ends};
 use super::detail_schedule::DetailSchedule;
 use super::operation::OperationRunner;
 use super::presence::{Autoscaling, announce};
@@ -431,6 +431,7 @@ impl<'a> ClusterTask<'a> {
 
         let is_autoscaling = self.is_autoscaling();
         let mut events = self.changes.find(evaluation, &self.state.spec, is_autoscaling);
+        events.extend(find_ends(&self.state, evaluation));
         events.extend(self.changes.check_clock(self.shared.cloud.clock().offset()));
         events.extend(self.changes.check_requests(self.shared.cloud.usage()));
         if let Some(writer) = &self.shared.journal_writer

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::control::recording::{FinalLogs, Incident, RecordedEvent};
 use crate::control::scaling::{OperationKind, Outcome};
-use crate::control::worker::{Event, EventKind};
+use crate::control::worker::{Event, EventKind, Witness};
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::tui::view::Context;
@@ -15,6 +15,9 @@ use crate::util::sort::Sort;
 
 /// A change in the number of droplets belongs to an operation that has started this long before.
 const SAME_CHANGE_S: i64 = 600;
+
+/// A watching process sees the effect of a release's step within this time, before or after its end.
+const SAME_STEP_S: i64 = 300;
 
 /// The highest bits keep these ids apart from each other, and from those of the control loop's
 /// events.
@@ -31,14 +34,24 @@ pub fn all_events(context: &Context) -> Vec<Event> {
 /// Like [`all_events`], with at most this many recorded ones.
 pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let mut events: Vec<Event> = context.cluster.all_events().map(Cow::into_owned).collect();
+    // The headline has the advice, for as long as it applies.
+    events.retain(|event| {
+        !matches!(event.kind, EventKind::Recommendation { is_autoscaling: false, .. })
+    });
     let Some(replay) = context.recorded.map(|past| &past.replay) else { return events };
 
     let operations = replay.events.iter().filter(|event| event.operation.is_some());
     let starts: Vec<i64> = operations.map(|event| event.at).collect();
     events.retain(|event| !repeats_operation(event, &starts));
 
-    let newest = &replay.events[replay.events.len().saturating_sub(count)..];
-    let restored = newest.iter().map(|event| (time(event.at), restore(event)));
+    let steps = release_steps(&events, &replay.events, context);
+    events.retain(|event| {
+        !repeats_step(context.cluster.witness(event), event.at.as_second(), &steps)
+    });
+
+    let newest = replay.events[replay.events.len().saturating_sub(count)..].iter();
+    let distinct = newest.filter(|event| !repeats_step(event.witness, event.at, &steps));
+    let restored = distinct.map(|event| (time(event.at), restore(event)));
     events.extend(assign_ids(RECORDED, restored));
     let final_logs =
         replay.last_words.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
@@ -56,6 +69,24 @@ fn repeats_operation(event: &Event, starts: &[i64]) -> bool {
     let at = event.at.as_second();
     let earlier = &starts[..starts.partition_point(|start| *start <= at)];
     earlier.last().is_some_and(|start| at - start <= SAME_CHANGE_S)
+}
+
+/// Returns the seconds at which a releasing process has reported a step, the earliest first.
+fn release_steps(own: &[Event], recorded: &[RecordedEvent], context: &Context) -> Vec<i64> {
+    let own = own.iter().filter(|event| context.cluster.witness(event) == Some(Witness::Actor));
+    let recorded = recorded.iter().filter(|event| event.witness == Some(Witness::Actor));
+
+    let mut steps: Vec<i64> = own.map(|event| event.at.as_second()).collect();
+    steps.extend(recorded.map(|event| event.at));
+    steps.sort_unstable();
+    steps
+}
+
+/// Returns true for what a watching process has seen of a step that the releasing one has reported.
+fn repeats_step(witness: Option<Witness>, at: i64, steps: &[i64]) -> bool {
+    let first_near = steps.partition_point(|step| *step < at - SAME_STEP_S);
+    witness == Some(Witness::Observer)
+        && steps.get(first_near).is_some_and(|step| *step <= at + SAME_STEP_S)
 }
 
 /// Returns true if the event says that the final logs of a droplet were kept.

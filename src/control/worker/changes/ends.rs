@@ -1,0 +1,65 @@
+//! Reports the end of a release, a pause or a detachment that another process has brought about.
+//! They are no problems, so nothing else would say that they are over.
+
+use std::time::Duration;
+
+use crate::control::scaling::Kind;
+use crate::control::worker::{ClusterState, Evaluation, EventKind};
+use crate::model::cluster::elapsed;
+use crate::model::findings::{Finding, FindingKind};
+use crate::model::release::describe_end_briefly;
+
+/// The API may show the effect of an operation this long after its end.
+const MAX_LAG: Duration = Duration::from_secs(120);
+
+/// `previous` is the state before this evaluation.
+pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventKind> {
+    let observation = &evaluation.observation;
+    let mut events = Vec::new();
+
+    let was_releasing = previous.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
+    if was_releasing && observation.releasing.is_none() && !has_run(previous, Kind::is_of_release) {
+        let end = describe_end_briefly(observation, &previous.spec);
+        // With the words of the releasing process, a shared recording would keep only one of the two
+        // events, and that may be the one that is hidden.
+        events.push(EventKind::done_elsewhere(None, format!("The release has ended: {end}")));
+    }
+
+    let has_pause_ended =
+        previous.findings.iter().any(is_pause) && !evaluation.findings.iter().any(is_pause);
+    if has_pause_ended && !has_run(previous, |kind| kind == Kind::Resume) {
+        let text = "Autoscaling is no longer paused".to_owned();
+        events.push(EventKind::FindingResolved { droplet: None, text });
+    }
+
+    for finding in previous.findings.iter() {
+        if matches!(finding.kind, FindingKind::TakenOut)
+            && let Some(member) = finding.droplet.and_then(|id| observation.member(id))
+            && member.attached
+            && !evaluation.findings.iter().any(|other| other.key() == finding.key())
+            && !has_run(previous, |kind| kind == Kind::Attach || kind.is_of_release())
+        {
+            let text = format!("{} is behind the load balancer again", member.droplet.name);
+            events.push(EventKind::FindingResolved { droplet: finding.droplet, text });
+        }
+    }
+    events
+}
+
+fn is_pause(finding: &Finding) -> bool {
+    matches!(finding.kind, FindingKind::Paused { .. })
+}
+
+/// Returns true if such an operation is running here or has just ended, and so reports itself.
+fn has_run(state: &ClusterState, is_wanted: impl Fn(Kind) -> bool) -> bool {
+    if state.running().is_some_and(|operation| is_wanted(operation.kind.id())) {
+        return true;
+    }
+
+    let Some(observation) = &state.observation else { return false };
+    let newest_first = state.events.iter().rev();
+    let mut recent = newest_first.take_while(|event| elapsed(event.at, observation.at) <= MAX_LAG);
+    recent.any(|event| {
+        matches!(&event.kind, EventKind::OperationEnded { kind, .. } if is_wanted(kind.id()))
+    })
+}
