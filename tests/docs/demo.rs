@@ -21,8 +21,11 @@ const TIME_BETWEEN_FRAMES: Duration = Duration::from_secs(2);
 const FRAME_SHOWN_FOR: Duration = Duration::from_millis(700);
 const RANGE: Duration = Duration::from_secs(5 * 60);
 
+/// One moment, on each of the backgrounds.
+type Screens = [Buffer; BACKGROUNDS.len()];
+
 /// Returns the screens, each with the requests per second and the number of serving droplets.
-async fn record() -> Vec<(Buffer, (f64, usize))> {
+async fn record() -> Vec<(Screens, (f64, usize))> {
     let scenario = Scenario::named("shop").unwrap();
     let clock = Arc::new(TokioClock::starting_at(fixtures::now()));
     let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
@@ -37,7 +40,6 @@ async fn record() -> Vec<(Buffer, (f64, usize))> {
     let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
     let cloud = Arc::new(SimulatedCloud::new(world, clock.clone()));
     let worker = start(cloud, Setup { is_demo: true, range: RANGE, ..setup });
-    let options = Options { clock, range: RANGE, ..fixtures::options() };
     let Ok(mut terminal) = Terminal::new(TestBackend::new(100, 32));
     let mut frames = Vec::new();
     for _ in 0..FRAMES {
@@ -46,8 +48,12 @@ async fn record() -> Vec<(Buffer, (f64, usize))> {
         let count = state.clusters[0].observation.as_ref().unwrap().serving().count();
         let requests = state.clusters[0].history.cluster[&Metric::Requests].last().unwrap().value
             * count as f64;
-        let Ok(_) = terminal.draw(|frame| App::new(state, options.clone()).draw(frame));
-        frames.push((terminal.backend().buffer().clone(), (requests, count)));
+        let screens = BACKGROUNDS.each_ref().map(|page| {
+            let options = Options { clock: clock.clone(), range: RANGE, ..page.options() };
+            let Ok(_) = terminal.draw(|frame| App::new(Arc::clone(&state), options).draw(frame));
+            terminal.backend().buffer().clone()
+        });
+        frames.push((screens, (requests, count)));
     }
     frames
 }
@@ -55,14 +61,15 @@ async fn record() -> Vec<(Buffer, (f64, usize))> {
 /// Two runs differ in details, so the files are only written on request.
 #[tokio::test(start_paused = true)]
 async fn in_its_first_minute_the_cluster_of_the_demo_follows_the_traffic_up_and_down() {
-    let (frames, values): (Vec<Buffer>, Vec<(f64, usize)>) = record().await.into_iter().unzip();
+    let (frames, values): (Vec<Screens>, Vec<(f64, usize)>) = record().await.into_iter().unzip();
     let (first, last) = (values[0], values[FRAMES - 1]);
     let (requests, count) =
         values.iter().fold(first, |most, it| (most.0.max(it.0), most.1.max(it.1)));
     assert!(requests > first.0 * 1.3 && requests > last.0 * 1.5, "{values:?}");
     assert!(count >= first.1 + 2 && count >= last.1 + 2, "{values:?}");
     if std::env::var_os("DROPSCALE_RECORD_DEMO").is_some() {
-        for page in &BACKGROUNDS {
+        for (index, page) in BACKGROUNDS.iter().enumerate() {
+            let frames: Vec<Buffer> = frames.iter().map(|screens| screens[index].clone()).collect();
             let path = project(&format!("assets/screenshots/demo-{}.svg", page.name));
             std::fs::write(path, moving(&frames, FRAME_SHOWN_FOR, page)).unwrap();
         }

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use crossterm::event::{Event, KeyCode};
-use dropscale::tui::App;
-use dropscale::tui::fixtures::{self, Fixture};
+use dropscale::tui::fixtures::Fixture;
+use dropscale::tui::{App, Options};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
@@ -35,19 +35,22 @@ fn pictures() -> Vec<(String, String)> {
     ];
     let mut pictures = Vec::new();
     for (name, fixture, key, size) in scenes {
-        let buffer = draw(fixture, key, size);
-        pictures.extend(
-            BACKGROUNDS
-                .iter()
-                .map(|page| (format!("{name}-{}.svg", page.name), still(&buffer, page))),
-        );
+        for page in &BACKGROUNDS {
+            let buffer = draw(fixture.clone(), key, size, page.options());
+            pictures.push((format!("{name}-{}.svg", page.name), still(&buffer, page)));
+        }
     }
     pictures
 }
 
-fn draw(fixture: Fixture, key: Option<char>, (width, height): (u16, u16)) -> Buffer {
+fn draw(
+    fixture: Fixture,
+    key: Option<char>,
+    (width, height): (u16, u16),
+    options: Options,
+) -> Buffer {
     let state = Arc::new(fixture.build());
-    let mut app = App::new(Arc::clone(&state), fixtures::options());
+    let mut app = App::new(Arc::clone(&state), options);
     if let Some(key) = key {
         app.handle_event(&Event::Key(KeyCode::Char(key).into()));
     }

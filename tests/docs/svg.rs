@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use dropscale::tui::{Options, Theme, fixtures};
 use ratatui::buffer::{Buffer, Cell};
 use ratatui::style::{Color, Modifier};
 
@@ -16,6 +17,13 @@ pub struct Background {
     pub name: &'static str,
     paper: &'static str,
     ink: &'static str,
+}
+
+impl Background {
+    /// Returns the options of a terminal that has named this background.
+    pub fn options(&self) -> Options {
+        Options { theme: Theme::named(self.name).unwrap(), ..fixtures::options() }
+    }
 }
 
 pub const BACKGROUNDS: [Background; 2] = [
