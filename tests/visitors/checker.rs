@@ -27,6 +27,11 @@ const LONGEST_WAIT_S: u64 = 3600;
 /// A removal that autoscaling started before a series may finish within this time.
 const REMOVAL_S: u64 = 300;
 
+/// Overload that starts within this time after a removal is blamed on the removal, unless the traffic
+/// has risen by more than this factor since the last sample.
+const BLAME_S: u64 = 240;
+const STEADY: f64 = 1.1;
+
 /// Returns the faults.
 pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
     let checker = Checker { shift, outcome };
@@ -39,6 +44,7 @@ pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
         faults.extend(checker.check_room(attempt));
     }
     faults.extend(checker.check_lasting_overload());
+    faults.extend(checker.check_repetition());
     faults
 }
 
@@ -161,6 +167,26 @@ impl Checker<'_> {
         Some(format!("an overload lasts from minute {} to {}", period.start, period.end))
     }
 
+    /// Checks that no removal of autoscaling causes the same trouble twice.
+    fn check_repetition(&self) -> Option<String> {
+        let seconds = self.outcome.removal_seconds.iter().copied();
+        let harmful: Vec<u64> = seconds.filter(|second| self.causes_overload(*second)).collect();
+        // Of several removals in a row, each can be followed by the same overload.
+        let pair = harmful.windows(2).find(|pair| pair[1] - pair[0] > BLAME_S)?;
+        Some(format!("the removals in minutes {} and {} overload", pair[0] / 60, pair[1] / 60))
+    }
+
+    fn causes_overload(&self, removal_second: u64) -> bool {
+        let before = self.between(removal_second.saturating_sub(OLDEST_SAMPLE_S), removal_second);
+        let after = self.between(removal_second, removal_second + BLAME_S);
+        let least_rate = before.windows(2).map(request_rate).fold(f64::INFINITY, f64::min);
+        let Some(onset) = after.iter().position(|tick| tick.is_overloaded) else { return false };
+
+        let is_steady =
+            after[..=onset].windows(2).all(|it| request_rate(it) <= least_rate * STEADY);
+        is_steady && !before.iter().any(|tick| tick.is_overloaded)
+    }
+
     fn is_avoidably_overloaded(&self, minute: u64) -> bool {
         let ticks = self.between(minute * 60, (minute + 1) * 60);
         let [first, .., last] = ticks else {
@@ -178,4 +204,8 @@ impl Checker<'_> {
         let end = (index(until_second) + 1).min(ticks.len());
         &ticks[index(from_second).min(end)..end]
     }
+}
+
+fn request_rate(pair: &[Tick]) -> f64 {
+    (pair[1].requests - pair[0].requests) / TICK_S as f64
 }

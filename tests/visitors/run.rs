@@ -8,7 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{Nonce, Release, ReleaseState, Role, parse_replaces};
+use dropscale::cluster::{
+    Nonce, RecordedReason, Release, ReleaseState, Role, ScalingRecord, parse_replaces,
+};
 use dropscale::control::worker::{RebootSeries, Replacement};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::release::ReleaseProgress;
@@ -72,6 +74,8 @@ pub struct Outcome {
     pub attempts: Vec<Attempt>,
     /// What the commands have said, by the second.
     pub said: Vec<(u64, String)>,
+    /// The seconds in which autoscaling has begun a removal.
+    pub removal_seconds: Vec<u64>,
 }
 
 impl Outcome {
@@ -140,8 +144,19 @@ pub fn run(shift: &Shift) -> Outcome {
             () = stage.watch(shift) => {}
             () = Box::pin(stage.work(&shift.tasks)) => {}
         }
-        stage.outcome.into_inner().unwrap()
+        let removal_seconds = stage.world.with(|world| removal_seconds(world));
+        Outcome { removal_seconds, ..stage.outcome.into_inner().unwrap() }
     })
+}
+
+fn removal_seconds(world: &World) -> Vec<u64> {
+    let records = ScalingRecord::parse_all("web", world.tags().into_iter().map(|(tag, _)| tag));
+    let is_for_load = |record: &&ScalingRecord| match &record.reason {
+        RecordedReason::Word(word) => word == "forecast",
+        RecordedReason::Target(..) | RecordedReason::Threshold(..) => true,
+    };
+    let removals = records.iter().filter(|record| record.to < record.from).filter(is_for_load);
+    removals.map(|record| (record.at.as_second() - EPOCH_S).unsigned_abs()).collect()
 }
 
 impl Stage {
