@@ -235,7 +235,7 @@ impl Need {
     /// Explains a scale-up for load that has not come yet, if peaks or the forecast ask for it.
     fn explain_headroom(&self, measured: &str) -> Option<String> {
         match self.forecast {
-            None => Some(first_fitting([format!("{measured}, and peaks need room")])),
+            None => Some(first_fitting([format!("{measured}, with too little room for peaks")])),
             Some(forecast) if forecast.is_usual => {
                 let growth = forecast.explain_growth()?;
                 Some(first_fitting([format!("{growth}, {measured}"), growth]))
