@@ -82,7 +82,7 @@ pub(crate) fn show(
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
-    let event_loop = EventLoop { replay, appearance, ..event_loop };
+    let event_loop = EventLoop { appearance, replay, ..event_loop };
     runtime.block_on(event_loop.run(input, control, reviews, config))
 }
 

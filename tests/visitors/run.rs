@@ -152,7 +152,7 @@ pub fn run(shift: &Shift) -> Outcome {
 fn removal_seconds(world: &World) -> Vec<u64> {
     let records = ScalingRecord::parse_all("web", world.tags().into_iter().map(|(tag, _)| tag));
     let is_for_load = |record: &&ScalingRecord| match &record.reason {
-        RecordedReason::Word(word) => word == "forecast",
+        RecordedReason::Word(name) => name == "forecast",
         RecordedReason::Target(..) | RecordedReason::Threshold(..) => true,
     };
     let removals = records.iter().filter(|record| record.to < record.from).filter(is_for_load);

@@ -28,6 +28,7 @@ struct CaddyRecord {
     time: Number,
     /// Reports also have numbers as times, but no object that describes a request.
     #[serde(rename = "request")]
+    #[expect(clippy::zero_sized_map_values, reason = "a set would be read from a list")]
     _request: BTreeMap<String, IgnoredAny>,
 }
 

@@ -182,7 +182,7 @@ impl ResizeDialog {
             }
             KeyAction::Digit(digit) => self.choice.type_digit(digit),
             KeyAction::EraseDigit => {
-                self.choice.wanted = Wanted::Typed(proposal.shown_number() / 10)
+                self.choice.wanted = Wanted::Typed(proposal.shown_number() / 10);
             }
             KeyAction::Keep if matches!(proposal.keep, Keep::Possible(_)) => {
                 self.choice.keeps = !self.choice.keeps;

@@ -47,6 +47,7 @@ const MAX_GROWTH: f64 = 4.0;
 
 /// What the rules conclude from the responses.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent conclusions")]
 pub struct Visitors {
     /// Whether recent responses were read.
     pub are_known: bool,
