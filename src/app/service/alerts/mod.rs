@@ -103,6 +103,8 @@ impl AlertKey {
 struct Alert {
     since: Timestamp,
     last_seen: Timestamp,
+    /// Whether it is only assumed to go on, for example while an operation runs.
+    is_assumed: bool,
     text: String,
     /// Whether its cause is known to have lasted, however long it has been seen here.
     has_lasted: bool,
@@ -207,6 +209,7 @@ impl Alerts {
             let needs_proof = *key == CANNOT_SCALE && !alert.is_open;
             if alert.last_seen == self.updated_at && !needs_proof && may_continue(*key, cluster) {
                 alert.last_seen = now;
+                alert.is_assumed = true;
             }
         }
         self.updated_at = now;
@@ -218,6 +221,7 @@ impl Alerts {
             alert.since = now;
         }
         alert.last_seen = now;
+        alert.is_assumed = false;
         alert.text = current.text;
         alert.has_lasted = current.has_lasted;
     }
@@ -324,6 +328,7 @@ impl Alert {
         Self {
             since: now,
             last_seen: now,
+            is_assumed: false,
             text: String::new(),
             has_lasted: false,
             notified_at: None,
@@ -346,7 +351,7 @@ impl Alert {
             // These often pass: the API is unavailable for a moment now and then, and new droplets
             // have no metrics yet.
             AlertEvent::CannotScale | AlertEvent::ReleaseProblem => {
-                self.has_lasted || elapsed(self.since, now) >= CALM
+                self.has_lasted || (elapsed(self.since, now) >= CALM && !self.is_assumed)
             }
             _ => true,
         }
