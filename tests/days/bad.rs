@@ -33,7 +33,7 @@ fn thresholds_keep_them_too() {
 
 #[test]
 fn droplets_that_a_stall_has_kept_leave_after_its_end() {
-    let day = by(Rule::Cpu, Day::new(6, 55.0, 45)).with(stall(4, 30)).with_step(10, -165.0);
+    let day = by(Rule::Cpu, Day::new(6, 55.0, 50)).with(stall(4, 30)).with_step(10, -165.0);
     assert_counts(&day, &[6, 7, 5, 4], "");
 }
 

@@ -234,11 +234,11 @@ fn after_a_trouble_one_removal_takes_a_third_of_the_droplets_at_most() {
 #[test]
 fn a_failed_removal_is_not_repeated_even_if_a_stall_has_followed_it() {
     let story = Story::new(4).fine(30, 160.0).scales_to(3).overloaded(1, 160.0, 10.0 / 160.0);
-    let story = story.scales_to(4).stalled(20, 160.0, 0.4).fine(12, 160.0);
+    let story = story.scales_to(4).stalled(20, 160.0, 0.4).fine(50, 160.0);
     assert!(story.desired() == 4 && !story.limit().unwrap().is_confirmed);
 
     let only_stalled = Story::new(4).fine(30, 160.0).scales_to(3).stalled(1, 160.0, 0.4);
-    assert_eq!(only_stalled.scales_to(4).stalled(20, 160.0, 0.4).fine(12, 160.0).desired(), 3);
+    assert_eq!(only_stalled.scales_to(4).stalled(20, 160.0, 0.4).fine(50, 160.0).desired(), 3);
 }
 
 #[test]
