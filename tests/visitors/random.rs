@@ -140,6 +140,13 @@ fn an_earlier_overload_of_the_workers_hides_no_broken_version() {
     assert_eq!(try_seed(1866), None);
 }
 
+/// Responses were slow in two samples after the removal, and only failed in the third.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_release_does_not_make_autoscaling_forget_a_failed_removal() {
+    assert_eq!(try_seed(156), None);
+}
+
 #[test]
 #[ignore = "takes many minutes"]
 fn thousands_of_random_shifts() {

@@ -21,6 +21,9 @@ const ASSUMED_ROOM: f64 = 1.1;
 /// Droplets have ended a trouble if they joined within this many steps. Full queues take time.
 const ENDING_STEPS: u32 = 4;
 
+/// With a long timeout, a queue fills for this many steps until its first requests fail.
+const QUEUEING_STEPS: usize = 3;
+
 /// The good steps that show how a trouble has ended.
 const STEPS_AFTER: usize = 4;
 
@@ -166,11 +169,12 @@ fn load_before(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
 /// after it. Something else may have kept the trouble going when the droplets returned.
 pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
     trouble.removal?;
-    let has_timed_out = |step: &Step| {
-        step.symptom == Some(Symptom::Errors) && trouble.is_slow(step, timeline.target_ms())
-    };
-    let mut first_steps = timeline.steps_of(trouble).iter().take(2);
-    if !trouble.is_over || !first_steps.any(|step| has_timed_out(step) && !step.is_in_release) {
+    let steps = timeline.steps_of(trouble);
+    let first_steps = &steps[..steps.len().min(QUEUEING_STEPS)];
+    let has_queued = first_steps.iter().any(|step| trouble.is_slow(step, timeline.target_ms()));
+    let has_failed = first_steps.iter().any(|step| step.symptom == Some(Symptom::Errors));
+    let is_in_release = first_steps.iter().any(|step| step.is_in_release);
+    if !trouble.is_over || !has_queued || !has_failed || is_in_release {
         return None;
     }
     let load = load_before(trouble, timeline)? / PLANNED_SHARE;
