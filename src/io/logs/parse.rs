@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::formats::without_colors;
 use super::script::{JOURNAL_DENIED, MARK};
-use super::severity::{is_inside_trace, states_level};
+use super::severity::is_inside_trace;
 use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
@@ -60,7 +60,6 @@ pub struct LineParser {
 struct StampedLine {
     at: Timestamp,
     arrival: Instant,
-    severity: Severity,
 }
 
 #[derive(Deserialize)]
@@ -224,32 +223,21 @@ impl LineParser {
             self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
 
         let stamp = split_time(text, now, zone);
-        let mut severity = Severity::of_text(text);
         let (at, content) = match stamp {
             Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
-                self.previous = Some(StampedLine { at, arrival, severity });
+                self.previous = Some(StampedLine { at, arrival });
                 (at, without_stamp)
             }
             _ => (self.time_of_continued_line(arrival).unwrap_or(now), text),
         };
-        if severity != Severity::Info && self.is_part_of_entry(content, stamp.is_some()) {
-            severity = Severity::Info;
-        }
+        // Docker and syslog give each line of a stack trace a time, so only its content tells.
+        let severity =
+            if is_inside_trace(content) { Severity::Info } else { Severity::of_text(text) };
 
         let path = path.unwrap_or(&self.file);
         *self.has_times.entry(path.to_owned()).or_default() |= stamp.is_some();
         let file_name = path.rsplit('/').next().unwrap_or(path);
         self.line(at, file_name, severity, content)
-    }
-
-    /// Returns true if a line adds details to an earlier one, so that one problem counts once.
-    fn is_part_of_entry(&self, content: &str, has_time: bool) -> bool {
-        // Docker and syslog give each line of a stack trace a time.
-        if is_inside_trace(content) {
-            return true;
-        }
-        let follows_error = self.previous.is_some_and(|line| line.severity == Severity::Error);
-        follows_error && !has_time && !states_level(content)
     }
 
     /// A line without a time continues the last one that had a time, unless it comes too late.
@@ -352,10 +340,9 @@ mod tests {
         const LARAVEL: &str = "[stacktrace]\n#0 /app/Handler.php(9): Error->report()\n#1 {main}\n\n\
             [previous exception] [object] (PDOException(code: 7): ERROR: no table)\n\
             \"} {\"exception\":\"none\"}";
-        const PYTHON: &str = "Traceback (most recent call last):\n  File \"a.py\"\nKeyError: 'id'";
-        const JAVA: &str = "java.io.IOException: x\n\tat a.B(B.java)\nCaused by: a.SQLException";
+        const JAVA: &str = "\tat a.Error.raise(Error.java)\nCaused by: a.SQLException";
 
-        for trace in [LARAVEL, PYTHON, JAVA] {
+        for trace in [LARAVEL, JAVA] {
             let entry = format!("[1970-01-01 00:00:07] production.ERROR: no stock\n{trace}\n");
             assert_eq!(problems(&entry.repeat(2)), ["Error"; 2], "{trace}");
         }
@@ -372,6 +359,7 @@ mod tests {
             ("1970-01-01 00:00:07 INFO ready\nUncaught TypeError: x\njob 2 failed", 2),
             ("1970-01-01 00:00:07 ERROR x\npanic: no memory\nGET /cart 503", 3),
             ("1970-01-01 00:00:07 ERROR x\n1970-01-01 00:00:07 payment failed", 2),
+            ("1970-01-01 00:00:07 ERROR x\nTraceback (most recent call last):\nKeyError: 7", 3),
             ("job 1 failed\njob 2 failed", 2),
         ] {
             assert_eq!(problems(output), vec!["Error"; errors], "{output}");

@@ -79,11 +79,6 @@ pub(super) fn is_inside_trace(text: &str) -> bool {
     TRACE_LINES.find(text).next().is_some()
 }
 
-/// Returns true if a line has a level or an HTTP status, which makes it an entry of its own.
-pub(super) fn states_level(text: &str) -> bool {
-    LEVELS.first(text).is_some() || STATUSES.first(text).is_some()
-}
-
 impl Severity {
     /// Converts a priority of syslog.
     pub(super) fn of_priority(priority: &str) -> Self {
