@@ -169,12 +169,13 @@ fn load_before(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
 /// after it. Something else may have kept the trouble going when the droplets returned.
 pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
     trouble.removal?;
-    let steps = timeline.steps_of(trouble);
-    let first_steps = &steps[..steps.len().min(QUEUEING_STEPS)];
-    let has_queued = first_steps.iter().any(|step| trouble.is_slow(step, timeline.target_ms()));
-    let has_failed = first_steps.iter().any(|step| step.symptom == Some(Symptom::Errors));
-    let is_in_release = first_steps.iter().any(|step| step.is_in_release);
-    if !trouble.is_over || !has_queued || !has_failed || is_in_release {
+    // From the start of a release on, its canary is the likelier cause.
+    let first_steps = || {
+        timeline.steps_of(trouble).iter().take(QUEUEING_STEPS).take_while(|it| !it.is_in_release)
+    };
+    let has_queued = first_steps().any(|step| trouble.is_slow(step, timeline.target_ms()));
+    let has_failed = first_steps().any(|step| step.symptom == Some(Symptom::Errors));
+    if !trouble.is_over || !has_queued || !has_failed {
         return None;
     }
     let load = load_before(trouble, timeline)? / PLANNED_SHARE;
