@@ -74,7 +74,7 @@ pub struct Outcome {
     pub attempts: Vec<Attempt>,
     /// What the commands have said, by the second.
     pub said: Vec<(u64, String)>,
-    /// The seconds in which autoscaling has begun a removal.
+    /// The seconds in which autoscaling started a removal.
     pub removal_seconds: Vec<u64>,
 }
 

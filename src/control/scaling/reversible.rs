@@ -12,7 +12,7 @@ use crate::model::cluster::DropletId;
 pub(crate) enum Reversal {
     Possible,
     Requested,
-    /// The shutdown has begun.
+    /// The shutdown has started.
     TooLate,
 }
 

@@ -64,7 +64,7 @@ impl Held {
         if press.is_enter() {
             return press.context != KeyContext::Text && self.is_inside_word();
         }
-        // Whoever opens an SSH session has no further keys for the page.
+        // After opening an SSH session, a user has no further keys for the page.
         self.tasks.iter().any(|task| matches!(task, Task::Ssh(_)))
     }
 

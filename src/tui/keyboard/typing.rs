@@ -17,7 +17,7 @@ pub struct Typing {
     /// and let it go on.
     pub has_ended_word: bool,
     pub is_text: bool,
-    /// Whether the user was told that it is text.
+    /// Whether the warning about text was shown.
     pub was_refused: bool,
 }
 
