@@ -23,6 +23,12 @@ pub struct Trouble {
     /// The name of the only droplet that it affects.
     #[serde(default)]
     pub droplet: Option<String>,
+    /// The name of the snapshot whose droplets it affects, which makes it the flaw of a version.
+    #[serde(default)]
+    pub snapshot: Option<String>,
+    /// It only lasts while a droplet of this snapshot serves, but can affect the others too.
+    #[serde(default)]
+    pub while_serving: Option<String>,
     /// Its start and its end, counted from the start of the scenario. Without a start, it is there
     /// during the scenario's `history`, too.
     #[serde(default, deserialize_with = "optional::deserialize")]
@@ -131,6 +137,7 @@ impl Default for Conditions {
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'a> {
     pub name: &'a str,
+    pub snapshot: Option<&'a str>,
     pub now_s: f64,
     pub created_at_s: f64,
     pub ready_at_s: f64,
@@ -222,6 +229,8 @@ impl Trouble {
     pub const STALLED_DATABASE: Self = Self {
         kind: TroubleKind::Database { failing: 0.4, work: 0.2, delay: Duration::ZERO },
         droplet: None,
+        snapshot: None,
+        while_serving: None,
         from: None,
         until: None,
     };
@@ -234,6 +243,7 @@ impl Trouble {
     fn affects(&self, subject: Subject<'_>) -> bool {
         self.is_active(subject.now_s)
             && self.droplet.as_ref().is_none_or(|name| name == subject.name)
+            && (self.snapshot.is_none() || self.snapshot.as_deref() == subject.snapshot)
     }
 
     pub fn check(&self) -> Result<(), String> {
@@ -241,10 +251,14 @@ impl Trouble {
             self.kind,
             TroubleKind::Retries { .. } | TroubleKind::GiveUp { .. } | TroubleKind::Bots { .. }
         );
-        if is_of_clients && self.droplet.is_some() {
-            return Err("workload.troubles.droplet is set, but retries, give_up and bots always \
-                        affect the whole cluster"
-                .to_owned());
+        let is_aimed =
+            self.droplet.is_some() || self.snapshot.is_some() || self.while_serving.is_some();
+        if is_of_clients && is_aimed {
+            return Err(
+                "workload.troubles names a droplet or a snapshot, but retries, give_up and \
+                        bots always affect the whole cluster"
+                    .to_owned(),
+            );
         }
 
         match self.kind {
@@ -295,8 +309,14 @@ mod tests {
         let text = "kind = 'job'\ncpu = 0.3\ndroplet = 'base'\nfrom = '1m'\nuntil = '2m'";
         let job: Trouble = toml::from_str(text).unwrap();
         let share = |name, now_s| {
-            let subject =
-                Subject { name, now_s, created_at_s: 0.0, ready_at_s: 0.0, noise_seed: 0 };
+            let subject = Subject {
+                name,
+                snapshot: None,
+                now_s,
+                created_at_s: 0.0,
+                ready_at_s: 0.0,
+                noise_seed: 0,
+            };
             Conditions::of(subject, [&job].into_iter()).job_share
         };
         let shares = [share("base", 59.0), share("base", 60.0), share("base", 120.0)];

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{World, ms};
+use super::{Image, World, ms};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::{Droplet, State};
 use crate::simulator::telemetry::{BalancerSample, DropletSample};
@@ -97,20 +97,29 @@ impl World {
     fn update_conditions(&mut self) {
         let seconds = |ms: i64| (ms - self.scenario_start_ms) as f64 / 1000.0;
         let stall = self.is_database_stalled.then_some(Trouble::STALLED_DATABASE);
-        let troubles = self.scenario.workload.troubles.iter().chain(&stall);
+        let mut troubles: Vec<&Trouble> =
+            self.scenario.workload.troubles.iter().chain(&stall).collect();
+        troubles.retain(|it| it.while_serving.as_ref().is_none_or(|name| self.is_served(name)));
         let sample_seed = self.seed ^ self.next_sample_ms.cast_unsigned().rotate_left(24);
 
         // A droplet with a load of its own runs another application.
         for droplet in self.droplets.values_mut().filter(|it| it.machine.own_vcpus.is_none()) {
             let subject = Subject {
                 name: &droplet.name,
+                snapshot: snapshot_name(droplet, &self.images),
                 now_s: seconds(self.now_ms),
                 created_at_s: seconds(droplet.created_at_ms),
                 ready_at_s: seconds(droplet.ready_at_ms.unwrap_or(self.now_ms)),
                 noise_seed: sample_seed.wrapping_add(droplet.id),
             };
-            droplet.machine.conditions = Conditions::of(subject, troubles.clone());
+            droplet.machine.conditions = Conditions::of(subject, troubles.iter().copied());
         }
+    }
+
+    fn is_served(&self, snapshot: &str) -> bool {
+        let mut serving =
+            self.serving_droplets().into_iter().filter_map(|id| self.droplets.get(&id));
+        serving.any(|droplet| snapshot_name(droplet, &self.images) == Some(snapshot))
     }
 
     /// Selects the members of load balancers with a tag, and checks the health of all members.
@@ -212,4 +221,8 @@ impl World {
         self.meter = Some(meter);
         Some(traffic)
     }
+}
+
+fn snapshot_name<'a>(droplet: &Droplet, images: &'a [Image]) -> Option<&'a str> {
+    images.iter().find(|image| image.id == droplet.image).map(|image| image.name.as_str())
 }
