@@ -14,8 +14,7 @@ impl Bench {
         let seen = self.look().await;
         let name = line.trim_end_matches(" --retire-base");
         let retires_base = name != line;
-        let image = NamedRollback::find_image(name, &seen)?;
-        let rollback = NamedRollback { image, retires_base };
+        let rollback = NamedRollback::new(name, retires_base, &seen)?;
         let deployment = rollback.deployment(&seen, &self.spec, &self.policy)?;
         Ok(deployment.with_options(false, retires_base.then_some(true)))
     }
@@ -135,10 +134,10 @@ async fn of_a_renewal_or_a_resize_only_that_change_is_rolled_back() {
 
         bench.rolls_back("a").await;
         assert_eq!(bench.look().await.release.unwrap().in_use, in_use, "{line}");
-        bench.has_nothing_to_roll_back("a", "renewal or resize of a was already").await;
+        bench.refuses_to_roll_back("a", "renewal or resize of a was already").await;
         // Another failed release does not hide that.
         bench.deploy("bad").await.fails();
-        bench.has_nothing_to_roll_back("a", "renewal or resize of a was already").await;
+        bench.refuses_to_roll_back("a", "renewal or resize of a was already").await;
     }
 }
 
@@ -148,11 +147,14 @@ async fn a_shared_name_means_the_newest_snapshot_as_it_does_for_deploy() {
     bench.deploy("a").await.succeeds();
     let older = bench.image("a").to_string();
     let newer = bench.world.with(|world| world.add_snapshot("a", Flaw::Errors)).to_string();
-    bench.has_nothing_to_roll_back("a", &format!("a (ID {newer}) is neither")).await;
+    let advice = format!("`dropscale rollback --from {older}`");
+    bench.refuses_to_roll_back("a", &advice).await;
+    bench.has_nothing_to_roll_back(&newer, &format!("a (ID {newer}) is neither")).await;
 
     bench.deploy(&newer).await.fails();
-    bench.has_nothing_to_roll_back("a", &format!("a (ID {newer}) was already rejected")).await;
+    bench.refuses_to_roll_back("a", &advice).await;
     bench.rolls_back(&older).await;
+    bench.has_nothing_to_roll_back("a", &format!("a (ID {newer}) was already rejected")).await;
     assert_eq!(bench.versions(), [OLD]);
 }
 

@@ -21,12 +21,17 @@ pub enum NoRollback {
     Superseded { name: String, in_use: String },
     #[error("{name} is neither on trial nor in use, and no release of it is recorded")]
     NotReleased { name: String },
+
+    #[error(
+        "{name} stands for the newest snapshot (ID {newest}), but an older snapshot with that name \
+         is serving. To roll that one back, run `{command}`"
+    )]
+    NamesakeServes { name: String, newest: u64, command: String },
     #[error(
         "the last renewal or resize of {name} was already rolled back, and {name} stays in use. To \
          leave it, release another snapshot with `dropscale deploy NAME`"
     )]
     ChangeWithdrawn { name: String },
-
     #[error(
         "{name} is in use, but {next} is on trial to replace it. Wait for the verdict, or roll \
          {next} back first with `{command}`"
@@ -54,13 +59,7 @@ pub enum NoRollback {
 impl NoRollback {
     /// Returns true if nothing is left to roll back, so that the request has succeeded.
     pub fn is_success(&self) -> bool {
-        matches!(
-            self,
-            Self::Rejected { .. }
-                | Self::Superseded { .. }
-                | Self::NotReleased { .. }
-                | Self::ChangeWithdrawn { .. }
-        )
+        matches!(self, Self::Rejected { .. } | Self::Superseded { .. } | Self::NotReleased { .. })
     }
 }
 
@@ -69,15 +68,26 @@ impl NoRollback {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NamedRollback {
     pub image: u64,
+    /// Whether the request named its ID. A name may have been meant for an older snapshot.
+    is_by_id: bool,
     /// Whether a clone takes the place of a base droplet that still serves the snapshot after its
     /// rollback.
     pub retires_base: bool,
 }
 
 impl NamedRollback {
+    pub fn new(
+        name: &str,
+        retires_base: bool,
+        observation: &Observation,
+    ) -> Result<Self, NoRollback> {
+        let image = Self::find_image(name, observation)?;
+        Ok(Self { image, is_by_id: name.parse() == Ok(image), retires_base })
+    }
+
     /// Returns the ID of the snapshot with this name or ID. Of several with one name, it is the
     /// newest, because `deploy NAME` releases that one.
-    pub fn find_image(name: &str, observation: &Observation) -> Result<u64, NoRollback> {
+    fn find_image(name: &str, observation: &Observation) -> Result<u64, NoRollback> {
         // A droplet may still know the name of a snapshot that was deleted.
         let of_droplets = observation.members.iter().filter_map(|it| it.droplet.image.as_ref());
         let images: Vec<&Image> = observation
@@ -133,7 +143,24 @@ impl NamedRollback {
         {
             return Ok(self.keeping(&release.in_use, observation));
         }
+        self.require_no_namesake(release, observation)?;
         Err(self.explain_absence(release, observation))
+    }
+
+    /// Fails if an older snapshot with the requested name is in use or on trial.
+    fn require_no_namesake(
+        self,
+        release: &Release,
+        observation: &Observation,
+    ) -> Result<(), NoRollback> {
+        let name = observation.image_name(self.image);
+        for image in [release.target().image, release.in_use.image] {
+            if !self.is_by_id && observation.image_name(image) == name {
+                let command = rollback_command(image, observation);
+                return Err(NoRollback::NamesakeServes { name, newest: self.image, command });
+            }
+        }
+        Ok(())
     }
 
     /// Returns a rollback to the version that is in use already. If another release comes first, it

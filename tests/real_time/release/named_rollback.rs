@@ -27,6 +27,8 @@ fn a_job_may_roll_back_its_version_whatever_has_become_of_it() {
     site.run("rollback --from b --yes", 0).says("b is neither on trial nor in use");
     site.run("rollback --from missing --yes", 2).says("there is no snapshot");
     site.run("deploy --from a --yes", 2);
+    site.api.world.with(|world| world.add_built_image("a", Flaw::None));
+    site.run("rollback --from a --yes", 3).says("an older snapshot with that name");
 
     assert_eq!(changes(site.api.requests()), before);
     assert_eq!(site.versions(), ["a"]);

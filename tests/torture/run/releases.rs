@@ -304,8 +304,8 @@ impl Living {
     ) -> Option<()> {
         let words = ["dropscale", "deploy"].into_iter().chain(arguments.split(' '));
         let Some(CliCommand::Deploy(args)) = Cli::parse_from(words).command else { unreachable!() };
-        let image = NamedRollback::find_image(args.snapshot.as_ref()?, seen).unwrap();
-        let rollback = NamedRollback { image, retires_base: args.retire_base == Some(true) };
+        let retires_base = args.retire_base == Some(true);
+        let rollback = NamedRollback::new(args.snapshot.as_ref()?, retires_base, seen).unwrap();
         let plan = &self.run.plan;
         let deployment = rollback.deployment(seen, &plan.spec, &plan.policy).ok()?;
         self.release(deployment, &args, seen, machine).await;

@@ -46,8 +46,7 @@ impl DeployArgs {
         observation: &Observation,
     ) -> Result<Option<NamedRollback>, NoRollback> {
         let Some(name) = &self.rolled_back else { return Ok(None) };
-        let image = NamedRollback::find_image(name, observation)?;
-        Ok(Some(NamedRollback { image, retires_base: self.retire_base == Some(true) }))
+        NamedRollback::new(name, self.retire_base == Some(true), observation).map(Some)
     }
 
     /// Returns that rollback with the options of these arguments.
