@@ -139,6 +139,30 @@ async fn a_base_droplet_that_is_rebuilt_during_the_release_stays_out() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_base_droplet_that_is_taken_out_again_after_its_return_stays_out() {
+    for is_by_command in [true, false] {
+        let bench = cluster(2, "");
+        bench.update_base("next", Flaw::None).await;
+        bench.start("next --fresh --retire-base").await;
+        bench.serve_until(|seen| seen.members[0].attached).await;
+        if is_by_command {
+            bench.update_base("half-finished", Flaw::Errors).await;
+        } else {
+            let balancer = bench.look().await.load_balancer.unwrap().id;
+            bench
+                .by_hand("web-base", |world, id| world.remove_members(&balancer.to_string(), &[id]))
+                .unwrap();
+        }
+        assert!(!bench.findings().await.contains("going to put it back"));
+
+        bench.deploy("next --retire-base").await.succeeds();
+        let seen = bench.look().await;
+        assert!(!seen.members[0].attached && !seen.release_records[0].returns_base);
+        assert_eq!(bench.versions(), ["next"; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_earlier_snapshot_never_brings_a_later_update_back() {
     let bench = cluster(1, "");
     bench.update_base("first", Flaw::None).await;

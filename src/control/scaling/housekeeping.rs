@@ -63,9 +63,9 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
             tags.push(limits.tag(prefix));
         }
     }
-    // An earlier version of dropscale may have finished the release, and does not know this tag.
+    // An earlier version of dropscale may have finished the release, and does not know these tags.
     if observation.releasing.is_none() {
-        tags.extend(observation.busy_releases(spec).map(|busy| busy.tag(prefix)));
+        tags.extend(observation.milestones(spec).map(|milestone| milestone.tag(prefix)));
     }
     tags.extend(observation.obsolete_caveats_tags().iter().map(|tag| tag.tag(prefix)));
 

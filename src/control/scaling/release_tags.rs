@@ -4,10 +4,11 @@ use super::result::OperationError;
 use super::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Backoff, BusyRelease, CaveatsTag, DropletId, Observation, Release, ReleaseRecord,
+    Backoff, CaveatsTag, DropletId, Milestone, MilestoneTag, Observation, Release, ReleaseRecord,
     SnapshotProof, SnapshotRequest, Tag, TagValue, elapsed, parse_releasing, parse_replaces,
 };
 use crate::model::policy::Refusal;
+use crate::model::release::Rollout;
 use crate::util::sort::Sort;
 
 /// How many releases the cluster's history has.
@@ -140,12 +141,28 @@ pub async fn write_caveats(
     Ok(())
 }
 
-/// Adds to the record how long the release took.
+/// Writes a milestone of the running release, unless it has that already.
+pub async fn write_milestone(
+    work: &DropletWork<'_>,
+    milestone: Milestone,
+    rollout: &Rollout<'_>,
+) -> Result<(), OperationError> {
+    let Rollout { observation, spec, record, .. } = rollout;
+    if observation.has_reached(milestone, record) {
+        return Ok(());
+    }
+    let base = observation.require_base(spec).map_err(Refusal::from)?.droplet.id;
+    let tag = MilestoneTag { milestone, release: record.id, at: observation.at };
+    work.tag(&tag.tag(&spec.clone_prefix), base).await
+}
+
+/// Adds to the record how long the release took, and whether its base droplet is meant to serve.
 pub async fn record_end(
     work: &DropletWork<'_>,
-    record: &ReleaseRecord,
+    rollout: &Rollout<'_>,
     base: DropletId,
 ) -> Result<(), OperationError> {
+    let record = &rollout.record;
     if record.minutes.is_some() {
         return Ok(());
     }
@@ -153,7 +170,8 @@ pub async fn record_end(
     let prefix = &work.run.spec.clone_prefix;
     let duration = elapsed(record.at, work.run.cloud.clock().now());
     let minutes = duration.as_secs().div_ceil(60).try_into().ok();
-    let ended = ReleaseRecord { minutes, ..record.clone() };
+    let returns_base = rollout.observation.expects_base_back(record);
+    let ended = ReleaseRecord { minutes, returns_base, ..record.clone() };
 
     work.tag(&ended.tag(prefix), base).await?;
     work.run.attempt(work.run.cloud.delete_tag(&record.tag(prefix))).await;
@@ -174,7 +192,7 @@ pub async fn end_release(
     for AccountTag { name, .. } in &tags {
         let is_obsolete = is_obsolete_proof(name, observation, prefix)
             || is_approval(name, observation, prefix)
-            || BusyRelease::parse(prefix, name).is_some();
+            || MilestoneTag::parse(prefix, name).is_some();
         if is_obsolete {
             work.run.attempt(work.run.cloud.delete_tag(name)).await;
         }

@@ -70,7 +70,6 @@ pub use resources::load_balancer::{
 pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
 pub(crate) use stage::{Absence, Stage};
 pub use tags::backoff::{Backoff, FailureClass};
-pub(crate) use tags::busy::BusyRelease;
 pub use tags::cooldown::{Marker, Pause};
 pub(crate) use tags::failure::{FailedAttempt, FailedStep, FailureRecord, Reply, Work};
 pub(crate) use tags::fields::MAX_TAG_LENGTH;
@@ -82,6 +81,7 @@ pub use tags::legacy;
 pub use tags::limits::TemporaryLimits;
 pub use tags::lock::Lock;
 pub use tags::lost::LostTags;
+pub(crate) use tags::milestone::{Milestone, MilestoneTag};
 pub use tags::operation::{Nonce, OperationTag};
 pub(crate) use tags::preparation::{parse_preparation, preparation_tag};
 pub use tags::presence::Presence;

@@ -6,7 +6,20 @@ use std::collections::BTreeSet;
 
 use super::Rollout;
 use super::rollout::LASTING;
-use crate::model::cluster::{Member, RETIRED_TAG, ReleaseKind, ReleaseState, Role};
+use crate::model::cluster::{
+    Member, Milestone, Observation, RETIRED_TAG, ReleaseKind, ReleaseRecord, ReleaseState, Role,
+};
+
+impl Observation {
+    /// Returns true if a release puts the base droplet back, unless a person has taken it out again.
+    pub(crate) fn expects_base_back(&self, record: &ReleaseRecord) -> bool {
+        let is_out_by_hand = self
+            .base_member()
+            .is_some_and(|base| base.stage().is_detached() && !base.droplet.has_tag(RETIRED_TAG));
+        let has_left_again = is_out_by_hand && self.has_reached(Milestone::BaseReturned, record);
+        record.returns_base && !has_left_again
+    }
+}
 
 impl<'a> Rollout<'a> {
     pub(super) fn must_return_base(&self) -> bool {

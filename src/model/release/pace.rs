@@ -15,7 +15,7 @@ use super::rollout::{LASTING, TEMPORARY};
 use super::verdict::{CHECKS, passed_checks};
 use super::{NextStep, Rollout, StepAction, Waiting, droplet_names, next_step};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LoadSample, Member, Metric, Nonce, Observation, elapsed,
+    ClusterSpec, DropletId, LoadSample, Member, Metric, Milestone, Nonce, Observation, elapsed,
     format_time_left,
 };
 use crate::model::policy::levels::OVERLOADED_PERCENT;
@@ -265,7 +265,7 @@ impl Rollout<'_> {
 
     /// Returns true once a step of this release was [forced](PacedStep::Forced).
     pub fn is_marked_busy(&self) -> bool {
-        self.observation.busy_releases(self.spec).any(|busy| busy.release == self.record.id)
+        self.observation.has_reached(Milestone::Busy, &self.record)
     }
 
     fn is_tight_now(&self) -> bool {

@@ -143,7 +143,8 @@ impl<'a> Rollout<'a> {
     /// Returns true if the base droplet waits outside, to serve this version once it is accepted.
     /// If it was rebuilt meanwhile, it runs another one, and stays out.
     pub fn returns_base(&self) -> bool {
-        self.record.returns_base && self.observation.base_image() == Some(self.target().image)
+        self.observation.expects_base_back(&self.record)
+            && self.observation.base_image() == Some(self.target().image)
     }
 
     /// Returns true if the cluster needs one more clone for good: in place of the base droplet, or

@@ -41,12 +41,13 @@ impl<'a> WaitingBase<'a> {
             return None;
         }
         let is_untried = image != release.in_use.image;
-        if !is_untried && !record.returns_base {
+        let returns = observation.expects_base_back(&record);
+        if !is_untried && !returns {
             return None;
         }
 
         let version = observation.image_name(image);
-        Some(Self { member, version, is_untried, returns: record.returns_base })
+        Some(Self { member, version, is_untried, returns })
     }
 
     pub fn advice(&self) -> &'static str {

@@ -4,13 +4,14 @@ use crate::control::scaling::droplet::outside::{self, check_minimum, needs_prote
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, Plan};
+use crate::control::scaling::{Change, Plan, release_tags};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Observation, PROTECT_TAG,
-    Role, plural,
+    DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone, Observation,
+    PROTECT_TAG, Role, plural,
 };
 use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
+use crate::model::release::Rollout;
 
 const RELEASE_AND_RETURN: &str = "dropscale deploy --retire-base";
 
@@ -135,6 +136,16 @@ pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
 impl Run {
     /// Takes the planned droplet out of the load balancer.
     pub async fn detach(&self) -> Result<Vec<DropletResult>, OperationError> {
-        self.work_on_one(async |work, _, member| outside::take_out(work, member).await).await
+        self.work_on_one(async |work, observation, member| {
+            // The next change may be installed on the base droplet, so no release may attach it again.
+            if member.role == Role::Base
+                && let Some(rollout) = Rollout::running(observation, &self.spec, &self.policy)
+                && rollout.returns_base()
+            {
+                release_tags::write_milestone(work, Milestone::BaseReturned, &rollout).await?;
+            }
+            outside::take_out(work, member).await
+        })
+        .await
     }
 }

@@ -17,7 +17,7 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, StepResult, batch};
 use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
-    BusyRelease, Caveats, CaveatsTag, DropletId, FailureClass, Member, Observation, OperationTag,
+    Caveats, CaveatsTag, DropletId, FailureClass, Member, Milestone, Observation, OperationTag,
     RETIRED_TAG, ReleaseFailure, ReleaseRecord, Verdict, replaces_tag,
 };
 use crate::model::policy::{NotReleased, Refusal};
@@ -180,23 +180,29 @@ impl Run {
             StepAction::Keep(ids) => vec![self.keep_successors(&ids, observation).await],
             StepAction::RetireBase => vec![self.retire_base(base, observation).await],
             StepAction::ReturnBase => {
-                vec![outside::put_back(&self.start(), observation, base, HealthResults::Any).await]
+                vec![self.return_base(base, require_running()?).await]
             }
         };
 
         if is_forced && results.iter().all(Result::is_ok) {
-            self.mark_busy(require_running()?, base.droplet.id).await;
+            // A failure is harmless: without the tag, the release waits once more.
+            let _ =
+                release_tags::write_milestone(&self.start(), Milestone::Busy, require_running()?)
+                    .await;
         }
         Ok(results)
     }
 
-    /// A failure is harmless: without the tag, the release waits once more.
-    async fn mark_busy(&self, rollout: &Rollout<'_>, base: DropletId) {
-        if rollout.is_marked_busy() {
-            return;
+    async fn return_base(&self, base: &Member, rollout: &Rollout<'_>) -> DropletResult {
+        let work = self.start();
+        let result = outside::put_back(&work, rollout.observation, base, HealthResults::Any).await;
+
+        // A base droplet that fails its check is behind the load balancer all the same.
+        if result.is_ok() || is_broken(&result) {
+            // If this fails, `detach` writes the tag.
+            let _ = release_tags::write_milestone(&work, Milestone::BaseReturned, rollout).await;
         }
-        let busy = BusyRelease { release: rollout.record.id, at: rollout.observation.at };
-        let _ = self.start().tag(&busy.tag(&self.spec.clone_prefix), base).await;
+        result
     }
 
     async fn keep_successors(&self, ids: &[DropletId], observation: &Observation) -> DropletResult {
@@ -237,7 +243,7 @@ impl Run {
             return Ok(Done::sentence("Release finished: its start was interrupted".to_owned()));
         };
 
-        release_tags::record_end(&start, &rollout.record, base).await?;
+        release_tags::record_end(&start, rollout, base).await?;
         let snapshot_report = Box::pin(delete_old_snapshots(&start, observation)).await;
         if let Err(error) = release_tags::end_release(&start, observation).await {
             return Err(match &snapshot_report {

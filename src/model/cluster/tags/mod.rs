@@ -11,7 +11,6 @@
 //! ones. [`legacy`] has the tags that only version `2f7c62e` wrote.
 
 pub(super) mod backoff;
-pub(super) mod busy;
 pub(super) mod cooldown;
 pub(super) mod failure;
 pub(super) mod fields;
@@ -21,6 +20,7 @@ pub mod legacy;
 pub(super) mod limits;
 pub(super) mod lock;
 pub(super) mod lost;
+pub(super) mod milestone;
 pub(super) mod operation;
 pub(super) mod preparation;
 pub(super) mod presence;

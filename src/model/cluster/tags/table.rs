@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use super::busy::{self, BusyRelease};
 use super::failure;
 use super::fields::parse_unix_seconds;
 use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
 use super::learned::LearnedLimit;
+use super::milestone::Milestone;
 use super::preparation;
 use super::tag::TagValue;
 use crate::model::cluster::releases::proof::approval_from_fields;
@@ -360,13 +360,22 @@ const RELEASES: &[TagKind] = &[
         signs: &[],
     },
     TagKind {
-        start: busy::START,
+        start: Milestone::BaseReturned.start(),
         scope: TagScope::Prefix,
         fields: "<number>:<time>",
-        read: |fields| {
-            let (release, at) = running_from_fields(fields)?;
-            Some(TagValue::BusyRelease(BusyRelease { release, at }))
-        },
+        read: |fields| Milestone::BaseReturned.read(fields),
+        carrier: Carrier::Base,
+        meaning: "The base droplet [has returned](release-rules.md#the-base-droplet), so the release \
+                  does not attach it again",
+        end: "with the release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: Milestone::Busy.start(),
+        scope: TagScope::Prefix,
+        fields: "<number>:<time>",
+        read: |fields| Milestone::Busy.read(fields),
         carrier: Carrier::Base,
         meaning: "The release no longer [waits for less load](release-rules.md#under-load)",
         end: "with the release",

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
-    Backoff, BusyRelease, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, Lock,
-    Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold,
+    Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, Lock, Marker,
+    MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold,
     SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
@@ -62,7 +62,7 @@ pub(crate) enum TagValue<'a> {
     /// The number with which a running release began, and when.
     Releasing(u32, Timestamp),
     ReleaseBackoff(Backoff),
-    BusyRelease(BusyRelease),
+    Milestone(MilestoneTag),
     Replaces(DropletId, Timestamp),
     ScalingRecord(ScalingRecord),
     ReleaseRecord(ReleaseRecord),
@@ -144,7 +144,7 @@ impl TagValue<'_> {
             | Self::Presence(Presence { at, .. })
             | Self::SingleRun(SingleRun { at, .. })
             | Self::Releasing(_, at)
-            | Self::BusyRelease(BusyRelease { at, .. })
+            | Self::Milestone(MilestoneTag { at, .. })
             | Self::Caveats(CaveatsTag { at, .. })
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
             Self::Pause(Pause { until })

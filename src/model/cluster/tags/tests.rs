@@ -135,7 +135,8 @@ fn examples(prefix: &str) -> Vec<String> {
         renewing_tag(prefix, 7, at),
         releasing_tag(prefix, 7, at),
         backoff.tag(&format!("{prefix}_release")),
-        BusyRelease { release: 7, at }.tag(prefix),
+        MilestoneTag { milestone: Milestone::BaseReturned, release: 7, at }.tag(prefix),
+        MilestoneTag { milestone: Milestone::Busy, release: 7, at }.tag(prefix),
         replaces_tag(DropletId(9), at),
         SnapshotProof::new(DropletId(7), 2, "web-1").approval_tag(prefix, 7, at),
         RETIRED_TAG.to_owned(),
@@ -197,7 +198,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             }
             TagValue::Releasing(number, at) => releasing_tag(prefix, number, at),
             TagValue::ReleaseBackoff(backoff) => backoff.tag(&format!("{prefix}_release")),
-            TagValue::BusyRelease(busy) => busy.tag(prefix),
+            TagValue::Milestone(milestone) => milestone.tag(prefix),
             TagValue::Replaces(droplet, at) => replaces_tag(droplet, at),
             TagValue::ScalingRecord(record) => record.tag(prefix),
             TagValue::ReleaseRecord(record) => record.tag(prefix),

@@ -101,6 +101,7 @@ impl Checker {
                 || [
                     "dropscale:prepare:",
                     "dropscale-busy:",
+                    "dropscale-returned:",
                     "dropscale-caveats:",
                     "dropscale-failed:",
                     "dropscale-full:",

@@ -1,0 +1,63 @@
+//! The tags for what has happened in a running release, where the cluster does not show that later.
+
+use jiff::Timestamp;
+
+use super::tag::{Tag, TagValue};
+use crate::model::cluster::releases::release::running_from_fields;
+use crate::model::cluster::{ClusterSpec, Observation, ReleaseRecord};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Milestone {
+    /// The release has stopped waiting for less load.
+    Busy,
+    /// The base droplet has been behind the load balancer again.
+    BaseReturned,
+}
+
+impl Milestone {
+    pub(super) const fn start(self) -> &'static str {
+        match self {
+            Self::Busy => "dropscale-busy:",
+            Self::BaseReturned => "dropscale-returned:",
+        }
+    }
+
+    pub(super) fn read(self, fields: &str) -> Option<TagValue<'_>> {
+        let (release, at) = running_from_fields(fields)?;
+        Some(TagValue::Milestone(MilestoneTag { milestone: self, release, at }))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct MilestoneTag {
+    pub milestone: Milestone,
+    /// The number with which the release began.
+    pub release: u32,
+    pub at: Timestamp,
+}
+
+impl MilestoneTag {
+    pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
+        if let TagValue::Milestone(tag) = Tag::of(prefix, tag)?.value { Some(tag) } else { None }
+    }
+
+    pub fn tag(self, prefix: &str) -> String {
+        format!("{}{prefix}:{}:{}", self.milestone.start(), self.release, self.at.as_second())
+    }
+}
+
+impl Observation {
+    /// Returns those on the base droplet, including what earlier releases have left.
+    pub(crate) fn milestones(&self, spec: &ClusterSpec) -> impl Iterator<Item = MilestoneTag> {
+        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        tags.filter_map(|tag| MilestoneTag::parse(&spec.clone_prefix, tag))
+    }
+
+    pub(crate) fn has_reached(&self, milestone: Milestone, record: &ReleaseRecord) -> bool {
+        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        tags.filter_map(|tag| Tag::parse(tag)).any(|tag| match tag.value {
+            TagValue::Milestone(tag) => tag.milestone == milestone && tag.release == record.id,
+            _ => false,
+        })
+    }
+}
