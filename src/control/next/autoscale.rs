@@ -1,5 +1,5 @@
-//! One round of autoscaling: unfinished operations come first, then more droplets, then operations
-//! that are set aside, then a running release, then fewer droplets.
+//! One round of autoscaling: unfinished operations come first, then more droplets, then verdicts and
+//! rollbacks, then operations that are set aside, then the rest of a release, then fewer droplets.
 
 use std::sync::Arc;
 
@@ -111,10 +111,8 @@ pub(crate) fn due_operation(
     situation: Situation<'_>,
 ) -> Option<Operation> {
     let Situation { observation, spec, .. } = situation;
-    let grows_beside_stuck = observation.is_only_stuck()
-        && decision.action == ScalingAction::Up
-        && can_scale_up(situation);
-    if !grows_beside_stuck && let Some(operation) = recovery(observation, Some(decision)) {
+    let goes_before_stuck = observation.is_only_stuck() && has_urgent_change(decision, situation);
+    if !goes_before_stuck && let Some(operation) = recovery(observation, Some(decision)) {
         let mut refusals = Refusal::of_pause_or_backoff(Work::Recovery, observation, spec);
         let must_wait = refusals.next().is_some() || awaits_scale_up(decision, situation);
         return if must_wait { None } else { Some(operation) };
@@ -130,6 +128,14 @@ pub(crate) fn due_operation(
         required_count: None,
         approved_snapshots: Vec::new(),
     })
+}
+
+/// Returns true if a scale-up is due, or a step of a release that waits for no stuck droplet.
+fn has_urgent_change(decision: &Decision, situation: Situation<'_>) -> bool {
+    if decision.action == ScalingAction::Up && can_scale_up(situation) {
+        return true;
+    }
+    release_operation(decision, situation).is_some_and(|step| step.change == Change::Replace)
 }
 
 /// Returns true if another attempt on stuck droplets could take the lock from a scale-up that only

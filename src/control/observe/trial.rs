@@ -119,7 +119,7 @@ impl CanaryReader {
     ) -> Result<(), Unread> {
         let policy = Policy::default();
         let Some(rollout) = Rollout::running(observation, spec, &policy) else { return Ok(()) };
-        if observation.unfinished().next().is_some() {
+        if observation.unfinished().next().is_some() && !observation.is_only_stuck() {
             return Ok(());
         }
 

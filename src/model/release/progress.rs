@@ -338,6 +338,7 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Mes
         Some(Verdict::Fails(_)) | None => {}
     }
     text.with_remarks(&remark_on_base(observation, spec))
+        .with_remarks(&remark_on_stuck(observation))
 }
 
 /// Like [`describe_end`], for a list of events in which the verdict stands already.
@@ -372,7 +373,22 @@ pub(crate) fn describe_rejection(
         remark_on_share(&record, observation)
     };
     let rejection = Message::new(format!("{name} was rejected")).with_remarks(&remarks);
-    Some(rejection.with_remarks(&remark_on_base(observation, spec)))
+    Some(
+        rejection
+            .with_remarks(&remark_on_base(observation, spec))
+            .with_remarks(&remark_on_stuck(observation)),
+    )
+}
+
+/// Names in a further sentence the droplets that a rollback has not waited for.
+fn remark_on_stuck(observation: &Observation) -> String {
+    let stuck = observation.set_aside();
+    if stuck.is_empty() {
+        return String::new();
+    }
+    let names = short_list(&stuck, |member| member.droplet.name.clone());
+    let verb = if stuck.len() == 1 { "is" } else { "are" };
+    format!(". {names} {verb} stuck and still billed: `dropscale status` says why")
 }
 
 /// Says in further sentences which other version the base droplet serves. Otherwise it is empty.

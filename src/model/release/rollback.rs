@@ -35,6 +35,15 @@ impl Rollout<'_> {
         MassFailure::find(others, observation.load_balancer.as_ref()).is_none()
     }
 
+    /// Returns true if the cluster would lack a droplet without this new one of an unwanted version.
+    pub(super) fn needs_own_successor(&self, clone: &Member) -> bool {
+        let observation = self.observation;
+        let predecessor = clone.replaces.and_then(|id| observation.member(id));
+        let has_taken_over =
+            predecessor.is_some_and(|old| old.is_draining() && observation.is_set_aside(old));
+        has_taken_over && observation.count() <= self.policy.max
+    }
+
     /// Returns a bad clone whose removal makes room for its successor, unless the minimum needs it.
     pub(super) fn clone_to_make_room(&self) -> Option<DropletId> {
         if !self.may_remove_first() {

@@ -168,10 +168,42 @@ impl Rollout<'_> {
             };
             return Some(NextStep::Wait(waiting));
         }
+        if self.observation.is_only_stuck() && self.goes_on_beside_stuck(&self.step()) {
+            return None;
+        }
         if let Some(refusal) = Refusal::of_backoff(Work::Recovery, self.observation, self.spec) {
             return Some(NextStep::Blocked(refusal.into()));
         }
         Some(NextStep::Do(StepAction::Recover))
+    }
+
+    /// Verdicts and rollbacks protect visitors, so they wait for no droplet that is set aside. Other
+    /// steps do, because each could leave another one that counts towards the maximum.
+    fn goes_on_beside_stuck(&self, step: &NextStep) -> bool {
+        match step {
+            NextStep::Do(StepAction::Judge(_))
+            | NextStep::Wait(Waiting::Verdict | Waiting::Doubt(_)) => true,
+            NextStep::Do(StepAction::Finish) => self.is_rolling_back() && self.can_leave_stuck(),
+            NextStep::Do(_) => self.is_rolling_back(),
+            // The way out of a full cluster helps more than the time of the next attempt.
+            NextStep::Blocked(_) => {
+                self.is_rolling_back()
+                    && self.observation.delay(Work::Recovery, &self.spec.timing).is_some()
+            }
+            NextStep::Wait(_) | NextStep::Ended => false,
+        }
+    }
+
+    /// Returns true if the fault has lasted, and no stuck droplet can bring the bad version to visitors.
+    fn can_leave_stuck(&self) -> bool {
+        let failure = self.observation.last_failure(Work::Recovery);
+        let is_harmless = |member: &Member| {
+            !self.is_outdated(member)
+                || member.is_off()
+                || (member.is_draining() && !member.attached)
+        };
+        failure.is_some_and(|failure| failure.failures >= MAX_FAILURES)
+            && self.observation.unfinished().all(is_harmless)
     }
 
     /// The next step, without regard to pauses and other operations.
@@ -272,6 +304,11 @@ impl Rollout<'_> {
 
     /// Removes new droplets whose version is no longer wanted.
     fn remove_needless(&self, needless: Vec<&Member>) -> Result<NextStep, Refusal> {
+        // As an ordinary clone of that version, it gets a successor of its own.
+        if let Some(needed) = needless.iter().find(|clone| self.needs_own_successor(clone)) {
+            return Ok(keep(needed));
+        }
+
         let departures = needless.into_iter().map(Departure::of_successor);
         let removal = self.remove_above_minimum(departures, StepAction::Remove)?;
         if let Some(combined) = self.combine_with_addition(&removal)
