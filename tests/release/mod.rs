@@ -13,6 +13,7 @@ mod requests;
 mod retention;
 mod rollback;
 mod rolling;
+mod set_aside;
 mod survival;
 mod unread;
 mod update;

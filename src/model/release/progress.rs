@@ -126,6 +126,8 @@ pub(crate) struct PastRelease {
     pub rejection: Option<String>,
     #[serde(skip)]
     caveats: Caveats,
+    #[serde(skip)]
+    is_rolling_back: bool,
 }
 
 impl PastRelease {
@@ -162,6 +164,7 @@ impl PastRelease {
             is_renewal: is_release && version_before == Some(&record.version),
             rejection: rejection.map(|rejection| rejection.to_string()),
             caveats: observation.caveats(record),
+            is_rolling_back: observation.is_rolling_back_from(image),
         }
     }
 
@@ -169,6 +172,8 @@ impl PastRelease {
     pub fn outcome(&self) -> &'static str {
         if self.is_renewal && self.record.has_failed() {
             "renewal stopped"
+        } else if self.rejection.is_some() && self.is_rolling_back {
+            "rolling back"
         } else if self.rejection.is_some() {
             "rolled back"
         } else {

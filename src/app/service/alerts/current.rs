@@ -220,8 +220,16 @@ impl CurrentAlerts {
             ReleaseState::Rejected => {
                 let rejected = observation.version_name(&release.other);
                 let doubt = remark_on_share(&record, observation);
-                let text =
-                    format!("{rejected} was rolled back, and {in_use} is in use again{why}{doubt}");
+                let is_served =
+                    observation.serving().any(|member| observation.runs_rejected(member));
+                let state = if observation.releasing.is_some() {
+                    format!("{rejected} is being rolled back to {in_use}")
+                } else if is_served {
+                    format!("{in_use} is in use again, but not every droplet runs it")
+                } else {
+                    format!("{rejected} was rolled back, and {in_use} is in use again")
+                };
+                let text = format!("{state}{why}{doubt}");
                 self.add(AlertEvent::ReleaseRejected, number, text);
             }
         }

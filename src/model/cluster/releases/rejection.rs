@@ -100,6 +100,13 @@ impl Observation {
         rejecting
     }
 
+    pub(crate) fn is_rolling_back_from(&self, image: u64) -> bool {
+        let Some(release) = &self.release else { return false };
+        self.releasing.is_some()
+            && release.state == ReleaseState::Rejected
+            && release.other.image == image
+    }
+
     pub(crate) fn runs_rejected(&self, member: &Member) -> bool {
         self.image_of(member).and_then(|image| self.rejection(image)).is_some()
     }
