@@ -165,7 +165,7 @@ fn variation_beyond_chance(values: &[f64], median: f64, chance: f64) -> f64 {
 
 /// The standard deviation of a share among this many requests. One error more or less is always
 /// chance.
-fn chance(share: f64, requests: f64) -> f64 {
+pub(super) fn chance(share: f64, requests: f64) -> f64 {
     (share * (1.0 - share) * requests).max(1.0).sqrt() / requests
 }
 
@@ -187,7 +187,7 @@ pub(super) fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
 
 /// Returns the responses of a sample for each droplet that served. The nearest known counts stand
 /// in for an unknown one.
-fn load_of(sample: &Responses, observation: &Observation) -> f64 {
+pub(super) fn load_of(sample: &Responses, observation: &Observation) -> f64 {
     let history = measured_history(observation);
     let next = history.partition_point(|load| load.at < sample.at);
     let is_older = history.first().is_some_and(|oldest| sample.at < oldest.at);
@@ -324,6 +324,11 @@ impl<'a> Baseline<'a> {
         overall.max(self.errors_before().unwrap_or(0.0))
     }
 
+    /// The share of server errors before the release, and before any overload that it began in.
+    pub fn errors_when_calm(&self) -> f64 {
+        self.errors_before_overload.or(self.errors).unwrap_or_default().level
+    }
+
     /// The share of server errors before, if there were requests.
     pub fn errors_before(&self) -> Option<f64> {
         self.errors.map(|usual| usual.level)
@@ -370,6 +375,11 @@ impl<'a> Baseline<'a> {
 
     pub fn has_load_risen(&self, step: &Responses) -> bool {
         self.load.is_some_and(|usual| load_of(step, self.observation) > usual * RISEN_LOAD)
+    }
+
+    /// Returns true if each droplet gets clearly more requests than are known to be fine.
+    pub fn is_load_untried(&self, step: &Responses) -> bool {
+        self.load_factor(step).is_some_and(|factor| factor > RISEN_LOAD)
     }
 
     /// Returns true if requests have queued and failed at more requests for each droplet than are

@@ -3,7 +3,9 @@
 //! canary, and have the size of its share of the traffic.
 
 use super::Rollout;
-use super::baseline::{Baseline, MATCH, newly_failing};
+use super::baseline::{Baseline, DEVIATIONS, MATCH, chance, load_of, newly_failing};
+use super::overload::TrialLoad;
+use super::verdict::CHECKS;
 use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed};
 
 /// With fewer old droplets, a short outage of all of them looks too much like a broken canary.
@@ -11,6 +13,9 @@ const LEAST_OLD_DROPLETS: usize = 3;
 
 /// Like [`MATCH`], where an outage could look the same.
 const EXACT_MATCH: f64 = 0.02;
+
+/// Like [`MATCH`], where an overload could look the same.
+const LASTING_MATCH: f64 = 0.05;
 
 /// An outage of all droplets for half a step leaves at least this share of errors in two samples
 /// together. With three old droplets, so does a canary that joins early in a step.
@@ -52,6 +57,38 @@ impl Rollout<'_> {
             return Some(failure);
         }
         None
+    }
+
+    /// Returns the errors if they have matched the canary's share in every whole sample since it
+    /// joined. A canary that hangs looks like an overload otherwise, and a real overload only passes
+    /// through that share.
+    pub(super) fn hanging_canary(
+        &self,
+        responses: &[Responses],
+        baseline: &Baseline<'_>,
+        load: &TrialLoad<'_>,
+    ) -> Option<ReleaseFailure> {
+        let limits = &self.policy.release;
+        let whole_samples = responses.get(1..)?;
+        let sum = Responses::sum(whole_samples)?;
+        let is_enough = whole_samples.len() >= CHECKS
+            && sum.server_errors >= limits.min_requests.unwrap_or(1.0);
+        if !self.is_trial() || limits.error_rise.is_none() || !is_enough {
+            return None;
+        }
+
+        let before = baseline.errors_when_calm();
+        for sample in whole_samples {
+            // Autoscaling may have changed the share since.
+            let share = load_of(sample, self.observation) / sample.all;
+            let tolerance =
+                (DEVIATIONS * chance(share, sample.all) / share).clamp(LASTING_MATCH, MATCH);
+            let deviation = newly_failing(sample, before) / share - 1.0;
+            if deviation.abs() > tolerance || load.were_all_saturated(sample) {
+                return None;
+            }
+        }
+        Some(ReleaseFailure::Errors { before, since: sum.error_share() })
     }
 }
 

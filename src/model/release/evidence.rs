@@ -53,6 +53,11 @@ impl Rollout<'_> {
         {
             return Evidence::Against(failure);
         }
+        if !samples.overloaded.is_empty()
+            && let Some(failure) = self.hanging_canary(responses, baseline, &load)
+        {
+            return Evidence::Against(failure);
+        }
         let scattered = self.scattered_errors(since_joining(&samples.counted, trial), baseline);
         if let Some(errors) = &scattered
             && errors.are_conclusive()

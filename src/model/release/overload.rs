@@ -1,6 +1,6 @@
 //! Keeps the load from being blamed on a version. A bad sample only counts if the old droplets had
-//! room at its time, or if it points to the version whatever the load. A good sample counts at any
-//! load.
+//! room at its time, if they got no more requests than when they had room, or if it points to the
+//! version whatever the load. A good sample counts at any load.
 
 use jiff::Timestamp;
 
@@ -9,7 +9,7 @@ use super::baseline::Baseline;
 use super::pace::NOISE_PERCENT;
 use super::verdict::CHECKS;
 use crate::model::cluster::{LoadSample, Member, Metric, Responses, elapsed};
-use crate::model::policy::levels::{BUSY_PERCENT, CROWDED_PERCENT};
+use crate::model::policy::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEVER_IDLE_PERCENT};
 use crate::model::policy::target::is_saturated;
 
 /// If new droplets are full while the old ones stay below this, the version needs more CPU.
@@ -131,7 +131,9 @@ impl<'a> TrialLoad<'a> {
         if self.points_to_version(sample) {
             return false;
         }
-        if self.old_usage_around(sample.at).is_some_and(|percent| self.lacks_room(percent)) {
+        let are_old_crowded =
+            self.old_usage_around(sample.at).is_some_and(|percent| self.lacks_room(percent));
+        if are_old_crowded && self.can_traffic_crowd(sample) {
             return true;
         }
         // A droplet with a job of its own is the first to fail when it gets more requests.
@@ -147,6 +149,19 @@ impl<'a> TrialLoad<'a> {
         }
         // Many applications are full before their processors are.
         self.baseline.is_overloaded(sample) || self.baseline.is_slow_at_untried_load(sample)
+    }
+
+    /// Returns true if each droplet gets more requests, or had hardly any room before the release.
+    /// Otherwise it is the version that makes the old droplets work harder.
+    fn can_traffic_crowd(&self, sample: &Responses) -> bool {
+        let had_room =
+            self.rollout.usage_at_start().is_some_and(|percent| percent < ROOMY_CPU_PERCENT);
+        !had_room || self.baseline.has_load_risen(sample) || self.baseline.is_load_untried(sample)
+    }
+
+    /// Returns true if the processors had no moment left, so that every droplet had to drop requests.
+    pub fn were_all_saturated(&self, sample: &Responses) -> bool {
+        self.old_usage_around(sample.at).is_some_and(|percent| percent >= NEVER_IDLE_PERCENT)
     }
 
     /// A crowded cluster can still be compared with itself, as long as it gets no busier.
