@@ -135,7 +135,7 @@ pub async fn write_caveats(
     let spec = &work.run.spec;
     let base = observation.require_base(spec).map_err(Refusal::from)?.droplet.id;
     work.tag(&caveats.tag(&spec.clone_prefix), base).await?;
-    for earlier in observation.caveats_tags() {
+    for earlier in observation.caveats_tags().filter(|tag| !tag.outlasts(caveats.release)) {
         work.run.attempt(work.run.cloud.delete_tag(&earlier.tag(&spec.clone_prefix))).await;
     }
     Ok(())

@@ -337,10 +337,18 @@ impl<'a> Baseline<'a> {
     /// Returns in what these samples are worse together.
     pub fn compare(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
         let sum = Responses::sum(steps)?;
-        let traffic = self.traffic(sum.successes() / steps.len() as f64);
-        if let Some(failure) = self.check_errors(&sum) {
-            return Some(failure);
+        self.check_errors(&sum).or_else(|| self.deterioration(steps))
+    }
+
+    /// Like [`Self::compare`], but errors above `max_errors` only count if they have risen.
+    pub fn deterioration(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
+        let sum = Responses::sum(steps)?;
+        let usual = self.errors.unwrap_or_default();
+        if self.have_errors_risen(&sum, usual) {
+            return Some(ReleaseFailure::Errors { before: usual.level, since: sum.error_share() });
         }
+
+        let traffic = self.traffic(sum.successes() / steps.len() as f64);
         if let Some(failure) = self.check_client_errors(&sum, traffic) {
             return Some(failure);
         }

@@ -51,7 +51,10 @@ pub(crate) enum Aftermath {
 }
 
 impl RejectingErrors {
-    pub fn of(record: &ReleaseRecord) -> Option<Self> {
+    pub fn of(record: &ReleaseRecord, observation: &Observation) -> Option<Self> {
+        if observation.is_withdrawn(record) {
+            return None;
+        }
         match record.verdict {
             Some(Verdict::Fails(ReleaseFailure::Errors { before, since })) => {
                 Some(Self { before, since })
@@ -89,7 +92,7 @@ impl Aftermath {
 /// Says in a further sentence that a version cannot have caused all the errors that rejected it.
 /// Otherwise it is empty.
 pub(crate) fn remark_on_share(record: &ReleaseRecord, observation: &Observation) -> String {
-    let Some(RejectingErrors { before, since }) = RejectingErrors::of(record) else {
+    let Some(RejectingErrors { before, since }) = RejectingErrors::of(record, observation) else {
         return String::new();
     };
     let Some(share) = largest_share(record, observation) else { return String::new() };

@@ -98,7 +98,7 @@ impl Rollout<'_> {
         let Suspicion { since, failure, .. } = suspicion;
         let Some(patience) = self.patience() else { return Evidence::Fine };
         if samples.is_overload_lasting() {
-            return Evidence::Fine;
+            return Evidence::Doubt(failure);
         }
 
         let age = elapsed(since, now);

@@ -8,6 +8,7 @@
 //! `quiet` site. `pace` holds steps back that the load does not allow, `base_return` puts the base
 //! droplet back, `rollback` hurries after a failure, and `effort` estimates the time. `blockage`
 //! finds the way out where it cannot go on, and `progress` has the words.
+//! `withdrawal` ends a release that an overload has kept from being judged.
 //! `named_rollback` decides what `rollback --from` does, and `advice` which commands to suggest.
 //! `outline` and `time_left` are the steps and the clock that every screen shows.
 
@@ -39,6 +40,7 @@ mod time_left;
 mod unreleased;
 pub(crate) mod verdict;
 mod waiting_base;
+mod withdrawal;
 
 pub(crate) use advice::{
     command_to_retire_base, deploy_command, lasting_command_to_retire_base,

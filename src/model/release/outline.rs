@@ -3,8 +3,7 @@
 
 use super::{BaseProblem, Deployment, ReleaseStart, Rollout, remark_on_times};
 use crate::model::cluster::{
-    ClusterSpec, Member, Observation, ReleaseFailure, ReleaseKind, Role, Verdict, plural,
-    short_list,
+    ClusterSpec, Member, Observation, ReleaseKind, Role, Verdict, plural, short_list,
 };
 use crate::model::policy::Policy;
 
@@ -112,8 +111,8 @@ struct Outliner<'a> {
 impl Outliner<'_> {
     fn steps(&self) -> Vec<OutlineStep> {
         let mut steps = Vec::from_iter(self.snapshot());
-        if let Some(Verdict::Fails(why)) = &self.rollout.record.verdict {
-            steps.extend(self.steps_up_to_rejection(why));
+        if let Some(why) = self.rollout.observation.failure_reason(&self.rollout.record) {
+            steps.extend(self.steps_up_to_rejection(&why));
         }
         if self.rollout.is_rolling_back() {
             steps.push(self.roll_back());
@@ -161,7 +160,7 @@ impl Outliner<'_> {
     }
 
     /// A rejection replaces the canary's verdict, but each verdict takes a number.
-    fn steps_up_to_rejection(&self, why: &ReleaseFailure) -> Vec<OutlineStep> {
+    fn steps_up_to_rejection(&self, why: &str) -> Vec<OutlineStep> {
         let Rollout { observation, record, .. } = &self.rollout;
         let reason = format!("{why}{}", remark_on_times(observation));
 

@@ -164,6 +164,13 @@ impl<'a> TrialLoad<'a> {
         self.old_usage_around(sample.at).is_some_and(|percent| percent >= NEVER_IDLE_PERCENT)
     }
 
+    /// Returns true if the old droplets were full, even if an idle canary lowers the mean.
+    pub fn were_crowded(&self, sample: &Responses) -> bool {
+        let least_percent = CROWDED_PERCENT * (1.0 - self.baseline.share);
+        self.has_full_old_droplet
+            && self.old_usage_around(sample.at).is_some_and(|percent| percent >= least_percent)
+    }
+
     /// A crowded cluster can still be compared with itself, as long as it gets no busier.
     fn lacks_room(&self, percent: f64) -> bool {
         let is_as_before =

@@ -47,7 +47,7 @@ pub(crate) struct LoadHold {
 #[derive(Debug, Clone, PartialEq)]
 enum HeldStep {
     /// The responses are bad, but the load explains that.
-    Verdict,
+    Verdict { ends_in_withdrawal: bool },
     /// These droplets have been replaced, and the first of them would leave this load behind.
     Departure { droplets: Vec<DropletId>, load: RemainingLoad },
     /// These droplets have been replaced, but requests already fail with them.
@@ -93,7 +93,7 @@ impl From<PacedStep> for NextStep {
             PacedStep::Go(step) => step,
             PacedStep::Forced(action, _) => Self::Do(action),
             PacedStep::Held(hold) => match hold.held {
-                HeldStep::Verdict => Self::Wait(Waiting::Verdict),
+                HeldStep::Verdict { .. } => Self::Wait(Waiting::Verdict),
                 HeldStep::Departure { droplets, .. }
                 | HeldStep::DepartureInOverload { droplets } => {
                     Self::Wait(Waiting::Removal(droplets))
@@ -107,10 +107,14 @@ impl LoadHold {
     pub fn describe(&self, observation: &Observation) -> String {
         let time_left = format_time_left(self.time_left);
         let mut text = match &self.held {
-            HeldStep::Verdict => format!(
-                "Waiting for less load before judging the version. In {time_left}, its trial ends \
-                 as not checked"
-            ),
+            HeldStep::Verdict { ends_in_withdrawal } => {
+                let end = if *ends_in_withdrawal {
+                    "the release is withdrawn"
+                } else {
+                    "its trial ends as not checked"
+                };
+                format!("Waiting for less load before judging the version. In {time_left}, {end}")
+            }
             HeldStep::Departure { droplets, load } => format!(
                 "Waiting for less load before taking out {}: {load}. In {time_left}, the release \
                  goes on anyway",
@@ -141,7 +145,9 @@ impl Rollout<'_> {
         if !samples.ends_with_overload() || samples.is_overload_lasting() || !is_waited_for {
             return None;
         }
-        Some(self.hold(HeldStep::Verdict, self.duration_of_steps(samples.steps_left_to_wait())))
+        let held =
+            HeldStep::Verdict { ends_in_withdrawal: self.obstacle_to_acceptance().is_some() };
+        Some(self.hold(held, self.duration_of_steps(samples.steps_left_to_wait())))
     }
 
     fn pace(&self, action: StepAction) -> PacedStep {

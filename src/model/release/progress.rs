@@ -172,6 +172,8 @@ impl PastRelease {
     pub fn outcome(&self) -> &'static str {
         if self.is_renewal && self.record.has_failed() {
             "renewal stopped"
+        } else if self.record.has_failed() && self.caveats.was_overloaded {
+            self.caveats.fate()
         } else if self.rejection.is_some() && self.is_rolling_back {
             "rolling back"
         } else if self.rejection.is_some() {
@@ -240,7 +242,9 @@ fn describe_action(action: &StepAction, observation: &Observation) -> String {
         StepAction::Judge(Verdict::Fails(why)) if observation.renewal().is_some() => {
             format!("Stopping the renewal: {why}")
         }
-        StepAction::Judge(Verdict::Fails(why)) => format!("Rejecting {target}: {why}"),
+        StepAction::Judge(Verdict::Fails(why)) => {
+            format!("Stopping the release of {target}: {why}")
+        }
         StepAction::Judge(_) => format!("Accepting {target}"),
         StepAction::Remove(ids) | StepAction::Discard(ids) => format!("Removing {}", names(ids)),
         StepAction::Keep(ids) => format!("Keeping {}", names(ids)),
@@ -305,6 +309,9 @@ pub(crate) fn describe_verdict(
     let version = observation.version_name(&record.version);
     let times = remark_on_times(observation);
     let text = match record.verdict.as_ref()? {
+        failed @ Verdict::Fails(_) if caveats.was_overloaded => {
+            format!("the release of {version} is withdrawn: {}", failed.reason_with(caveats))
+        }
         Verdict::Fails(why) if observation.renewal().is_some() => {
             format!("the renewal has stopped, and {version} stays in use: {why}{times}")
         }
@@ -377,7 +384,8 @@ pub(crate) fn describe_rejection(
     } else {
         remark_on_share(&record, observation)
     };
-    let rejection = Message::new(format!("{name} was rejected")).with_remarks(&remarks);
+    let fate = observation.caveats(&record).fate();
+    let rejection = Message::new(format!("{name} was {fate}")).with_remarks(&remarks);
     Some(
         rejection
             .with_remarks(&remark_on_base(observation, spec))
@@ -425,6 +433,11 @@ fn describe_result(
     let is_renewal = observation.renewal().is_some();
 
     let headline = match (&record.verdict, record.kind) {
+        (Some(failed), _) if observation.is_withdrawn(record) => {
+            let version = observation.version_name(&record.version);
+            let why = failed.reason_with(observation.caveats(record));
+            format!("the release of {version} was withdrawn, and {name} stays in use: {why}")
+        }
         (Some(Verdict::Fails(why)), _) if is_renewal => {
             return Message::new(format!("the renewal has stopped: {why}"))
                 .and("Check what has changed for new clones, since scaling creates them alike");

@@ -55,6 +55,6 @@ impl Rollout<'_> {
         }
         let is_successor = clone.replaces.is_some();
         let is_older = clone.droplet.created_at.as_second() < self.record.at.as_second();
-        if self.is_withdrawal() { is_successor } else { is_older && !is_successor }
+        if self.only_removes_version() { is_successor } else { is_older && !is_successor }
     }
 }

@@ -38,6 +38,10 @@ impl Rollout<'_> {
     /// Returns true if the cluster would lack a droplet without this new one of an unwanted version.
     pub(super) fn needs_own_successor(&self, clone: &Member) -> bool {
         let observation = self.observation;
+        if observation.is_withdrawn(&self.record) && clone.is_in_rotation() {
+            return self.room(TEMPORARY).is_ok() && self.require_image().is_ok();
+        }
+
         let predecessor = clone.replaces.and_then(|id| observation.member(id));
         let has_taken_over =
             predecessor.is_some_and(|old| old.is_draining() && observation.is_set_aside(old));
@@ -127,6 +131,8 @@ impl Rollout<'_> {
         self.is_bearable_without(ids) == Some(true)
             && self.observation.can_spare_all(ids, self.policy.min)
             && self.observation.release_backoffs.is_empty()
+            // A withdrawal follows an overload, which the CPU usage may not show.
+            && !self.observation.is_withdrawn(&self.record)
     }
 
     /// Returns whether the other droplets would carry the load, if that is known.

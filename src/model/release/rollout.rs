@@ -81,7 +81,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Returns true if it only removes a version that has failed or was cancelled.
-    pub fn is_withdrawal(&self) -> bool {
+    pub fn only_removes_version(&self) -> bool {
         self.release.state == ReleaseState::Rejected
             && matches!(self.record.kind, ReleaseKind::Release | ReleaseKind::Cancel)
     }
@@ -114,7 +114,7 @@ impl<'a> Rollout<'a> {
     }
 
     pub fn is_outdated(&self, clone: &Member) -> bool {
-        let is_concerned = !self.is_withdrawal()
+        let is_concerned = !self.only_removes_version()
             || self.release.other.is_of(&clone.droplet, self.spec) == Some(true);
         is_concerned && !self.has_target(clone)
     }
@@ -156,7 +156,7 @@ impl<'a> Rollout<'a> {
         if self.must_retire_base() {
             return true;
         }
-        if self.is_withdrawal() || self.returns_base() {
+        if self.only_removes_version() || self.returns_base() {
             return false;
         }
 

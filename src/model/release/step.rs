@@ -280,6 +280,9 @@ impl Rollout<'_> {
             return self.remove_needless(needless);
         }
 
+        if let Some(failure) = self.withdrawal() {
+            return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure))));
+        }
         match self.evidence() {
             Evidence::Against(failure) => {
                 return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure))));

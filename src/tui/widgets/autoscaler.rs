@@ -14,7 +14,7 @@ use super::release::{has_just_ended, is_overload_to_blame, rollback_advice};
 use super::{PendingRelease, account, release_clock, release_steps, wrap};
 use crate::control::scaling::Outcome;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{ReleaseState, Verdict, elapsed};
+use crate::model::cluster::{ReleaseState, elapsed};
 use crate::model::findings::{Finding, FindingKind, Level, group_findings};
 use crate::model::policy::Decision;
 use crate::model::release::{NextStep, ReleaseProgress, Waiting};
@@ -440,7 +440,9 @@ fn recent_rollback(context: &Context) -> Option<Line<'static>> {
 
 /// Keeps the reason for a rejection on the screen, since its rollback can end between two refreshes.
 fn recent_rejection(context: &Context) -> Option<Line<'static>> {
-    let title = format!("{} was rejected", just_rolled_back(context)?);
+    let observation = context.cluster.observation.as_ref()?;
+    let fate = observation.caveats(&observation.release_record()?).fate();
+    let title = format!("{} was {fate}", just_rolled_back(context)?);
     Some(titled_line(title, context.theme().warning, &[&rejection(context)?]))
 }
 
@@ -462,8 +464,8 @@ fn rejection(context: &Context) -> Option<String> {
     if observation.release.as_ref()?.state != ReleaseState::Rejected {
         return None;
     }
-    let Some(Verdict::Fails(why)) = observation.release_record()?.verdict else { return None };
-    Some(context.sentence(&why.to_string()))
+    let why = observation.failure_reason(&observation.release_record()?)?;
+    Some(context.sentence(&why))
 }
 
 fn last_failure(context: &Context) -> Option<Line<'static>> {

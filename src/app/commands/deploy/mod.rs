@@ -441,7 +441,9 @@ impl DeployCommand<'_> {
             return Aftermath::Unknown;
         };
         let Some(record) = observation.release_record() else { return Aftermath::Unknown };
-        let Some(errors) = RejectingErrors::of(&record) else { return Aftermath::Unknown };
+        let Some(errors) = RejectingErrors::of(&record, observation) else {
+            return Aftermath::Unknown;
+        };
 
         let image = Some(record.version.image);
         let is_still_served =

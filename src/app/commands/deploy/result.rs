@@ -91,6 +91,8 @@ impl DeployCommand<'_> {
 
         if !record.has_failed() {
             None
+        } else if observation.is_withdrawn(&record) {
+            Some("The version may be fine. Release it again when the cluster has room".to_owned())
         } else if record.returns_base {
             let command = flags.command("deploy --retire-base");
             Some(format!("Correct the base droplet, and run `{command}` again"))

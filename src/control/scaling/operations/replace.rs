@@ -145,7 +145,7 @@ impl Run {
             && let Some(rollout) = &rollout
             && rollout.is_judged()
         {
-            let _ = self.store_caveats(rollout).await;
+            let _ = self.store_caveats(self.find_caveats(rollout), rollout).await;
         }
 
         let results = match action {
@@ -355,13 +355,16 @@ impl Run {
     }
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
-        // Any other rejection says all that there is to say.
-        let caveats = match verdict {
+        let caveats = match &verdict {
+            Verdict::Fails(failure) if rollout.withdrawal().as_ref() == Some(failure) => {
+                Caveats::of_withdrawal()
+            }
             Verdict::Works { .. }
             | Verdict::NotChecked(_)
-            | Verdict::Fails(ReleaseFailure::Strict) => self.store_caveats(rollout).await?,
-            Verdict::Fails(_) => Caveats::default(),
+            | Verdict::Fails(ReleaseFailure::Strict) => self.find_caveats(rollout),
+            Verdict::Fails(_) => rollout.observation.caveats(&rollout.record).after_rejection(),
         };
+        self.store_caveats(caveats, rollout).await?;
 
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() {
@@ -380,15 +383,22 @@ impl Run {
         Ok(Done::sentence(text))
     }
 
+    fn find_caveats(&self, rollout: &Rollout<'_>) -> Caveats {
+        rollout.caveats(has_sticky_sessions(&*self.cloud, rollout.observation))
+    }
+
     /// Writes what the result has to say besides the verdict, unless that has not changed.
-    async fn store_caveats(&self, rollout: &Rollout<'_>) -> Result<Caveats, OperationError> {
+    async fn store_caveats(
+        &self,
+        caveats: Caveats,
+        rollout: &Rollout<'_>,
+    ) -> Result<(), OperationError> {
         let observation = rollout.observation;
-        let caveats = rollout.caveats(has_sticky_sessions(&*self.cloud, observation));
         if caveats != observation.caveats(&rollout.record) {
             let tag = CaveatsTag { release: rollout.record.id, at: observation.at, caveats };
             release_tags::write_caveats(&self.start(), tag, observation).await?;
         }
-        Ok(caveats)
+        Ok(())
     }
 
     async fn remove_planned(&self, plan: &Plan, observation: &Observation) -> Vec<DropletResult> {

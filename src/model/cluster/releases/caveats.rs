@@ -9,17 +9,35 @@ use super::verdict::group_digits;
 use crate::model::cluster::tags::fields::parse_unix_seconds;
 use crate::model::cluster::{Observation, ReleaseRecord, Responses, Tag, TagValue};
 
+/// The history has 20 releases, and each takes at least two numbers.
+const NUMBERS_IN_HISTORY: u32 = 40;
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Caveats {
     /// The server errors among all responses since the version serves, if they stand out.
     errors: u64,
     responses: u64,
-    /// Whether the canary's trial has ended because an overload did not.
+    /// Whether the canary's trial has ended because an overload did not. Beside a failure, this means
+    /// that the release was withdrawn without blame.
     pub was_overloaded: bool,
     pub has_sticky_sessions: bool,
 }
 
 impl Caveats {
+    pub fn of_withdrawal() -> Self {
+        Self { was_overloaded: true, ..Self::default() }
+    }
+
+    /// A version that is to blame has no excuse left.
+    pub fn after_rejection(self) -> Self {
+        Self { was_overloaded: false, ..self }
+    }
+
+    /// Returns what has happened to a version that has failed.
+    pub fn fate(self) -> &'static str {
+        if self.was_overloaded { "withdrawn" } else { "rejected" }
+    }
+
     /// Only the last two hours are read, so a long release keeps its highest count.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts")]
     pub fn note_errors(&mut self, sum: &Responses) {
@@ -70,6 +88,12 @@ impl CaveatsTag {
         Some(Self { release: release.parse().ok()?, at: parse_unix_seconds(at)?, caveats })
     }
 
+    /// Returns true if the history needs it to tell a withdrawal from a rejection, even after this release.
+    pub fn outlasts(&self, release: u32) -> bool {
+        self.caveats.was_overloaded
+            && (1..NUMBERS_IN_HISTORY).contains(&release.saturating_sub(self.release))
+    }
+
     pub fn tag(&self, prefix: &str) -> String {
         let Caveats { errors, responses, was_overloaded, has_sticky_sessions } = self.caveats;
         let overloaded = if was_overloaded { "o" } else { "" };
@@ -92,18 +116,30 @@ impl Observation {
         })
     }
 
-    /// Returns the caveats of a release. They are kept until the next one starts.
+    /// Returns the caveats of a release. Most are only kept until the next one starts.
     pub(crate) fn caveats(&self, record: &ReleaseRecord) -> Caveats {
         let newest = self.caveats_tags().filter(|tag| tag.release == record.id).max();
         newest.map(|tag| tag.caveats).unwrap_or_default()
     }
 
+    /// Returns true if a release has failed because an overload kept it from being judged.
+    pub(crate) fn is_withdrawn(&self, record: &ReleaseRecord) -> bool {
+        record.has_failed() && self.caveats(record).was_overloaded
+    }
+
+    /// Returns why a release was rejected or withdrawn.
+    pub(crate) fn failure_reason(&self, record: &ReleaseRecord) -> Option<String> {
+        if !record.has_failed() {
+            return None;
+        }
+        Some(record.verdict.as_ref()?.reason_with(self.caveats(record)))
+    }
+
     /// Returns the tags that a newer one or a later release has made obsolete.
     pub(crate) fn obsolete_caveats_tags(&self) -> Vec<CaveatsTag> {
         let newest = self.caveats_tags().max();
-        let last_release = self.release_record().map(|record| record.id);
-        let is_obsolete =
-            |tag: &CaveatsTag| Some(*tag) != newest || Some(tag.release) < last_release;
-        self.caveats_tags().filter(is_obsolete).collect()
+        let last_release = self.release_record().map_or(0, |record| record.id);
+        let is_obsolete = |tag: &CaveatsTag| Some(*tag) != newest || tag.release < last_release;
+        self.caveats_tags().filter(|tag| is_obsolete(tag) && !tag.outlasts(last_release)).collect()
     }
 }

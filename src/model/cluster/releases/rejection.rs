@@ -6,7 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::model::cluster::{
-    Member, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Verdict, Version, elapsed,
+    Caveats, Member, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Version, elapsed,
     format_duration,
 };
 
@@ -16,6 +16,7 @@ pub(crate) struct Rejection {
     age: Option<Duration>,
     /// `None` if a person has rolled it back.
     failure: Option<String>,
+    caveats: Caveats,
     host: String,
 }
 
@@ -24,12 +25,17 @@ impl Rejection {
         let mut failure = None;
         let mut at = record.at;
         if record.has_failed() {
-            failure = record.verdict.as_ref().map(Verdict::reason);
+            failure = observation.failure_reason(record);
             at = record.ended_at().unwrap_or(record.at);
         }
 
         let minutes = elapsed(at, observation.at).as_secs() / 60;
-        Self { age: Some(Duration::from_secs(minutes * 60)), failure, host: record.host.clone() }
+        Self {
+            age: Some(Duration::from_secs(minutes * 60)),
+            failure,
+            caveats: observation.caveats(record),
+            host: record.host.clone(),
+        }
     }
 }
 
@@ -41,7 +47,7 @@ impl fmt::Display for Rejection {
             Some(age) => format!(" {} ago", format_duration(age)),
         };
         match &self.failure {
-            Some(why) => write!(f, "rejected{when}: {why}"),
+            Some(why) => write!(f, "{}{when}: {why}", self.caveats.fate()),
             None if self.host.is_empty() => write!(f, "rolled back{when}"),
             None => write!(f, "rolled back{when} by hand on {}", self.host),
         }
@@ -72,7 +78,12 @@ impl Observation {
         {
             return Some(Rejection::new(last, self));
         }
-        Some(Rejection { age: None, failure: None, host: String::new() })
+        Some(Rejection {
+            age: None,
+            failure: None,
+            caveats: Caveats::default(),
+            host: String::new(),
+        })
     }
 
     /// Returns the last record that gave up a snapshot, unless a later one asked for it again.

@@ -196,6 +196,9 @@ impl Verdict {
             Self::Fails(failure @ ReleaseFailure::Strict) if caveats.was_overloaded => {
                 format!("{failure}. The cluster was too busy for a comparison")
             }
+            Self::Fails(failure) if caveats.was_overloaded => {
+                format!("the cluster was too busy for a comparison, and {failure}")
+            }
             Self::NotChecked(why @ Unchecked::NoLoadBalancer) => {
                 format!("only `clone.check` can judge it, because {why}")
             }

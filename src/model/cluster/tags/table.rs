@@ -547,7 +547,7 @@ const RECORDS: &[TagKind] = &[
         carrier: Carrier::Base,
         meaning: "What the result of the last release adds to its verdict: unusual server errors, \
                   an overload (`o`) or sticky sessions (`s`)",
-        end: "with the next release",
+        end: "with the next release, or after 20 if it has an `o`",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

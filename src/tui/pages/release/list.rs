@@ -51,8 +51,12 @@ impl Comparison<'_> {
         let record = &past.record;
         let is_current = record.id == self.record.id;
 
-        let (symbol, text) = if let Some(Verdict::Fails(why)) = &record.verdict {
-            let word = if past.is_renewal { past.outcome() } else { "rejected" };
+        let (symbol, text) = if let Some(why) = self.observation.failure_reason(record) {
+            let word = if past.is_renewal {
+                past.outcome()
+            } else {
+                self.observation.caveats(record).fate()
+            };
             // The headline has the reason for the current release.
             let text = if is_current { word.to_owned() } else { format!("{word}: {why}") };
             (Span::styled("✗ ", theme.error), text)

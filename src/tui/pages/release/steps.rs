@@ -41,9 +41,10 @@ impl Comparison<'_> {
                 (format!("Replacing {old} by {new}"), theme.capacity)
             }
             ReleaseState::Accepted => (format!("{new} is in use"), theme.ok),
-            ReleaseState::Rejected if self.failure().is_some() => {
-                (format!("{new} was rejected"), theme.error)
-            }
+            ReleaseState::Rejected if self.failure().is_some() => (
+                format!("{new} was {}", self.observation.caveats(&self.record).fate()),
+                theme.error,
+            ),
             ReleaseState::Rejected if self.is_running() => {
                 (format!("Rolling back to {old}"), theme.warning)
             }
@@ -68,8 +69,8 @@ impl Comparison<'_> {
         }
 
         let mut sentences = Vec::new();
-        if let Some(why) = self.failure() {
-            sentences.push(context.sentence(&why.to_string()) + ".");
+        if let Some(why) = self.observation.failure_reason(&self.record) {
+            sentences.push(context.sentence(&why) + ".");
         }
         if let Some(problem) = self.describe_failed_attach() {
             sentences.push(problem + ".");

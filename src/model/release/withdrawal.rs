@@ -1,0 +1,51 @@
+//! Ends a release that an hour of overload has kept from being judged. A broken version can hide
+//! behind the load, so it is not accepted. It is not blamed either, and can be released again.
+
+use super::Rollout;
+use super::baseline::Baseline;
+use super::evidence::Evidence;
+use super::overload::TrialLoad;
+use super::verdict::CHECKS;
+use crate::model::cluster::{ReleaseFailure, Responses, last};
+
+impl Rollout<'_> {
+    /// Returns what the responses have shown, if the release has to be withdrawn now.
+    pub fn withdrawal(&self) -> Option<ReleaseFailure> {
+        if !self.sorted_samples().is_overload_lasting() {
+            return None;
+        }
+        self.obstacle_to_acceptance()
+    }
+
+    /// Returns what will withdraw the release if the overload lasts. Responses that are only as bad
+    /// as before are no obstacle, so that a fix can be released during an outage.
+    pub(super) fn obstacle_to_acceptance(&self) -> Option<ReleaseFailure> {
+        let trial = self.observation.trial.as_ref()?;
+        let has_passed = !self.is_trial() && !self.observation.caveats(&self.record).was_overloaded;
+        match self.evidence() {
+            Evidence::Against(_) => return None,
+            Evidence::Fine if has_passed => return None,
+            Evidence::Doubt(failure) => return Some(failure),
+            Evidence::Fine => {}
+        }
+
+        let baseline = Baseline::new(trial, self);
+        let recent = last(&trial.since, CHECKS);
+        for samples in [recent, &trial.since] {
+            if let Some(failure) = baseline.deterioration(samples) {
+                return Some(failure);
+            }
+        }
+
+        // Beside full processors, a canary that works would have let more requests succeed.
+        let sum = Responses::sum(recent)?;
+        let load = TrialLoad::new(self, &baseline);
+        let is_useless =
+            recent.iter().all(|it| load.were_crowded(it) && baseline.may_hide_failing_share(it));
+        if self.is_trial() && is_useless && self.policy.release.error_rise.is_some() {
+            let before = baseline.errors_before().unwrap_or(0.0);
+            return Some(ReleaseFailure::Errors { before, since: sum.error_share() });
+        }
+        None
+    }
+}
