@@ -13,6 +13,7 @@ use std::thread;
 
 const DROPLETS: [u32; 5] = [2, 3, 4, 10, 20];
 const QUIET: &str = "Rejected, of QuietAndBroken";
+const WITHDRAWN: &str = "Withdrawn, of Quadrupling";
 const STAY: &str = "Seconds that a broken canary stays";
 
 fn main() {
@@ -42,6 +43,9 @@ fn main() {
     }
     print_row(QUIET, &|droplets| {
         sum(runs, |seed| cases::is_rejected(cases::Case::QuietAndBroken, droplets, seed).into())
+    });
+    print_row(WITHDRAWN, &|droplets| {
+        sum(runs, |seed| cases::is_withdrawn(cases::Case::Quadrupling, droplets, seed).into())
     });
     print_row(STAY, &|droplets| {
         sum(runs, |seed| cases::broken_canary_stays_s(droplets, seed)) / runs.max(1)

@@ -19,6 +19,7 @@ use jiff::Timestamp;
 
 const EPOCH: i64 = 1_780_000_000;
 const SERVING_TAG: &str = "dropscale-serving:web";
+const WITHDRAWN: &str = "was withdrawn";
 const STEP_S: f64 = 120.0;
 /// A sample has been read this long after its end, at the latest.
 const SAMPLE_DELAY_MS: i64 = 180_000;
@@ -31,6 +32,10 @@ pub enum Case {
     Errors(f64),
     TenTimesSlower,
     NotFound,
+    /// Every request times out, clients retry, and the traffic rises by up to half.
+    Hanging,
+    /// While it serves, each request costs every droplet four times the CPU.
+    Costly,
     Good,
     /// Each new droplet fails every request in its first minute, and then works.
     BadFirstMinute,
@@ -52,12 +57,14 @@ pub enum Case {
     QuietWithStrayError,
 }
 
-pub const CASES: [Case; 17] = [
+pub const CASES: [Case; 19] = [
     Case::Errors(1.0),
     Case::Errors(0.05),
     Case::Incident(0.15),
     Case::TenTimesSlower,
     Case::NotFound,
+    Case::Hanging,
+    Case::Costly,
     Case::Good,
     Case::BadFirstMinute,
     Case::Wandering(0.01),
@@ -75,7 +82,7 @@ pub const CASES: [Case; 17] = [
 impl Case {
     /// Returns true if the simulated processors decide how the droplets respond.
     fn is_about_load(self) -> bool {
-        matches!(self, Self::Detached | Self::Quadrupling)
+        matches!(self, Self::Detached | Self::Quadrupling | Self::Hanging | Self::Costly)
     }
 
     fn requests_per_second(self, droplets: u32) -> f64 {
@@ -99,6 +106,20 @@ impl Case {
                     ramp(end_s, base * -3.0)
                 )
             }
+            Self::Hanging => {
+                let base = f64::from(droplets * rng.u32(28..58));
+                let add = base * rng.f64() / 2.0;
+                format!(
+                    "base = {base:?}, ramps = [{{ at = '{}s', over = '0s', add = {add:?} }}], \
+                     troubles = [{{ kind = 'retries', times = 2 }}, {{ snapshot = 'new', kind = \
+                     'database', failing = 1.0, work = 0.2, delay = '30s' }}]",
+                    BEFORE_S + 120
+                )
+            }
+            Self::Costly => format!(
+                "base = {:?}, troubles = [{{ while_serving = 'new', kind = 'slow', factor = 4.0 }}]",
+                f64::from(droplets * rng.u32(40..58))
+            ),
             _ => "base = 10.0".to_owned(),
         }
     }
@@ -172,7 +193,7 @@ impl Model {
             Case::Incident(errors) => failing += started * 0.02 + share * errors,
             Case::Scanner => scanned = started * self.scanner,
             Case::Doubling => load += started,
-            Case::Detached | Case::Quadrupling => {
+            Case::Detached | Case::Quadrupling | Case::Hanging | Case::Costly => {
                 self.requests_per_second = of_processors.requests_per_second;
                 let served = of_processors.responses_per_second / self.requests_per_second;
                 failing += (1.0 - served).max(0.0) * (1.0 - failing - refused);
@@ -215,12 +236,12 @@ impl Model {
 /// site, it is enough if the result names the errors that there were.
 pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
     let Ending { verdict, replaced, result, has_shown_error, .. } = run(case, droplets, seed);
-    let is_rejected = matches!(verdict, Verdict::Fails(_));
+    let is_rejected = matches!(verdict, Verdict::Fails(_)) && !result.contains(WITHDRAWN);
     let names_errors = result.contains("During the release");
     match case {
         Case::Quadrupling | Case::QuietWithStrayError => !is_rejected,
         Case::QuietAndBroken => is_rejected || names_errors || !has_shown_error,
-        Case::Errors(_) => is_rejected && replaced == 0,
+        Case::Errors(_) | Case::Hanging | Case::Costly => is_rejected && replaced == 0,
         Case::Incident(0.0) => matches!(verdict, Verdict::Works { before: Some(0.01..), .. }),
         Case::TenTimesSlower | Case::NotFound | Case::Incident(_) => {
             is_rejected && replaced * 2 < droplets as usize
@@ -236,6 +257,10 @@ pub fn broken_canary_stays_s(droplets: u32, seed: u64) -> u64 {
 
 pub fn is_rejected(case: Case, droplets: u32, seed: u64) -> bool {
     matches!(run(case, droplets, seed).verdict, Verdict::Fails(_))
+}
+
+pub fn is_withdrawn(case: Case, droplets: u32, seed: u64) -> bool {
+    run(case, droplets, seed).result.contains(WITHDRAWN)
 }
 
 struct Ending {

@@ -10,7 +10,7 @@ use dropscale::scaling::Deployment;
 use dropscale::simulator::{Flaw, Traffic, World};
 use tokio::time::sleep;
 
-use super::cases::{CASES, Case, broken_canary_stays_s, is_rejected, is_right};
+use super::cases::{CASES, Case, broken_canary_stays_s, is_rejected, is_right, is_withdrawn};
 use super::driver::{MINUTE, OLD, cluster};
 use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;
@@ -41,6 +41,11 @@ fn bad_versions_are_rejected_and_good_ones_accepted() {
     {
         assert!(is_right(case, droplets, seed), "{case:?}, {droplets} droplets, seed {seed}");
     }
+}
+
+#[test]
+fn a_quiet_site_withdraws_no_release() {
+    assert!(!is_withdrawn(Case::QuietWithStrayError, 2, 1));
 }
 
 #[test]

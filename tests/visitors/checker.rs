@@ -22,6 +22,9 @@ const LATE_RESPONSES: u64 = 3;
 const OVERLOADED_SHARE: f64 = 1.03;
 const TOO_TIGHT_FOR_RELEASE: f64 = 0.96;
 
+/// From this share of its capacity on, a droplet can be three times slower than on a calm day.
+const CROWDED: f64 = 0.7;
+
 const LONGEST_WAIT_S: u64 = 3600;
 
 /// A removal that autoscaling started before a series may finish within this time.
@@ -57,24 +60,31 @@ impl Checker<'_> {
     fn check_result(&self, attempt: &Attempt) -> Option<String> {
         let Attempt { task, from_second, .. } = attempt;
         let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra | Task::Update);
+        let is_broken_release = matches!(task, Task::BadRelease | Task::HangingRelease);
         let fault = match attempt.result.as_ref() {
             None => "does not end",
-            Some(Ok(())) if *task == Task::BadRelease && !self.has_named_errors(attempt) => {
-                "accepts a broken version in silence"
-            }
+            Some(Ok(())) if is_broken_release => "accepts a broken version",
             Some(Ok(())) => return None,
             Some(Err(_)) if !is_good_release => return None,
+            Some(Err(ReleaseError::NotInUse)) if self.is_rightly_withdrawn(attempt) => return None,
             Some(Err(ReleaseError::NotInUse)) => "rejects a good version",
             Some(Err(_)) => "fails",
         };
         Some(format!("{task:?} from minute {} {fault}", from_second / 60))
     }
 
-    fn has_named_errors(&self, attempt: &Attempt) -> bool {
-        self.outcome.said.iter().any(|(second, text)| {
-            (attempt.from_second..=attempt.until_second).contains(second)
-                && text.contains("too busy for a comparison. During the release")
-        })
+    /// Returns true if no version was blamed, and the cluster really was too busy for most of an hour.
+    fn is_rightly_withdrawn(&self, attempt: &Attempt) -> bool {
+        let is_said = self.outcome.said.iter().any(|(second, text)| {
+            *second == attempt.until_second && text.contains("was withdrawn")
+        });
+        let is_crowded = |tick: &&Tick| {
+            tick.is_overloaded
+                || tick.demand >= CROWDED * tick.serving.len() as f64 * self.shift.full_at
+        };
+        let crowded =
+            self.between(attempt.from_second, attempt.until_second).iter().filter(is_crowded);
+        is_said && crowded.count() as u64 * TICK_S >= LONGEST_WAIT_S * 3 / 4
     }
 
     fn check_departure(&self, before: &Tick, after: &Tick) -> Option<String> {

@@ -1,4 +1,5 @@
-//! Random shifts. Every second seed has late reads, and every fifth a limit of workers.
+//! Random shifts. Every second seed has late reads, every fifth a limit of workers, and every
+//! seventh a version that hangs.
 
 use std::time::Duration;
 
@@ -67,6 +68,10 @@ fn draw(seed: u64) -> Shift {
     }
     if seed % 5 == 1 {
         limit_workers(&mut shift, rng);
+    }
+    if seed % 7 == 3 {
+        shift.tasks.insert(0, Task::HangingRelease);
+        shift.troubles.push(Kind::Retries(rng.u16(0..=3)).settings());
     }
     shift
 }

@@ -225,9 +225,11 @@ impl Stage {
 
     async fn carry_out(&self, task: Task) -> Result<(), ReleaseError> {
         match task {
-            Task::Release => self.release(Flaw::None, false).await,
-            Task::ReleaseWithExtra => self.release(Flaw::None, true).await,
-            Task::BadRelease => self.release(Flaw::Errors, false).await,
+            Task::Release
+            | Task::ReleaseWithExtra
+            | Task::BadRelease
+            | Task::HangingRelease
+            | Task::CostlyRelease => self.release(task).await,
             Task::Rollback => self.roll_back().await,
             Task::RebootAll => self.reboot_all().await,
             Task::Update => self.update().await,
@@ -240,8 +242,14 @@ impl Stage {
         }
     }
 
-    async fn release(&self, flaw: Flaw, has_extra: bool) -> Result<(), ReleaseError> {
-        let name = format!("v{}", self.second());
+    async fn release(&self, task: Task) -> Result<(), ReleaseError> {
+        let name = match task {
+            Task::HangingRelease => "hanging".to_owned(),
+            Task::CostlyRelease => "costly".to_owned(),
+            _ => format!("v{}", self.second()),
+        };
+        let flaw = if task == Task::BadRelease { Flaw::Errors } else { Flaw::None };
+        let has_extra = task == Task::ReleaseWithExtra;
         let id = self.world.with(|world| world.add_built_image(&name, flaw));
         // Late reads need this long to show it.
         sleep(Duration::from_secs(60)).await;

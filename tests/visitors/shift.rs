@@ -6,6 +6,12 @@ use std::time::Duration;
 use dropscale::simulator::Scenario;
 use dropscale::worker::ClusterSetup;
 
+/// What is wrong with the snapshots of [`Task::HangingRelease`] and [`Task::CostlyRelease`].
+const FLAWS: [&str; 2] = [
+    "snapshot = 'hanging'\nkind = 'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'",
+    "while_serving = 'costly'\nkind = 'slow'\nfactor = 4.0",
+];
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Task {
     Release,
@@ -13,6 +19,10 @@ pub enum Task {
     ReleaseWithExtra,
     /// A release of a version that fails every request.
     BadRelease,
+    /// A release of a version that passes its health check, but lets every request time out.
+    HangingRelease,
+    /// A release of a version beside which each request costs every droplet four times the CPU.
+    CostlyRelease,
     /// `detach`, and at once `deploy --retire-base`.
     Update,
     Rollback,
@@ -106,7 +116,7 @@ impl Shift {
             let ramp = format!("at = '{at_minute}m'\nover = '{minutes}m'\nadd = {add:?}");
             writeln!(text, "[[workload.ramps]]\n{ramp}").unwrap();
         }
-        for trouble in &self.troubles {
+        for trouble in self.troubles.iter().map(String::as_str).chain(FLAWS) {
             writeln!(text, "[[workload.troubles]]\n{trouble}").unwrap();
         }
         Scenario::parse(&text, "shift").unwrap()

@@ -54,19 +54,67 @@ fn no_remark_blames_a_version_for_the_slowness_of_more_traffic() {
 }
 
 #[test]
-fn after_an_hour_of_overload_a_version_is_not_checked_and_its_canary_stays() {
+fn after_an_hour_of_overload_a_release_is_withdrawn_without_blame() {
     let outcome = passes(&surging(Task::Release, 120.0, 600));
-    let result = format!("not checked: only the health check, because the cluster was {TOO_BUSY}");
-    assert!(outcome.says(&format!("{result}. During the release, ")), "{outcome}");
-    assert!(outcome.counts()[1..].iter().all(|count| *count >= 3), "{outcome}");
+    assert!(outcome.says("was withdrawn") && outcome.says(TOO_BUSY), "{outcome}");
+    assert!(!outcome.says("reject") && !outcome.says("not checked"), "{outcome}");
+    assert_eq!(outcome.counts(), [2, 3, 4, 3], "{outcome}");
     assert!((60..90).contains(&minutes(&outcome)), "{outcome}");
+}
+
+#[test]
+fn without_room_a_withdrawn_canary_leaves_first_and_the_release_can_be_repeated() {
+    let tasks = vec![Task::Release; 2];
+    let outcome = passes(&Shift { max: 3, tasks, ..surging(Task::Release, 120.0, 66) });
+    assert!(
+        outcome.says("was withdrawn") && outcome.attempts[1].result == Some(Ok(())),
+        "{outcome}"
+    );
+    assert!(outcome.ticks.iter().all(|tick| tick.droplets <= 3), "{outcome}");
+}
+
+/// The traffic rises by this share as the canary starts, and clients retry.
+fn rising(droplets: usize, share: f64, task: Task) -> Shift {
+    let mut shift = Shift::new(droplets, 50.0, droplets + 3, task);
+    shift.ramps.push(Ramp { at_minute: 5, minutes: 0, add: shift.rate() * share });
+    shift.troubles.push(Kind::Retries(2).settings());
+    shift
+}
+
+#[test]
+fn a_version_that_hangs_is_rejected_while_the_traffic_rises() {
+    for (droplets, share) in [(5, 0.5), (10, 0.25)] {
+        let outcome = passes(&rising(droplets, share, Task::HangingRelease));
+        assert!(outcome.says("was rejected") && minutes(&outcome) < 14, "{outcome}");
+    }
+}
+
+#[test]
+fn a_version_that_hangs_does_not_hide_in_a_real_overload() {
+    let outcome = passes(&rising(3, 2.5, Task::HangingRelease));
+    assert!(outcome.says("was withdrawn"), "{outcome}");
+}
+
+#[test]
+fn a_version_that_fills_all_droplets_at_steady_traffic_is_rejected() {
+    let outcome = passes(&Shift::new(5, 45.0, 8, Task::CostlyRelease));
+    assert!(outcome.says("was rejected") && minutes(&outcome) < 14, "{outcome}");
+}
+
+#[test]
+fn a_fix_is_released_while_the_old_version_hangs_or_fills_its_droplets() {
+    for flaw in ["'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'", "'slow'\nfactor = 4.0"] {
+        let mut shift = Shift::new(4, 35.0, 8, Task::Release);
+        shift.troubles.push(format!("snapshot = 'web-snapshot'\nkind = {flaw}"));
+        let outcome = run(&shift);
+        assert!(outcome.attempts[0].result == Some(Ok(())), "{outcome}");
+    }
 }
 
 #[test]
 fn an_hour_of_overload_fails_a_strict_release() {
     let outcome = run(&Shift { is_strict: true, ..surging(Task::Release, 120.0, 600) });
-    let result = format!("--strict requires. The cluster was {TOO_BUSY}. During the release, ");
-    assert!(is_rejected(&outcome) && outcome.says(&result), "{outcome}");
+    assert!(is_rejected(&outcome) && outcome.says(TOO_BUSY), "{outcome}");
 }
 
 #[test]
