@@ -1,4 +1,4 @@
-//! Sets `DROPSCALE_VERSION`, the text of `--version`: `0.7.0 (abc1234)`. For tests, it also looks
+//! Sets `DROPSCALE_VERSION`, the text of `--version`: `0.8.0 (abc1234)`. For tests, it also looks
 //! for the servers that they start.
 
 use std::env;
