@@ -93,7 +93,7 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
 }
 
 fn diagnosed(diagnosis: &Diagnosis, decision: &Decision) -> Option<Sighting> {
-    let report = diagnosis.report(decision).filter(|report| report.needs_attention)?;
+    let report = diagnosis.reports(decision).into_iter().find(|report| report.needs_attention)?;
     let symptom = match report.cause {
         Cause::OneDroplet if diagnosis.has_overloaded_droplet() => Symptom::Busiest,
         Cause::UnevenWork => Symptom::UnevenWork,

@@ -14,7 +14,7 @@ use crate::model::findings::{
     Finding, FindingKey, FindingKind, ListedProblem, Notice, NoticeKind, ProblemList,
     ReleaseFinding, STATUS_PAGE,
 };
-use crate::model::policy::{Decision, Reason, Refusal};
+use crate::model::policy::{Decision, Reason, Refusal, Topic};
 use crate::model::release::{remark_on_share, remark_on_times};
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
@@ -143,25 +143,30 @@ impl CurrentAlerts {
     /// A diagnosis is sent as the event that it explains. It says more than the finding would.
     fn add_diagnosis(&mut self, evaluation: &Evaluation) {
         let Evaluation { diagnosis, decision, findings, .. } = evaluation;
-        let Some(report) = diagnosis.report(decision).filter(|it| it.needs_attention) else {
-            return;
-        };
-        let text = Notice::from(report).text();
+        let mut reports = diagnosis.reports(decision);
+        reports.retain(|report| report.needs_attention);
 
         let errors = findings.iter().find(|it| matches!(it.kind, FindingKind::ServerErrors { .. }));
-        if let Some(errors) = errors {
+        if let Some(errors) = errors
+            && let Some(report) = reports.iter().find(|report| report.topic == Topic::Load)
+        {
+            let text = Notice::from(report.clone()).text();
             if diagnosis.is_stall() {
-                self.add(AlertEvent::ServerErrors, None, text.clone());
+                self.add(AlertEvent::ServerErrors, None, text);
             } else if diagnosis.has_overloaded_droplet() {
-                self.add(
-                    AlertEvent::ServerErrors,
-                    None,
-                    format!("{}. {text}", errors.lasting_text()),
-                );
+                let text = format!("{}. {text}", errors.lasting_text());
+                self.add(AlertEvent::ServerErrors, None, text);
             }
         }
-        if decision.is_addition_in_vain() || diagnosis.has_failed_trial() {
-            self.add(AlertEvent::CannotScale, None, text);
+
+        // While a trial decides the count, it is still open whether more clones help.
+        let deciding = diagnosis.report(decision);
+        let is_trying = deciding.is_some_and(|it| it.topic == Topic::Trial && !it.needs_attention);
+        let is_in_vain = decision.is_addition_in_vain() && !is_trying;
+        if (is_in_vain || diagnosis.has_failed_trial())
+            && let Some(report) = reports.first()
+        {
+            self.add(AlertEvent::CannotScale, None, Notice::from(report.clone()).text());
         }
     }
 
