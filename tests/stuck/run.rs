@@ -5,9 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use dropscale::NotificationFeed;
+use dropscale::cloud::Cloud;
+use dropscale::control::worker::start;
 use dropscale::scaling::{Deployment, Nonces};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
-use dropscale::worker::{ClusterSetup, ClusterState, Controller, Setup, start};
+use dropscale::worker::{ClusterSetup, ClusterState, Controller, Setup};
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -193,9 +195,10 @@ impl<'a> Stage<'a> {
     async fn run_service(&self) {
         let setup = Setup::new(vec![self.setup.clone()], self.nonces(AUTOSCALING));
         let setup = Setup { focus: None, range: Duration::ZERO, ..setup };
-        let handle = start(self.cloud(AUTOSCALING), setup);
+        let cloud = self.cloud(AUTOSCALING);
+        let handle = start(Arc::clone(&cloud), cloud.hooks(), cloud.cluster_settings(), setup);
 
-        let mut feed = NotificationFeed::default();
+        let mut feed = NotificationFeed::of(&handle);
         let mut last_result = None;
         loop {
             sleep(Duration::from_secs(TICK_S)).await;

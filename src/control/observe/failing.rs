@@ -112,6 +112,11 @@ impl FailingSources {
         describe(self.0.values(), observation)
     }
 
+    /// Reports those that decisions depend on.
+    pub fn problem_for_decisions(&self, observation: &Observation) -> Option<Problem> {
+        describe(self.0.values().filter(|failure| failure.is_needed), observation)
+    }
+
     /// Reports those without which no droplet is removed. A load balancer that refuses a metric for
     /// good does not have it, and must not keep every droplet for ever.
     pub fn problem_for_removals(&self, observation: &Observation) -> Option<Problem> {

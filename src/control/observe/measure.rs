@@ -161,6 +161,15 @@ impl ClusterObserver {
         self.failing.problem_for_removals(observation).or_else(|| self.empty_source(observation))
     }
 
+    /// Returns why metrics that decisions depend on are missing. The problems of an observation
+    /// also cover the other metrics.
+    pub(crate) fn metrics_outage(&self, observation: &Observation) -> Option<Problem> {
+        if let Some(problem) = self.failing.problem_for_decisions(observation) {
+            return Some(problem);
+        }
+        self.empty_source(observation).or_else(|| self.unknown_health(observation))
+    }
+
     fn http_coverage(&self, observation: &Observation) -> HttpCoverage {
         let Some(balancer) = &observation.load_balancer else { return HttpCoverage::None };
         if balancer.forwards_http {

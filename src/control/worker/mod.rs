@@ -49,8 +49,8 @@ pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
 pub(crate) use review::{Review, Reviews, start_reviews};
 pub(crate) use shared_cache::{CacheStore, SharedCache};
-pub(crate) use start::start_with_cache;
 pub use start::{ClusterSetup, Handle, Setup, start};
+pub(crate) use start::{MetricsOutages, start_with_cache};
 pub use state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics,
     Quantity, cluster_flag,

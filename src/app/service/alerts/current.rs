@@ -26,11 +26,12 @@ pub(super) struct CurrentAlert {
     pub has_lasted: bool,
 }
 
-/// What earlier updates have shown.
+/// What the cluster's state does not show.
 #[derive(Clone, Copy)]
-pub(super) struct Known {
+pub(super) struct Known<'a> {
     /// The number of the last release, or 0 if there was none.
     pub release: Option<u32>,
+    pub metrics_outage: Option<&'a Problem>,
     pub has_unread_lasted: bool,
 }
 
@@ -43,7 +44,7 @@ impl CurrentAlerts {
     pub fn find(
         cluster: &ClusterState,
         problems: &ProblemList<'_>,
-        known: Known,
+        known: Known<'_>,
     ) -> BTreeMap<AlertKey, CurrentAlert> {
         let mut alerts = Self::default();
         match &cluster.connection {
@@ -83,7 +84,12 @@ impl CurrentAlerts {
         text.push_str(cause);
     }
 
-    fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList<'_>, known: Known) {
+    fn add_evaluation(
+        &mut self,
+        cluster: &ClusterState,
+        problems: &ProblemList<'_>,
+        known: Known<'_>,
+    ) {
         if let Some(evaluation) = cluster.evaluation() {
             self.add_diagnosis(&evaluation);
         }
@@ -104,10 +110,10 @@ impl CurrentAlerts {
         }
 
         if let Some(decision) = &cluster.decision {
-            self.add_decision(decision, cluster);
+            self.add_decision(decision, cluster, known.metrics_outage);
         }
         if known.has_unread_lasted
-            && let Some(text) = describe_unread(cluster)
+            && let Some(text) = known.metrics_outage.map(describe_outage)
         {
             let alert = self.alerts.entry(AlertKey::of(AlertEvent::CannotScale));
             alert.or_insert(CurrentAlert { text, has_lasted: true });
@@ -240,9 +246,14 @@ impl CurrentAlerts {
         }
     }
 
-    fn add_decision(&mut self, decision: &Decision, cluster: &ClusterState) {
+    fn add_decision(
+        &mut self,
+        decision: &Decision,
+        cluster: &ClusterState,
+        outage: Option<&Problem>,
+    ) {
         if matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing) {
-            let text = match describe_unread(cluster) {
+            let text = match outage.map(describe_outage) {
                 Some(cause) => format!("{}, because dropscale {cause}", decision.why()),
                 None => decision.why(),
             };
@@ -317,13 +328,8 @@ fn may_be_reboot(finding: &Finding, cluster: &ClusterState) -> bool {
     is_reported && failing_for < cluster.spec.timing.longest_reboot_trace()
 }
 
-pub(super) fn unread_metrics(cluster: &ClusterState) -> Option<&Problem> {
-    let mut problems = cluster.observation.as_ref()?.problems.iter();
-    problems.find(|problem| matches!(problem, Problem::MetricsUnread { .. }))
-}
-
-fn describe_unread(cluster: &ClusterState) -> Option<String> {
-    Some(format!("{}. Check {STATUS_PAGE}", unread_metrics(cluster)?))
+fn describe_outage(outage: &Problem) -> String {
+    format!("{outage}. Check {STATUS_PAGE}")
 }
 
 pub(super) fn mistakes(problems: &ProblemList<'_>) -> HashSet<FindingKey> {

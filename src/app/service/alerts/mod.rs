@@ -9,10 +9,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes, unread_metrics};
+use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{DropletId, Member, Metric, elapsed, short_list};
+use crate::model::cluster::{DropletId, Member, Metric, Problem, elapsed, short_list};
 use crate::model::findings::{CertificateProblem, FindingKey, GONE, Level, NoticeKind, RESOLVED};
 use crate::util::text::clean;
 
@@ -125,13 +125,19 @@ pub struct Alerts {
     reported_mistakes: HashSet<FindingKey>,
     /// The highest number of a release so far, or 0. `None` until the cluster has been read.
     known_release: Option<u32>,
-    /// Since when some metrics could not be read at any refresh.
+    /// Why metrics that decisions depend on are missing.
+    metrics_outage: Option<Problem>,
+    /// Since when every refresh has had such an outage.
     unread_since: Option<Timestamp>,
 }
 
 impl Alerts {
     pub fn set_certificates(&mut self, problems: Vec<CertificateProblem>) {
         self.certificates = problems;
+    }
+
+    pub fn set_metrics_outage(&mut self, outage: Option<Problem>) {
+        self.metrics_outage = outage;
     }
 
     /// A certificate is a problem for weeks, and one message is easily forgotten. So it is repeated
@@ -169,8 +175,12 @@ impl Alerts {
         self.prolong_undecided(cluster, now);
         self.reopen_for_reminder(now);
 
-        let has_unread_lasted = self.follow_unread_metrics(cluster, now);
-        let known = Known { release: self.known_release, has_unread_lasted };
+        let has_unread_lasted = self.follow_unread_metrics(now);
+        let known = Known {
+            release: self.known_release,
+            metrics_outage: self.metrics_outage.as_ref(),
+            has_unread_lasted,
+        };
         let problems = cluster.problems(&self.certificates);
         let current = CurrentAlerts::find(cluster, &problems, known);
         let current_mistakes = mistakes(&problems);
@@ -194,8 +204,8 @@ impl Alerts {
     }
 
     /// Returns true once metrics have been missing for long enough to report that.
-    fn follow_unread_metrics(&mut self, cluster: &ClusterState, now: Timestamp) -> bool {
-        if unread_metrics(cluster).is_none() {
+    fn follow_unread_metrics(&mut self, now: Timestamp) -> bool {
+        if self.metrics_outage.is_none() {
             self.unread_since = None;
             return false;
         }

@@ -411,6 +411,9 @@ impl<'a> ClusterTask<'a> {
             self.state.log = Arc::clone(controller.observer.records());
         }
 
+        let outage = controller.observer.metrics_outage(observation);
+        self.shared.metrics_outages.set(&self.state, outage);
+
         self.update_history(&controller);
         self.update_fast_path();
         self.read_invoice();
