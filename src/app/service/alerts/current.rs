@@ -8,13 +8,13 @@ use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{
-    Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
+    FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
 };
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, ListedProblem, Notice, NoticeKind, ProblemList,
     ReleaseFinding, STATUS_PAGE,
 };
-use crate::model::policy::{Decision, Reason, Refusal, Topic};
+use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Topic};
 use crate::model::release::{remark_on_share, remark_on_times};
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
@@ -133,10 +133,10 @@ impl CurrentAlerts {
         let Some(record) = observation.last_failure(work) else { return };
         if record.refuses_token() {
             self.add(AlertEvent::TokenRefused, None, text);
-        } else if record.has_lasted() && work == Work::Release {
+        } else if is_lasting(&record, cluster) && work == Work::Release {
             let key = AlertKey::of(AlertEvent::ReleaseProblem);
             self.alerts.insert(key, CurrentAlert { text, has_lasted: true });
-        } else if record.has_lasted() {
+        } else if is_lasting(&record, cluster) {
             self.add_notice(notice.kind, text, true);
         }
     }
@@ -289,6 +289,23 @@ impl CurrentAlerts {
     }
 }
 
+/// Returns true if a failure has held up its work for long enough to report it.
+fn is_lasting(record: &FailureRecord, cluster: &ClusterState) -> bool {
+    if record.has_lasted() {
+        return true;
+    }
+
+    let Some(observation) = &cluster.observation else { return false };
+    let Some(decision) = &cluster.decision else { return false };
+    let is_needed = match record.work {
+        // Removals wait for the backoff of additions too.
+        Work::Addition => decision.wanted != ScalingAction::NoChange,
+        Work::Removal => decision.wanted == ScalingAction::Down,
+        Work::Recovery | Work::Release | Work::Upkeep => true,
+    };
+    is_needed && record.has_long_wait(observation.at)
+}
+
 /// Returns true for the backoff of additions that have failed without a failing request, or on a
 /// version that records no cause. All other failures have a notice.
 fn do_clones_fail(refusal: &Refusal, cluster: &ClusterState) -> bool {
@@ -311,7 +328,7 @@ fn may_pass(finding: &Finding, cluster: &ClusterState) -> bool {
         .filter_map(|work| observation.current_failure(work, &cluster.spec.timing));
 
     matches!(blockage.refusal, Refusal::BackingOff { .. })
-        && records.any(|record| record.attempt.reply.is_some() && !record.has_lasted())
+        && records.any(|record| record.attempt.reply.is_some() && !is_lasting(&record, cluster))
 }
 
 /// Returns true for a doubt about `clone.check` while the queue workers have only just started to

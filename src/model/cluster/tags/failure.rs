@@ -161,6 +161,12 @@ impl FailureRecord {
         elapsed(self.since, self.at) >= PASSING_FAULT
     }
 
+    /// Returns true if the work has been held up for minutes, and the next attempt comes too late
+    /// to show whether the fault has passed.
+    pub fn has_long_wait(&self, now: Timestamp) -> bool {
+        elapsed(self.at, self.until) > PASSING_FAULT && elapsed(self.since, now) >= PASSING_FAULT
+    }
+
     pub fn refuses_token(&self) -> bool {
         self.attempt.reply.as_ref().is_some_and(Reply::refuses_token)
     }
