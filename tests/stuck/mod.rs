@@ -4,6 +4,7 @@
 //! `fault` and `plan` say what happens, `run` lives through it, `guard` watches each request,
 //! `outcome` keeps the simulator's truth, and `checker` judges that.
 
+mod alerts;
 mod cases;
 mod checker;
 mod fault;

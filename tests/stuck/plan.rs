@@ -68,11 +68,16 @@ pub struct Plan {
     pub fault: Fault,
     pub from_s: u64,
     pub until_s: u64,
+    pub aftermath_s: u64,
     pub fall: Option<Shift>,
     pub rise: Option<Shift>,
     pub second_rise: Option<Shift>,
     /// When a person starts to release a good version.
     pub release_at_s: Option<u64>,
+    /// Further lines of the cluster's configuration.
+    pub settings: &'static str,
+    /// The application's troubles, as a scenario lists them.
+    pub troubles: &'static str,
 }
 
 impl Plan {
@@ -92,10 +97,13 @@ impl Plan {
             fault,
             from_s: 6 * MINUTE_S,
             until_s: 81 * MINUTE_S,
+            aftermath_s: AFTERMATH_S,
             fall: None,
             rise: None,
             second_rise: None,
             release_at_s: None,
+            settings: "",
+            troubles: "",
         }
     }
 
@@ -122,7 +130,7 @@ impl Plan {
     }
 
     pub fn end_s(&self) -> u64 {
-        self.until_s + AFTERMATH_S
+        self.until_s + self.aftermath_s
     }
 
     pub fn has_fault_at(&self, second: u64) -> bool {
@@ -183,11 +191,12 @@ impl Plan {
              boot = {{ time = '{}s', ready_after = '20s' }}\n\
              metrics = {{ lag = '45s', past = '7h' }}\n\
              consistency = {{ lag = '{}s', late_share = 0.5, lag_jitter = 0.5 }}\n\
-             workload = {{ base = {:?}, noise = 0.01 }}\n",
+             workload = {{ base = {:?}, noise = 0.01, troubles = [{}] }}\n",
             self.droplets - 1,
             self.creation_s,
             self.lag_s,
             self.rate,
+            self.troubles,
         );
         Scenario::parse(&text, "stuck").unwrap()
     }
@@ -206,8 +215,8 @@ impl Plan {
         let text = format!(
             "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\n\
              clone_prefix = 'web'\nload_balancer = {balancer}\nmin = {}\nmax = {}\n\
-             timing.poll = '60s'\n{rule}",
-            self.min, self.max
+             timing.poll = '60s'\n{rule}\n{}",
+            self.min, self.max, self.settings
         );
 
         let config = dropscale::config::parse_str(&text, "stuck").unwrap();
