@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::alerts::Notification;
 use super::send::{SendError, send};
-use crate::config::{Receiver, Subscription};
+use crate::config::{AlertEvent, Receiver, Subscription};
 
 /// Notifications that wait for their first attempt. Further ones are dropped.
 const MAX_WAITING: usize = 100;
@@ -99,6 +99,7 @@ impl Notifier {
     /// Queues a notification for everyone who wants it.
     pub fn send(&self, notification: &Notification) {
         for Subscriber { subscription, queue } in &self.subscribers {
+            let notification = self.adapt(notification, &subscription.receiver);
             if !subscription.events.contains(&notification.event) {
                 continue;
             }
@@ -108,6 +109,26 @@ impl Notifier {
                 tracing::error!(cluster, "Dropped a notification: {receiver} does not accept any");
             }
         }
+    }
+
+    /// A refused token also means that the cluster cannot be scaled. A receiver that only asks for
+    /// `cannot_scale` gets it, and its end, under that name.
+    fn adapt(&self, notification: &Notification, receiver: &Receiver) -> Notification {
+        let mut adapted = notification.clone();
+        let problem = adapted.resolved.as_mut().unwrap_or(&mut adapted.event);
+        if *problem == AlertEvent::TokenRefused
+            && !self.is_subscribed(receiver, AlertEvent::TokenRefused)
+            && self.is_subscribed(receiver, AlertEvent::CannotScale)
+        {
+            *problem = AlertEvent::CannotScale;
+        }
+        adapted
+    }
+
+    /// Several subscriptions can name the same receiver.
+    fn is_subscribed(&self, receiver: &Receiver, event: AlertEvent) -> bool {
+        let mut subscriptions = self.subscribers.iter().map(|subscriber| &subscriber.subscription);
+        subscriptions.any(|it| it.receiver == *receiver && it.events.contains(&event))
     }
 }
 
@@ -205,7 +226,6 @@ mod tests {
 
     use super::super::send::http_error;
     use super::*;
-    use crate::config::AlertEvent;
 
     fn notification(id: &str) -> Notification {
         let at = Timestamp::UNIX_EPOCH;

@@ -13,7 +13,7 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
-use dropscale::simulator::{ApiError, ApiFault};
+use dropscale::simulator::{ApiError, ApiFault, LastingFault};
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -459,6 +459,41 @@ fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corr
         .into_iter()
         .map(|asked| serde_json::from_str::<Value>(&asked.body).unwrap()["event"].clone());
     assert_eq!(events.collect::<Vec<_>>(), ["cannot_scale", "recovered"]);
+}
+
+#[test]
+fn a_missing_scope_reaches_each_receiver_of_either_event_once() {
+    let cases: [(&[&str], &[&str]); 5] = [
+        (&["'cannot_scale'"], &["cannot_scale"]),
+        (&["'token_refused'"], &["token_refused"]),
+        (&["'cannot_scale', 'token_refused'"], &["token_refused"]),
+        (&["'cannot_scale'", "'token_refused'"], &["token_refused"]),
+        (&["'disk_full'"], &[]),
+    ];
+    let receivers = cases.map(|_| Server::always(200, ""));
+    let mut tables = vec![cluster("web", "web").replace("'lb'\n", "'lb'\nmin = 3\n")];
+    for ((filters, _), Server { address, .. }) in cases.iter().zip(&receivers) {
+        for events in filters.iter().chain(&["'droplet_failing'"]) {
+            tables.push(format!("[[notify]]\nwebhook = '{address}'\nevents = [{events}]\n"));
+        }
+    }
+    let api = Api::new(1, 0.05);
+    api.world.with(|world| world.start_lasting_fault(LastingFault::MissingScope("droplet:create")));
+    let _service = Service::start(&api, &tables.concat(), &[]);
+
+    // A later event shows that nothing more is on its way.
+    poll::until("notification", || !receivers[1].asked().is_empty());
+    let clone = api.id("web001");
+    api.world.with(|world| _ = world.power_off(clone));
+    for ((filters, expected), receiver) in cases.iter().zip(&receivers) {
+        poll::until("all notifications", || receiver.asked().len() > expected.len());
+        let bodies = receiver.asked().into_iter().map(|asked| asked.body);
+        let events: Vec<Value> = bodies
+            .map(|body| serde_json::from_str::<Value>(&body).unwrap()["event"].take())
+            .filter(|event| event != "droplet_failing")
+            .collect();
+        assert_eq!(events, *expected, "{filters:?}");
+    }
 }
 
 #[test]
