@@ -36,6 +36,8 @@ pub struct Input<'a> {
     pub settings: Vec<Setting>,
     pub problems: Vec<ConfigError>,
     pub warnings: Vec<String>,
+    /// Those of the warnings that do not fail `doctor`.
+    pub notes: Vec<String>,
     /// Describes every setting that was read.
     pub fields: Vec<FieldInfo>,
 }
@@ -55,6 +57,7 @@ impl<'a> Input<'a> {
             settings: Vec::new(),
             problems: Vec::new(),
             warnings: Vec::new(),
+            notes: Vec::new(),
             fields: Vec::new(),
         }
     }
@@ -236,6 +239,13 @@ impl<'a> Input<'a> {
     pub fn warn(&mut self, key: &str, text: impl Into<String>) {
         let origin = self.setting(key).map(|setting| setting.origin.clone());
         self.warnings.push(ConfigError { origin, text: text.into() }.to_string());
+    }
+
+    /// Records a warning that does not fail `doctor`. Scripts rely on its exit code, so use this for
+    /// a value that an earlier version has accepted without a word.
+    pub fn note(&mut self, key: &str, text: String) {
+        self.warn(key, text);
+        self.notes.extend(self.warnings.last().cloned());
     }
 
     /// Records that two settings contradict each other, unless one of them is already known to be

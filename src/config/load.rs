@@ -88,6 +88,8 @@ pub(crate) struct ProgramConfig {
     pub cluster_settings: BTreeMap<String, ClusterSettings>,
     pub retention: Retention,
     pub subscriptions: Vec<Subscription>,
+    /// Those of the warnings that do not fail `doctor`.
+    pub notes: Vec<String>,
 }
 
 /// Whether a configuration must have a cluster.
@@ -246,7 +248,7 @@ fn read(
     config.file = path.map(Path::to_owned);
     config.warnings = input.warnings;
     config.settings = input.settings;
-    Ok(ProgramConfig { config, cluster_settings, retention, subscriptions })
+    Ok(ProgramConfig { config, cluster_settings, retention, subscriptions, notes: input.notes })
 }
 
 fn locate_receivers(subscriptions: &mut [Subscription], resolve: &dyn Fn(&str) -> PathBuf) {
@@ -275,6 +277,7 @@ fn read_clusters<'a>(
         settings_by_cluster.insert(name, settings);
         input.problems.append(&mut cluster_input.problems);
         input.warnings.append(&mut cluster_input.warnings);
+        input.notes.append(&mut cluster_input.notes);
     }
 
     // No cluster may delete a snapshot that another one is configured to use.

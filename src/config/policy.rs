@@ -211,7 +211,7 @@ fn read_schedule(input: &mut Input<'_>) -> Schedule {
          `{ at = \"2026-11-27\", until = \"2026-11-28 06:00\", max = 20 }`.",
     );
     for warning in describe_unused_entries(&entries) {
-        input.warn("schedule", warning);
+        input.note("schedule", warning);
     }
     Schedule { time_zone, entries }
 }

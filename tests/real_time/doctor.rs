@@ -421,3 +421,15 @@ fn a_clone_that_is_leaving_or_off_is_not_proposed_as_the_base_droplet() {
     let (_, found) = doctor(&api, SOUND);
     assert!(found[0]["solution"].as_str().unwrap().contains("web003"), "{found:#?}");
 }
+
+#[test]
+fn an_unused_entry_of_the_schedule_is_only_a_note() {
+    let api = Api::of(&scenario(""));
+    let schedule = "schedule = [{ at = '08:00', min = 2 }, { at = '08:00', min = 1 }]";
+    let (code, found) = doctor(&api, &format!("{SOUND}\n{schedule}"));
+    assert_eq!((code, found.len()), (0, 1), "{found:#?}");
+    assert!(found[0]["problem"].to_string().contains("never applies"), "{found:#?}");
+
+    let (code, found) = doctor(&api, &format!("{SOUND}\n{schedule}\n[keys]\nunknown = 'f1'"));
+    assert_eq!(code, 1, "{found:#?}");
+}

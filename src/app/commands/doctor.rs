@@ -127,6 +127,18 @@ async fn report_missing_scopes(
     Ok(Exit::Unauthorized)
 }
 
+fn check_configuration(session: &Session) -> Vec<Diagnosis> {
+    let mut found = Vec::new();
+    for warning in &session.config.warnings {
+        let mut diagnosis = Diagnosis::of_configuration(warning);
+        if session.config_notes.contains(warning) {
+            diagnosis.level = Level::Info;
+        }
+        found.push(diagnosis);
+    }
+    found
+}
+
 fn has_half_done_work(observation: &Observation) -> bool {
     observation.members.iter().any(|member| member.stage().needs_operation() || member.is_rolling())
 }
@@ -332,9 +344,8 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     unchecked.extend(gaps);
     let key_need = read_key_need(session, &facts).await;
 
-    let warnings =
-        session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
-    let mut found: Vec<Diagnosis> = warnings.chain(diagnose_with(&facts, &key_need)).collect();
+    let mut found = check_configuration(session);
+    found.extend(diagnose_with(&facts, &key_need));
     let notices = evaluation.notices_of_load(facts.spec, false);
     found.extend(notices.into_iter().map(Diagnosis::of_notice));
     found.extend(check_capacity(observation, &evaluation.policy));

@@ -36,6 +36,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 pub struct Session {
     pub config: Config,
     pub subscriptions: Vec<Subscription>,
+    /// See [`ProgramConfig::notes`].
+    pub config_notes: Vec<String>,
     /// The origin of the token, for messages.
     pub token_origin: String,
     /// The doctl context that the token belongs to, if any.
@@ -86,7 +88,7 @@ impl Session {
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
-        let ProgramConfig { config, cluster_settings, retention, subscriptions } =
+        let ProgramConfig { config, cluster_settings, retention, subscriptions, notes } =
             ProgramConfig::load(flags, environment)?;
         let token = config::token(flags, environment)?;
         let doctl_context = token.context.clone();
@@ -117,6 +119,7 @@ impl Session {
         Ok(Self {
             config,
             subscriptions,
+            config_notes: notes,
             token_origin,
             doctl_context,
             client,
