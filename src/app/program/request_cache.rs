@@ -13,7 +13,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::control::observe::{
-    CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus, CreationTime,
+    CacheOwner, CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus,
+    CreationTime,
 };
 use crate::control::worker::CacheStore;
 use crate::model::cluster::{
@@ -34,6 +35,10 @@ const MAX_BYTES: u64 = 32 << 20;
 struct CachedRequests {
     /// What the requests belong to.
     source: String,
+    /// Versions before 0.8.0 wrote none, and may have mixed two teams. The default matches no
+    /// cluster, so their samples are fetched again.
+    #[serde(default)]
+    owner: CacheOwner,
     /// The times of the samples, in seconds since 1970, and the requests per second.
     samples: Vec<(i64, f64)>,
     /// Missing if some periods were not read.
@@ -278,6 +283,7 @@ impl RequestCache {
             return None;
         }
         Some(CachedMetrics {
+            owner: Some(cached.owner),
             requests: Arc::new(to_series(cached.samples)),
             complete_until: cached.complete_until,
             shown: cached.shown.into_iter().filter_map(StoredSeries::restore).collect(),
@@ -286,7 +292,7 @@ impl RequestCache {
     }
 
     fn update(&self, metrics: &CachedMetrics) {
-        let stored = self.read().unwrap_or_default();
+        let stored = self.read().filter(|stored| stored.owner == metrics.owner).unwrap_or_default();
         let has_better_requests = has_better_requests(metrics, &stored);
         if !has_better_requests && metrics.last_fetch() <= stored.last_fetch() {
             return;
@@ -300,6 +306,7 @@ impl RequestCache {
             |sample: &Sample| (sample.at.as_second(), (sample.value * 100.0).round() / 100.0);
         let cached = CachedRequests {
             source: self.source.clone(),
+            owner: metrics.owner.clone().unwrap_or_default(),
             samples: forecast.requests.samples().iter().map(round).collect(),
             complete_until: forecast.complete_until,
             shown: metrics.shown.iter().map(StoredSeries::new).collect(),
@@ -366,6 +373,7 @@ mod tests {
             let sample =
                 |minute| Sample { at: Timestamp::from_second(minute * 60).unwrap(), value: 1.25 };
             CachedMetrics {
+                owner: Some(CacheOwner::default()),
                 requests: Arc::new(Series::new((0..minutes).map(sample))),
                 ..CachedMetrics::default()
             }

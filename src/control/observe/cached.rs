@@ -4,6 +4,7 @@ use std::mem;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use super::ClusterObserver;
 use super::creation::CreationTime;
@@ -15,8 +16,30 @@ use crate::model::cluster::{
     elapsed,
 };
 
+/// Identifies the cluster that a cache is about. Its names do not, because another team can use the
+/// same ones, and not every token may read the account.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct CacheOwner {
+    base: Option<DropletId>,
+    /// Simulated accounts repeat their IDs.
+    base_created_at: Option<Timestamp>,
+    balancer: Option<String>,
+}
+
+impl CacheOwner {
+    fn of(observation: &Observation) -> Self {
+        Self {
+            base: observation.base,
+            base_created_at: observation.base_member().map(|base| base.droplet.created_at),
+            balancer: observation.load_balancer.as_ref().map(|balancer| balancer.id.0.clone()),
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct CachedMetrics {
+    /// `None` if there is nothing to check: the cache is empty, or the library's caller supplies it.
+    pub owner: Option<CacheOwner>,
     /// The requests that the forecast needs, as far as they have been read.
     pub requests: Arc<Series>,
     /// Up to this time, the API has no other samples of requests.
@@ -92,11 +115,31 @@ impl ClusterObserver {
             let known = Window { start: Timestamp::MIN, end: until };
             observer.schedule.set_known_requests(Some(known));
         }
+        observer.cache_owner = cache.owner;
         observer.cached_series = cache.shown;
         if let Some(status) = cache.status {
             observer.restore_status(status);
         }
         observer
+    }
+
+    /// Forgets the cache if the first observation shows that it is about another cluster. Returns
+    /// true in that case, because the observation may have used it.
+    pub(super) fn forget_foreign_cache(&mut self, observation: &Observation) -> bool {
+        let Some(owner) = self.cache_owner.take() else { return false };
+        if owner == CacheOwner::of(observation) {
+            return false;
+        }
+
+        self.requests = Arc::default();
+        self.schedule.set_known_requests(None);
+        self.cached_series.clear();
+        self.cached_policy_series.clear();
+        self.responses.clear();
+        self.creation_time = CreationTime::default();
+        self.next_legacy_search = None;
+        self.clear_name_cache();
+        true
     }
 
     fn restore_status(&mut self, status: CachedStatus) {
@@ -124,6 +167,7 @@ impl ClusterObserver {
             firewalls: self.sound_firewalls(observation),
         };
         CachedMetrics {
+            owner: Some(CacheOwner::of(observation)),
             requests: Arc::clone(&self.requests),
             complete_until: self.schedule.forecast_known_until(&self.spec.timing),
             shown: self.fetched_series(observation, |metric| self.is_only_shown(metric)),

@@ -59,7 +59,7 @@ use account_tags::AccountTags;
 pub(crate) use allowance::Allowance;
 pub use budget::{detail_interval, steps_per_reading};
 pub(crate) use cached::{
-    CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus,
+    CacheOwner, CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus,
 };
 pub(crate) use certificates::CertificateWatch;
 pub(crate) use creation::CreationTime;
@@ -131,6 +131,7 @@ pub(crate) struct ClusterObserver {
     /// The requests per second of the last two weeks, for the forecast.
     requests: Arc<Series>,
     /// From an earlier command, until the first refresh.
+    cache_owner: Option<CacheOwner>,
     cached_series: Vec<CachedSeries>,
     cached_policy_series: Vec<CachedSeries>,
     /// The last response for each metric of the load balancer, also from an earlier command.
@@ -163,6 +164,7 @@ impl ClusterObserver {
             failing: FailingSources::default(),
             samples: Samples::default(),
             requests: Arc::default(),
+            cache_owner: None,
             cached_series: Vec::new(),
             cached_policy_series: Vec::new(),
             responses: Vec::new(),
@@ -190,6 +192,7 @@ impl ClusterObserver {
     #[must_use]
     pub fn fork(&self) -> Self {
         Self {
+            cache_owner: None,
             cached_series: Vec::new(),
             cached_policy_series: Vec::new(),
             responses: Vec::new(),
@@ -319,6 +322,9 @@ impl ClusterObserver {
         Box::pin(async move {
             let start = self.cloud.clock().now();
             let mut observation = self.read().await?;
+            if self.forget_foreign_cache(&observation) {
+                observation = self.read().await?;
+            }
             Box::pin(self.tags.catch_up(&self.cloud, &self.spec, &observation, start)).await;
             Box::pin(self.run_own_checks(&mut observation)).await;
             // The checks can take long, and the decision needs current values.

@@ -1,5 +1,6 @@
 //! Looking at a cluster leaves requests for changing it.
 
+use std::fs;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -45,6 +46,51 @@ fn the_interface_and_status_share_what_they_have_read() {
 
     let status = site.run("status", 0).document;
     assert!(sent(&status) <= 8, "{status}");
+}
+
+/// Two droplets that scale by a forecast. `others` come first, and so change their IDs.
+fn team(load: f64, others: u32) -> Site {
+    let mut account = scenario(1, load);
+    account.metrics.step = Duration::from_secs(120);
+    account.metrics.past = Duration::from_secs(8 * 3600);
+    account.others.droplets = others;
+    let site = Site::at_one_moment(&account);
+    site.configure(&NAMES.replace("scale_up = { load = 90.0 }", "target.cpu = 60"));
+    site.configure("forecast = 'full'\n");
+    site
+}
+
+/// Runs `status` with a cache, and returns the cache that it leaves.
+fn update_cache(site: &Site, mut cache: Value) -> Value {
+    let folder = launcher::state_folder(site.home.path());
+    let path = folder.join("requests-web.json");
+    // All real accounts have the same API.
+    cache["source"] = format!("{} web lb", site.api.url).into();
+    fs::create_dir_all(folder).unwrap();
+    fs::write(&path, cache.to_string()).unwrap();
+
+    site.run("status", 0);
+    let updated: Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+    assert_eq!(updated["source"], cache["source"]);
+    updated
+}
+
+fn highest_rate(cache: &Value) -> f64 {
+    let samples = cache["samples"].as_array().unwrap();
+    samples.iter().map(|sample| sample[1].as_f64().unwrap()).reduce(f64::max).unwrap()
+}
+
+#[test]
+fn the_requests_of_another_team_with_the_same_names_are_not_used() {
+    let of_production = update_cache(&team(0.9, 0), Value::Null);
+    assert!(highest_rate(&of_production) > 150.0);
+    let mut of_earlier_version = of_production.clone();
+    of_earlier_version.as_object_mut().unwrap().remove("owner");
+
+    let staging = team(0.1, 3);
+    for cache in [of_production, of_earlier_version] {
+        assert!(highest_rate(&update_cache(&staging, cache)) < 30.0);
+    }
 }
 
 #[test]
