@@ -25,5 +25,6 @@ pub mod reboot;
 mod records;
 mod replacement;
 mod seed;
+mod set_aside;
 mod several;
 mod spanning_sample;

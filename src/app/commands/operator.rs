@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::scale::{is_done, outcome};
-use super::steps::{repeat_remarks, reporter};
+use super::steps::{REPAIR, end_of, repeat_remarks, reporter};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
@@ -173,6 +173,27 @@ impl<'a> Operator<'a> {
             self.say(outcome(&recovery));
         }
         Ok(())
+    }
+
+    /// Tries once more to finish the droplets that are set aside. The command's own work is done by
+    /// now, so a failure is only a warning.
+    pub async fn retry_set_aside(&mut self, required_count: Option<usize>) {
+        let console = self.console;
+        console.board(|board| board.begin(REPAIR, "an earlier operation".to_owned(), None));
+        let goal = Goal::Request(Operation { required_count, ..Operation::retry() });
+        let ended = match self.pursue(&goal, None, ABANDONED).await {
+            Ok(mut operations) => operations.pop().and_then(|retry| retry.outcome),
+            Err(failure) => failure.message.map(Outcome::Failed),
+        };
+        console.close_board(end_of(ended.as_ref()));
+
+        let Some(outcome) = ended else { return };
+        let text = safe(&self.session.command_flags.complete(outcome.text()), console.style);
+        if outcome.is_done() {
+            console.note(&format!("Finished an earlier operation: {text}"));
+        } else {
+            console.warn(&format!("did not finish an earlier operation: {text}"));
+        }
     }
 
     /// Waits for the droplets that an operation has left unfinished, and adds the later operations

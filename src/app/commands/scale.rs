@@ -240,7 +240,7 @@ async fn scale_to(
     loop {
         let size = evaluation.observation.count_planned();
         let Some(change) = change_to_count(&evaluation.observation, session.spec(), wanted) else {
-            return report_no_change(wanted, &evaluation.observation, console);
+            return keep_count(wanted, yes, &evaluation, controller, session, console).await;
         };
         if change.kind().id() == Kind::Up {
             evaluation = controller.count_other_droplets(&evaluation).await;
@@ -286,18 +286,41 @@ fn check_limits(wanted: DropletCount, evaluation: &Evaluation) -> Result<(), Fai
     Ok(())
 }
 
-/// Says that the cluster has the wanted size, unless an operation has yet to be resumed.
-fn report_no_change(
+/// Says that the cluster has the wanted size, unless an operation has yet to be resumed. Droplets
+/// that are set aside get another attempt.
+async fn keep_count(
     wanted: usize,
-    observation: &Observation,
+    yes: bool,
+    evaluation: &Evaluation,
+    controller: ClusterController,
+    session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
+    let observation = &evaluation.observation;
     if has_unfinished(observation) && !observation.is_only_stuck() {
         let droplets = observation.unfinished().map(|member| member.droplet.name.clone()).collect();
         return Err(Refusal::Unfinished { droplets }.into());
     }
+
+    let count = Some(observation.count_planned());
+    let may_change = (yes || console.can_ask) && !session.dry_run && !session.config.read_only;
+    if may_change && has_unfinished(observation) && is_retry_due(observation, count) {
+        ask(&Change::Recover, yes, evaluation, session, console)?;
+        Operator::new(controller, session, console)?.retry_set_aside(count).await;
+    } else if let Some(warning) = observation.describe_set_aside() {
+        console.warn(&safe(&session.command_flags.complete(&warning), console.style));
+    }
+
     let text = format!("the cluster has {} already", plural(wanted, "droplet"));
     super::pause::report(&text, console)
+}
+
+/// Returns true if a command that scales also has to try the droplets that are set aside. An
+/// addition among them could exceed the number that was asked for.
+fn is_retry_due(observation: &Observation, required_count: Option<usize>) -> bool {
+    let set_aside = observation.set_aside();
+    let may_add = set_aside.iter().any(|member| observation.is_stuck_addition(member));
+    !set_aside.is_empty() && (required_count.is_none() || !may_add)
 }
 
 /// Shows what a change would do, asks for confirmation, and makes it.
@@ -409,12 +432,23 @@ async fn run_planned(
 ) -> Result<Exit, Failure> {
     let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
     let operation = Operation { shortfall: shortfall.clone(), ..operation };
+    let required_count = operation.required_count;
     let mut operator = Operator::new(controller, session, console)?;
     steps::begin(plan, &evaluation.observation, session.spec(), console);
     let mut state = operator.scale(operation, evaluation).await?;
 
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
-    conclude(state, &operator, session, console)
+    let exit = conclude(state, &operator, session, console)?;
+
+    // This comes last, so that it holds up no clone that visitors need.
+    let has_scaled = exit == Exit::Done && matches!(plan.change, Change::Up(_) | Change::Down(_));
+    if has_scaled
+        && !operator.signals.was_received
+        && is_retry_due(&evaluation.observation, required_count)
+    {
+        operator.retry_set_aside(required_count).await;
+    }
+    Ok(exit)
 }
 
 /// Shows the result of a command's last operation, and returns the exit code.

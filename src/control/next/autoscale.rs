@@ -126,6 +126,7 @@ pub(crate) fn due_operation(
         shortfall: None,
         resize: None,
         required_count: None,
+        is_retry: false,
         approved_snapshots: Vec::new(),
     })
 }

@@ -22,6 +22,8 @@ pub struct Operation {
     pub(crate) resize: Option<Box<Resize>>,
     /// The size that the cluster must have afterwards, if a command has asked for one.
     pub(crate) required_count: Option<usize>,
+    /// Whether it gives up within seconds, although it was requested.
+    pub(crate) is_retry: bool,
 }
 
 impl Operation {
@@ -34,8 +36,14 @@ impl Operation {
             shortfall: None,
             resize: None,
             required_count: None,
+            is_retry: false,
             approved_snapshots: Vec::new(),
         }
+    }
+
+    /// Another attempt on the droplets that are set aside, after a person has scaled.
+    pub(crate) fn retry() -> Self {
+        Self { is_retry: true, ..Self::requested(Change::Recover) }
     }
 
     pub(crate) fn is_requested(&self) -> bool {

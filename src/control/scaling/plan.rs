@@ -150,21 +150,15 @@ impl<'a> PlanContext<'a> {
         self.check_unlocked()?;
         let mut warnings = Vec::new();
 
-        let (stuck, unfinished): (Vec<&Member>, Vec<&Member>) =
-            observation.unfinished().partition(|member| observation.is_set_aside(member));
-        let names = |members| short_list(members, |member: &&Member| member.droplet.name.clone());
+        let unfinished: Vec<&Member> =
+            observation.unfinished().filter(|member| !observation.is_set_aside(member)).collect();
         if !unfinished.is_empty() {
             warnings.push(format!(
                 "an earlier operation is unfinished ({}) and will be finished first",
-                names(&unfinished)
+                short_list(&unfinished, |member| member.droplet.name.clone())
             ));
         }
-        if !stuck.is_empty() {
-            warnings.push(format!(
-                "an earlier operation is stuck ({}): `dropscale status` says why",
-                names(&stuck)
-            ));
-        }
+        warnings.extend(observation.describe_set_aside());
 
         if !options.force
             && let Some(remaining) = observation.cooldown(policy.scaling_interval)

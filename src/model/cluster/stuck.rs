@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{
     Backoff, DropletStatus, FailedStep, FailureRecord, Health, Member, Observation, Role, Stage,
-    Timing, Work, elapsed,
+    Timing, Work, elapsed, short_list,
 };
 
 /// A creation is overdue after this many times the usual duration, within the two limits below.
@@ -27,6 +27,15 @@ impl Observation {
     pub(crate) fn set_aside(&self) -> Vec<&Member> {
         let Some(failure) = self.last_failure(Work::Recovery) else { return Vec::new() };
         self.unfinished().filter(|member| failure.covers(member.droplet.id)).collect()
+    }
+
+    pub(crate) fn describe_set_aside(&self) -> Option<String> {
+        let stuck = self.set_aside();
+        if stuck.is_empty() {
+            return None;
+        }
+        let names = short_list(&stuck, |member| member.droplet.name.clone());
+        Some(format!("an earlier operation is stuck ({names}): `dropscale status` says why"))
     }
 
     /// Like [`Self::set_aside`], with the queue workers that have to be reported idle again before

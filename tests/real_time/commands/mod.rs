@@ -16,6 +16,7 @@ mod rehearse;
 mod report;
 mod scale;
 mod series;
+mod set_aside;
 mod usage;
 mod wait;
 mod watch;

@@ -6,7 +6,8 @@
 //! that had to wait until DigitalOcean created the clone.
 //!
 //! Droplets on which an attempt has failed are set aside, and get recoveries of their own. If such a
-//! clone was to be removed but is still behind the load balancer, it stays.
+//! clone was to be removed but is still behind the load balancer, it stays, unless a person has
+//! just confirmed the number of droplets without it.
 
 use std::time::Duration;
 
@@ -136,6 +137,7 @@ impl Run {
         plan: &Plan,
         observation: &'a Observation,
     ) -> Unfinished<'a> {
+        let is_count_confirmed = self.operation.required_count == Some(observation.count_planned());
         let mut unfinished = Unfinished::default();
         for (work, member) in self.work_on_planned(plan, observation) {
             let Some(clone) = self.tagged(&member.droplet, observation) else {
@@ -144,7 +146,7 @@ impl Run {
             };
             match member.stage() {
                 Stage::Creating | Stage::Joining => unfinished.additions.push((work, clone)),
-                Stage::Leaving if is_outdated(member, observation) => {
+                Stage::Leaving if is_outdated(member, observation) && !is_count_confirmed => {
                     unfinished.outdated.push((work, clone));
                 }
                 Stage::Leaving | Stage::Abandoned => {

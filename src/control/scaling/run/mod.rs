@@ -115,7 +115,7 @@ pub struct Run {
     pub release_result: OnceLock<StepResult>,
     /// Whether it has stored a verdict.
     pub has_judged: AtomicBool,
-    /// Whether autoscaling tries a removal or recovery that has failed before.
+    /// Whether it tries a removal or recovery that has failed before.
     pub is_retry: AtomicBool,
     /// By the position of the clone.
     pub leftovers: Mutex<BTreeMap<usize, Leftover>>,

@@ -190,7 +190,8 @@ impl ClusterTask<'_> {
     }
 
     /// Without autoscaling, only what a person has requested here is continued: a clone that took
-    /// long to create, a queue worker that had to finish its jobs, and a release.
+    /// long to create, a queue worker that had to finish its jobs, and a release. After a person
+    /// has scaled, so are the droplets that are set aside.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
         for goal in self.requested_goals(&evaluation.observation) {
             if let Some(Next::Do(due)) = self.state.next(&goal)
@@ -216,6 +217,10 @@ impl ClusterTask<'_> {
             }
             unfinished.extend(last_operation.left_to_cloud());
             goals.push(Goal::Finish(unfinished));
+
+            if has_scaled(last_operation) && observation.is_only_stuck() {
+                goals.push(Goal::Request(Operation::retry()));
+            }
         }
 
         if self.inbox.has_requested_release {
@@ -361,6 +366,13 @@ impl ClusterTask<'_> {
         }
         self.schedule();
     }
+}
+
+/// Returns true after a complete success. A failed retry is therefore not repeated.
+fn has_scaled(operation: &OperationState) -> bool {
+    matches!(operation.kind.id(), Kind::Up | Kind::Down | Kind::Recover)
+        && operation.outcome.as_ref().is_some_and(Outcome::is_done)
+        && operation.left_to_cloud().next().is_none()
 }
 
 /// Marks an operation as failed if its task crashed before it could report the result.
