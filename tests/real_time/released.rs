@@ -47,8 +47,9 @@ fn everything_for_a_released_version_still_works() {
         // `{id}` is the ID of a droplet.
         let read =
             |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
-        let needs_program =
-            ["1e8ab29", "3a12ce0", "ad08f45", "54dd567"].iter().any(|name| folder.ends_with(name));
+        let needs_program = ["1e8ab29", "3a12ce0", "ad08f45", "54dd567", "e5b86e7"]
+            .iter()
+            .any(|name| folder.ends_with(name));
         let reader = if needs_program { Reader::Program } else { Reader::Library };
         let mut found = check_settings(&read("config.example.toml"), &read("values.txt"), reader);
         found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
@@ -180,6 +181,11 @@ fn the_journal_of_54dd567_is_read_whole() {
     assert_read_whole(include_str!("../released/54dd567/state/journal.jsonl"));
 }
 
+#[test]
+fn the_journal_of_e5b86e7_is_read_whole() {
+    assert_read_whole(include_str!("../released/e5b86e7/state/journal.jsonl"));
+}
+
 fn assert_read_whole(journal: &str) {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
@@ -228,6 +234,14 @@ fn with_started_release(template: &str, settings: &str) -> Site {
 }
 
 #[test]
+fn a_release_that_e5b86e7_has_accepted_is_finished() {
+    let site = with_started_release(include_str!("../released/e5b86e7/release.toml"), "");
+
+    site.run("deploy --yes", 0);
+    assert_eq!(site.versions(), ["web-v2"]);
+}
+
+#[test]
 fn a_release_that_54dd567_has_marked_as_busy_is_finished_and_loses_that_mark() {
     let site = with_started_release(include_str!("../released/54dd567/release.toml"), "");
 
@@ -246,7 +260,7 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
 }
 
 /// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
-/// the released one, too. ad08f45 and 54dd567 have the same scripts.
+/// the released one, too. ad08f45, 54dd567 and e5b86e7 have the same scripts.
 #[test]
 fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
     assert_eq!(

@@ -16,7 +16,7 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 8] = [
+const RELEASES: [(&str, &str); 9] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
@@ -25,6 +25,7 @@ const RELEASES: [(&str, &str); 8] = [
     ("3a12ce0", include_str!("3a12ce0/cloud.toml")),
     ("ad08f45", include_str!("ad08f45/cloud.toml")),
     ("54dd567", include_str!("54dd567/cloud.toml")),
+    ("e5b86e7", include_str!("e5b86e7/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.
@@ -45,7 +46,7 @@ fn dated(tag: &str) -> String {
     else {
         return tag.to_owned();
     };
-    format!("{start}{}{end}", EPOCH - seconds.parse::<i64>().unwrap())
+    format!("{start}{}{}", EPOCH - seconds.parse::<i64>().unwrap(), dated(end))
 }
 
 #[tokio::test(start_paused = true)]
@@ -61,8 +62,9 @@ async fn unfinished_operations_of_every_release_are_finished_or_undone() {
             let bench = Bench::new(&tag.unwrap_or_default());
             let tags: Vec<String> = state.tags.iter().map(|tag| dated(tag)).collect();
             bench.make("web007", &tags.iter().map(String::as_str).collect::<Vec<_>>());
+            let id = bench.by_hand("web007", |_, id| id.to_string());
             for tag in &state.base_tags {
-                bench.tag_base(&dated(tag));
+                bench.tag_base(&dated(&tag.replace("{id}", &id)));
             }
             let report = |state: &OperationState| {
                 assert_ne!(

@@ -28,3 +28,8 @@ fn what_ad08f45_has_recorded_is_read_whole() {
 fn what_54dd567_has_recorded_is_read_whole() {
     assert_eq!(count_samples("54dd567"), [54, 19]);
 }
+
+#[test]
+fn what_e5b86e7_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("e5b86e7"), [55, 55]);
+}
