@@ -14,6 +14,7 @@ mod clients;
 mod clock;
 mod cloud;
 mod convert;
+mod database;
 mod droplet;
 mod error;
 mod fault;

@@ -8,6 +8,7 @@ use serde::Deserialize;
 
 use super::application::Workers;
 use super::clients::Habits;
+use super::database::{Connections, Database, Throughput};
 
 /// The share of the requests that a droplet gets while connections stay on the others.
 const STICKY_WEIGHT: f64 = 0.01;
@@ -67,6 +68,18 @@ pub enum TroubleKind {
         #[serde(default, deserialize_with = "required::deserialize")]
         delay: Duration,
     },
+    /// A shared database serves `rate` requests a second. Beyond that, all wait for `timeout`, and
+    /// the excess fails.
+    Throughput {
+        rate: f64,
+        #[serde(default, deserialize_with = "required::deserialize")]
+        timeout: Duration,
+    },
+    /// A shared database accepts `limit` connections, and `each` droplet opens some. The oldest get
+    /// theirs first, and workers without one fail at once.
+    Connections { each: u16, limit: u16 },
+    /// With this `chance`, up to twice the share `failing` of a sample's requests fails at once.
+    Bursts { failing: f64, chance: f64 },
     /// The application is down, and fails its health check.
     Crash {},
     /// Like a crash, but only on the droplets that exist at its start.
@@ -143,6 +156,8 @@ pub struct Subject<'a> {
     pub ready_at_s: f64,
     /// Differs for each droplet and each sample.
     pub noise_seed: u64,
+    /// Differs for each sample.
+    pub sample_seed: u64,
 }
 
 impl Subject<'_> {
@@ -186,6 +201,12 @@ impl Conditions {
                 self.work_factor *= work;
                 self.delay_s += delay.as_secs_f64();
             }
+            TroubleKind::Bursts { failing, chance } => {
+                let mut rng = fastrand::Rng::with_seed(subject.sample_seed);
+                if rng.f64() < chance {
+                    self.failing_share = self.failing_share.max(2.0 * failing * rng.f64());
+                }
+            }
             TroubleKind::Crash {} => self.is_down = true,
             TroubleKind::Exit {} => {
                 if !subject.is_newer_than(trouble) {
@@ -201,8 +222,11 @@ impl Conditions {
             TroubleKind::QueuedCheck { rest } => {
                 self.rest_s = Some(rest.as_secs_f64() * (1.0 + REST_VARIATION * subject.chance()));
             }
-            TroubleKind::Retries { .. } | TroubleKind::GiveUp { .. } | TroubleKind::Bots { .. } => {
-            }
+            TroubleKind::Retries { .. }
+            | TroubleKind::GiveUp { .. }
+            | TroubleKind::Bots { .. }
+            | TroubleKind::Throughput { .. }
+            | TroubleKind::Connections { .. } => {}
         }
     }
 }
@@ -222,6 +246,26 @@ pub fn habits_at(now_s: f64, troubles: &[Trouble]) -> Habits {
         }
     }
     habits
+}
+
+/// Returns the limits of the shared database, this many seconds after the start of the scenario.
+pub fn database_at(now_s: f64, troubles: &[Trouble]) -> Database {
+    let mut database = Database::default();
+    for trouble in troubles.iter().filter(|trouble| trouble.is_active(now_s)) {
+        match trouble.kind {
+            TroubleKind::Throughput { rate, timeout } => {
+                database.throughput = Some(Throughput {
+                    requests_per_second: rate,
+                    timeout_s: timeout.as_secs_f64(),
+                });
+            }
+            TroubleKind::Connections { each, limit } => {
+                database.connections = Some(Connections { each, free: limit });
+            }
+            _ => {}
+        }
+    }
+    database
 }
 
 impl Trouble {
@@ -247,18 +291,20 @@ impl Trouble {
     }
 
     pub fn check(&self) -> Result<(), String> {
-        let is_of_clients = matches!(
+        let is_shared = matches!(
             self.kind,
-            TroubleKind::Retries { .. } | TroubleKind::GiveUp { .. } | TroubleKind::Bots { .. }
+            TroubleKind::Retries { .. }
+                | TroubleKind::GiveUp { .. }
+                | TroubleKind::Bots { .. }
+                | TroubleKind::Throughput { .. }
+                | TroubleKind::Connections { .. }
         );
         let is_aimed =
             self.droplet.is_some() || self.snapshot.is_some() || self.while_serving.is_some();
-        if is_of_clients && is_aimed {
-            return Err(
-                "workload.troubles names a droplet or a snapshot, but retries, give_up and \
-                        bots always affect the whole cluster"
-                    .to_owned(),
-            );
+        if is_shared && is_aimed {
+            return Err("workload.troubles names a droplet or a snapshot, but clients and the \
+                        database's limits always affect the whole cluster"
+                .to_owned());
         }
 
         match self.kind {
@@ -275,6 +321,14 @@ impl Trouble {
             TroubleKind::Workers { count, cpu, .. } => {
                 check_range("count", f64::from(count), 1.0, 10_000.0)?;
                 check_range("cpu", cpu, 0.01, 1.0)
+            }
+            TroubleKind::Throughput { rate, .. } => check_range("rate", rate, 0.0, 1_000_000.0),
+            TroubleKind::Connections { each, .. } => {
+                check_range("each", f64::from(each), 1.0, 10_000.0)
+            }
+            TroubleKind::Bursts { failing, chance } => {
+                check_range("failing", failing, 0.0, 0.5)?;
+                check_range("chance", chance, 0.0, 1.0)
             }
             TroubleKind::Retries { times } => check_range("times", f64::from(times), 0.0, 100.0),
             TroubleKind::GiveUp { clicks } => check_range("clicks", f64::from(clicks), 1.0, 100.0),
@@ -316,6 +370,7 @@ mod tests {
                 created_at_s: 0.0,
                 ready_at_s: 0.0,
                 noise_seed: 0,
+                sample_seed: 0,
             };
             Conditions::of(subject, [&job].into_iter()).job_share
         };

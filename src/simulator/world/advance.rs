@@ -7,7 +7,7 @@ use super::{Image, World, ms};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::{Droplet, State};
 use crate::simulator::telemetry::{BalancerSample, DropletSample};
-use crate::simulator::trouble::{Conditions, Subject, Trouble, habits_at};
+use crate::simulator::trouble::{Conditions, Subject, Trouble, database_at, habits_at};
 
 /// Load averages would not be smooth with larger steps.
 const MAX_STEP_MS: i64 = 15_000;
@@ -111,6 +111,7 @@ impl World {
                 created_at_s: seconds(droplet.created_at_ms),
                 ready_at_s: seconds(droplet.ready_at_ms.unwrap_or(self.now_ms)),
                 noise_seed: sample_seed.wrapping_add(droplet.id),
+                sample_seed,
             };
             droplet.machine.conditions = Conditions::of(subject, troubles.iter().copied());
         }
@@ -158,10 +159,14 @@ impl World {
         let of_serving = serving.iter().filter_map(|id| self.droplets.get(id));
         let weights: f64 = of_serving.map(|droplet| droplet.machine.conditions.weight).sum();
 
+        let mut database = database_at(since_start, &self.scenario.workload.troubles);
         let mut responses = Vec::with_capacity(serving.len());
         for droplet in self.droplets.values_mut().filter(|droplet| droplet.is_on()) {
             let is_serving = serving.contains(&droplet.id);
             let share = total * droplet.machine.conditions.weight / weights;
+            if droplet.machine.own_vcpus.is_none() {
+                database.serve(&mut droplet.machine.conditions, of_visitors);
+            }
             droplet.machine.advance(seconds, if is_serving { share } else { 0.0 });
             if is_serving && !droplet.answers_errors {
                 responses.push(droplet.machine.response());
