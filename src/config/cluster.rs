@@ -80,6 +80,13 @@ pub fn read_cluster(
          docs/recording.md explains it.",
     );
 
+    let scales_on_errors = input.read(
+        &CLUSTER,
+        flag("scale_on_errors").default(true),
+        "Add droplets for errors and slow responses, and learn from them where your application is \
+         full. docs/autoscaling-rules.md explains it.",
+    );
+
     let mut policy = read_policy(input, resolve);
     let (clone, hooks) = read_clone(input, resolve);
     spec.clone = clone;
@@ -102,7 +109,7 @@ pub fn read_cluster(
 
     let settings = input.settings.clone();
     let cluster = ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings };
-    (cluster, ClusterSettings { hooks, records, snapshots })
+    (cluster, ClusterSettings { hooks, records, ignores_errors: !scales_on_errors, snapshots })
 }
 
 /// Reads the settings that identify the cluster's resources. The other fields get their defaults.

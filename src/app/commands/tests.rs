@@ -95,7 +95,8 @@ impl Scene {
     }
 
     fn with<T>(&self, show: impl FnOnce(StatusValues<'_>) -> T) -> T {
-        let diagnosis = diagnose(&self.observation, self.spec(), self.policy(), Past::UNKNOWN);
+        let diagnosis =
+            diagnose(&self.observation, self.spec(), self.policy(), Past::UNKNOWN, false);
         let evaluation = Evaluation {
             diagnosis: Arc::new(diagnosis),
             policy: Arc::clone(self.policy()),

@@ -334,7 +334,8 @@ impl<'a> Replay<'a> {
         }
 
         let past = Past { droplets: &self.usages, records: &[] };
-        let diagnosis = diagnose(&self.observation, &self.spec, &policy, past);
+        let ignores_errors = false;
+        let diagnosis = diagnose(&self.observation, &self.spec, &policy, past, ignores_errors);
         let decision = decide_after(&diagnosis, &self.observation, &self.spec, &policy);
         match decision.action {
             ScalingAction::NoChange => return false,

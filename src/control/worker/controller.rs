@@ -296,6 +296,7 @@ impl ClusterController {
             &self.spec,
             policy,
             Past { droplets, records: self.observer.records() },
+            self.observer.settings.of(&self.spec.name).ignores_errors,
         )
     }
 

@@ -228,7 +228,7 @@ impl ClusterState {
     pub(crate) fn diagnosis(&self) -> Option<Diagnosis> {
         let Situation { observation, spec, policy } = self.situation()?;
         let past = Past { droplets: &self.history.droplets, records: &self.log };
-        Some(diagnose(observation, spec, policy, past))
+        Some(diagnose(observation, spec, policy, past, false))
     }
 
     /// Returns the last evaluation, once there is one.

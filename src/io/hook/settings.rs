@@ -15,6 +15,8 @@ pub struct ClusterSettings {
     pub hooks: CloneHooks,
     /// `record`: whether dropscale logs in to keep programs and final logs.
     pub records: bool,
+    /// `scale_on_errors = false`: errors and slow responses add no droplets, and teach no limit.
+    pub ignores_errors: bool,
     pub snapshots: SnapshotRetention,
 }
 

@@ -57,7 +57,9 @@ impl Recommendation {
 
 /// Decides what to do with a cluster, and why.
 pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Decision {
-    decide_after(&diagnose(observation, spec, policy, Past::UNKNOWN), observation, spec, policy)
+    let ignores_errors = false;
+    let diagnosis = diagnose(observation, spec, policy, Past::UNKNOWN, ignores_errors);
+    decide_after(&diagnosis, observation, spec, policy)
 }
 
 /// Like [`decide`], with a diagnosis that also knows each droplet's samples and earlier scalings.

@@ -111,6 +111,8 @@ struct Evidence<'a> {
     spec: &'a ClusterSpec,
     policy: &'a Policy,
     past: Past<'a>,
+    /// `scale_on_errors = false`.
+    ignores_errors: bool,
 }
 
 impl Evidence<'_> {
@@ -128,8 +130,9 @@ pub(crate) fn diagnose(
     spec: &ClusterSpec,
     policy: &Policy,
     past: Past<'_>,
+    ignores_errors: bool,
 ) -> Diagnosis {
-    let evidence = Evidence { observation, spec, policy, past };
+    let evidence = Evidence { observation, spec, policy, past, ignores_errors };
     let has_sample = observation.history.last().is_some_and(|last| evidence.is_fresh(last.at));
     let balancer = observation.load_balancer.as_ref();
     let steady = Steady::find_all(evidence);

@@ -30,6 +30,7 @@ pub struct Story {
     pub spec: ClusterSpec,
     pub records: Vec<ScalingRecord>,
     pub usages: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
+    pub ignores_errors: bool,
     pub next_id: u64,
 }
 
@@ -56,6 +57,7 @@ impl Story {
             },
             records: Vec::new(),
             usages: BTreeMap::new(),
+            ignores_errors: false,
             next_id: 0,
         };
         for _ in 0..droplets {
@@ -180,7 +182,7 @@ impl Story {
 
     pub fn diagnosis(&self) -> Diagnosis {
         let past = Past { droplets: &self.usages, records: &self.records };
-        diagnose(&self.observation, &self.spec, &self.policy, past)
+        diagnose(&self.observation, &self.spec, &self.policy, past, self.ignores_errors)
     }
 
     pub fn decision(&self) -> Decision {

@@ -97,7 +97,8 @@ impl Visitors {
 
         // Thresholds keep the rule of `scale.go`, so they only get the hold.
         let has_targets = !evidence.policy.targets.is_empty();
-        let learned = if has_targets { limit::learn(&timeline) } else { None };
+        let learned =
+            if has_targets && !evidence.ignores_errors { limit::learn(&timeline) } else { None };
         let trouble = timeline.present_trouble();
         let known_until = trouble.map_or(timeline.steps.len(), |trouble| trouble.first);
         let known_good = timeline.known_good_load(known_until, learned.as_ref());
@@ -115,7 +116,9 @@ impl Visitors {
         if let Some(trouble) = trouble {
             visitors.overload = Overload::find(trouble, known_good, learned.as_ref(), &timeline);
             // Clones that are overrun at once never serve, so a removal may never be taken back.
-            if visitors.overload.is_none_or(|overload| overload.is_taken_back) {
+            if timeline.may_grow()
+                && visitors.overload.is_none_or(|overload| overload.is_taken_back)
+            {
                 visitors.trial = VisitorTrial::find(trouble, &timeline);
             }
         }
@@ -189,6 +192,12 @@ impl<'a> Timeline<'a> {
 
     fn target_ms(&self) -> Option<f64> {
         self.evidence.policy.targets.get(&Metric::ResponseTime).copied()
+    }
+
+    /// Returns true if a trouble may get more droplets than the cluster had before it.
+    fn may_grow(&self) -> bool {
+        let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
+        !self.evidence.ignores_errors || misses_target
     }
 
     fn age(&self, step: &Step) -> Duration {

@@ -34,7 +34,11 @@ impl Overload {
         }
 
         let present = timeline.present_droplets();
-        let for_load = droplets_for_load(trouble, known_good, limit, timeline);
+        let for_load = if timeline.may_grow() {
+            droplets_for_load(trouble, known_good, limit, timeline)
+        } else {
+            None
+        };
         let before_removal = droplets_before_removal(trouble, timeline);
         let wanted = for_load.max(before_removal).filter(|wanted| *wanted > present)?;
 
