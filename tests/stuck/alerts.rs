@@ -22,6 +22,7 @@ fn with_slow_database(settings: &'static str) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_missed_response_time_is_reported_if_a_clone_does_not_help() {
     let outcome = with_slow_database("target.response_time = 300");
     let [alert] = alerts(&outcome)[..] else { panic!("{outcome}") };
@@ -29,6 +30,7 @@ fn a_missed_response_time_is_reported_if_a_clone_does_not_help() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn slow_responses_without_a_target_are_not_reported() {
     let outcome = with_slow_database("");
     assert!(alerts(&outcome).is_empty(), "{outcome}");
