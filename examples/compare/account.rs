@@ -27,6 +27,9 @@ const TAG_PRECISION_MINUTES: i64 = 10;
 /// operation needs fewer reads before it takes its lock.
 const SETTLED_AFTER_READS: usize = 5;
 
+/// A service takes a problem for a new one if it has not seen it for five minutes.
+const LONGEST_SKIP: SignedDuration = SignedDuration::from_mins(2);
+
 pub struct Account {
     pub url: String,
     world: SharedWorld,
@@ -67,6 +70,16 @@ impl Account {
 
     pub fn skip(&self, duration: SignedDuration) {
         self.clock.skipped_s.fetch_add(duration.as_secs(), Ordering::SeqCst);
+    }
+
+    /// Moves the clock forward in steps, and lets a running program react to each.
+    pub async fn pass(&self, mut remaining: SignedDuration) {
+        self.wait_until_settled().await;
+        while remaining.is_positive() {
+            self.skip(remaining.min(LONGEST_SKIP));
+            remaining -= LONGEST_SKIP;
+            self.wait_until_settled().await;
+        }
     }
 
     pub fn droplet_names(&self) -> Vec<String> {

@@ -3,14 +3,15 @@
 //!
 //! `case` reads the cases, with what they are given in `situation` and what they do in `step`.
 //! `account` serves the simulated account, and `run` takes a binary through the steps, some of them
-//! in a `terminal` or as a `service`. `outcome` finds the differences, and `accepted` knows the
-//! intended ones.
+//! in a `terminal` or as a `service`, which notifies `receivers`. `outcome` finds the differences,
+//! and `accepted` knows the intended ones.
 
 mod accepted;
 mod account;
 mod case;
 mod outcome;
 mod proxy;
+mod receivers;
 mod run;
 mod service;
 mod situation;

@@ -9,7 +9,7 @@ use crate::situation::Situation;
 
 pub struct Outcome {
     pub steps: Vec<StepOutcome>,
-    /// What the account contains in the end.
+    /// What the account contains in the end, and what the receivers have got.
     pub account: BTreeSet<String>,
 }
 

@@ -16,7 +16,7 @@ use crate::service::Service;
 use crate::situation::Situation;
 use crate::step::{Action, Step};
 use crate::terminal::Terminal;
-use crate::{Result, proxy};
+use crate::{Result, proxy, receivers};
 
 /// Every wait within a step ends with this.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -40,7 +40,10 @@ pub async fn run_case(
             Err(_) => StepOutcome::with_result(format!("no end of {}", binary.display())),
         });
     }
-    Ok(Outcome { steps, account: run.account.describe()? })
+
+    let mut account = run.account.describe()?;
+    account.extend(receivers::describe(run.home.path())?);
+    Ok(Outcome { steps, account })
 }
 
 struct Run<'a> {
@@ -69,6 +72,10 @@ impl<'a> Run<'a> {
             Action::StopService => self.stop_service().await,
             Action::Settle => {
                 self.account.wait_until_settled().await;
+                Ok(StepOutcome::default())
+            }
+            Action::Pass(duration) => {
+                self.account.pass(*duration).await;
                 Ok(StepOutcome::default())
             }
             Action::Later(duration) => {
@@ -170,7 +177,12 @@ impl<'a> Run<'a> {
 }
 
 fn write_files(home: &Path, situation: &Situation) -> Result<()> {
-    let config = situation.config.to_string();
+    let mut config = situation.config.clone();
+    if !situation.receivers.is_empty() {
+        config.insert("notify".to_owned(), receivers::configure(&situation.receivers, home));
+    }
+    let config = config.to_string();
+
     if !situation.is_unconfigured {
         let folder =
             if cfg!(target_os = "macos") { "Library/Application Support" } else { ".config" };

@@ -24,6 +24,8 @@ pub struct Situation {
     pub variables: BTreeMap<String, String>,
     /// The contents of files, by their names.
     pub files: BTreeMap<String, String>,
+    /// The events that each receiver of notifications asks for. An empty list means all.
+    pub receivers: Vec<Vec<String>>,
     /// What a person answers on a terminal, in this order.
     pub answers: Vec<String>,
     /// The time between the rows of the next table.
@@ -61,6 +63,7 @@ impl Situation {
             "unconfigured" => self.is_unconfigured = true,
             "env" => _ = self.variables.insert(name.to_owned(), value),
             "file" => _ = self.files.insert(name.to_owned(), value),
+            "receiver" => self.receivers.push(rest.split_whitespace().map(String::from).collect()),
             "answer" => self.answers.push(rest.to_owned()),
             "step" => self.step = rest.parse()?,
             "table" => {

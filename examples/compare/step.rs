@@ -28,6 +28,8 @@ pub enum Action {
     StopService,
     /// Moves the account's clock forward.
     Later(SignedDuration),
+    /// Lets the service live through this time.
+    Pass(SignedDuration),
 }
 
 impl Step {
@@ -48,6 +50,7 @@ impl Action {
             "@get" => Self::Get(rest.to_owned()),
             "@settle" => Self::Settle,
             "@stop" => Self::StopService,
+            "@pass" => Self::Pass(rest.parse()?),
             "@later" => Self::Later(rest.parse()?),
             _ if word.starts_with('@') => return Err(format!("{word} is no step").into()),
             _ => Self::Command(split_arguments(text)?),
