@@ -239,15 +239,12 @@ impl EventLoop {
     }
 
     fn ask_for_background(&self) -> io::Result<()> {
-        let multiplexer = self.options.borrow().multiplexer;
-        // screen gives the answer to the window that has the focus. Ours only has it for certain if
-        // the user has just started the program from a shell.
-        let may_lack_focus = multiplexer == Multiplexer::Screen
-            && (self.background.is_some() || !terminal::has_shell());
+        // GNU screen types the answer into the window that has the focus, which may be another one.
+        let may_lack_focus = self.options.borrow().multiplexer == Multiplexer::Screen;
         if may_lack_focus || !self.appearance.is_some_and(|it| it.follows_background()) {
             return Ok(());
         }
-        self.session.ask_for_background(multiplexer)
+        self.session.ask_for_background()
     }
 
     /// The user may have switched the terminal's colours, or attached to tmux from another one.

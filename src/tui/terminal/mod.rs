@@ -91,12 +91,12 @@ impl TerminalSession {
 
     /// Asks for the terminal's background, unless the last answer has yet to come. It arrives as
     /// [`Control::Background`].
-    pub fn ask_for_background(&self, multiplexer: Multiplexer) -> io::Result<()> {
+    pub fn ask_for_background(&self) -> io::Result<()> {
         if self.tty.question.expectation() != Expectation::None {
             return Ok(());
         }
         self.tty.question.open();
-        self.tty.write_frame(question::sequence(multiplexer).as_bytes())
+        self.tty.write_frame(question::SEQUENCE)
     }
 
     /// Restores the terminal until [`Self::resume`]. What was not written yet is dropped.

@@ -4,24 +4,14 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::Multiplexer;
-
-const BACKGROUND: &str = "\x1b]11;?\x07";
-const FEATURES: &str = "\x1b[c";
+/// Asks for the background, and then for the features.
+pub const SEQUENCE: &[u8] = b"\x1b]11;?\x07\x1b[c";
 
 /// How long after the question an answer is expected. Only a script gives none at all.
 const ANSWER_TIME: Duration = Duration::from_secs(2);
 
 /// After a stalled connection, the answer follows this long after the key that ends the program.
 const ROUND_TRIP: Duration = Duration::from_millis(200);
-
-pub fn sequence(multiplexer: Multiplexer) -> String {
-    match multiplexer {
-        Multiplexer::None | Multiplexer::Tmux => format!("{BACKGROUND}{FEATURES}"),
-        // screen would pass on the first question, and answer the second one itself before that.
-        Multiplexer::Screen => format!("\x1bP{BACKGROUND}{FEATURES}\x1b\\"),
-    }
-}
 
 /// Whether an answer is on its way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

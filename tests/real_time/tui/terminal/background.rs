@@ -3,7 +3,7 @@
 use tempfile::NamedTempFile;
 
 use super::demo::{QUICK, demo};
-use super::pty::Pty;
+use super::pty::{Pty, builder};
 
 const QUESTION: &str = "\x1b]11;?";
 const BLACK: &str = "\x1b]11;rgb:0000/0000/0000\x07\x1b[?64;1;22c";
@@ -57,4 +57,20 @@ fn a_terminal_that_never_answers_is_restored() {
     pty.keys("q");
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();
+}
+
+#[test]
+fn gnu_screen_is_not_asked_even_from_a_shell() {
+    let scenario = NamedTempFile::new().unwrap();
+    std::fs::write(&scenario, QUICK).unwrap();
+    let mut command = demo(&[]);
+    command.env("STY", "1.test").arg("--scenario").arg(scenario.path());
+    let mut in_shell = builder(&command);
+    in_shell.get_argv_mut().splice(..0, ["/bin/sh", "-c", "\"$@\"; exit", "sh"].map(Into::into));
+
+    let mut pty = Pty::start(in_shell, (120, 36));
+    pty.expect("web-base");
+    pty.keys("q");
+    pty.wait_for_end();
+    assert_eq!(pty.count(QUESTION), 0);
 }
