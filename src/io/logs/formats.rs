@@ -95,6 +95,7 @@ pub static TRACE_LINES: Formats = Formats::new(&[
         "#7 /app/Log.php(9): log('ERROR')",
     ),
     (r#"^(?:\S+ +\| )?(?:\[previous exception\] |"\})"#, "[previous exception] (PDOException)"),
+    (r"^(?:\S+ +\| )?\s+thrown (?:\{|in \S)", "  thrown in /app/Error.php on line 7"),
     (r"^(?:\S+ +\| )?(?:\s+at \S|Caused by: )", "shop-1  | \tat shop.Error.raise(Error.java:7)"),
 ]);
 

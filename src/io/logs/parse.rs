@@ -341,8 +341,10 @@ mod tests {
             [previous exception] [object] (PDOException(code: 7): ERROR: no table)\n\
             \"} {\"exception\":\"none\"}";
         const JAVA: &str = "\tat a.Error.raise(Error.java)\nCaused by: a.SQLException";
+        const FATAL: &str = "#0 {main}\n  thrown {\"exception\":\"[object] (FatalError)\"}";
+        const PHP: &str = "#0 {main}\n  thrown in /app/TypeError.php on line 7";
 
-        for trace in [LARAVEL, JAVA] {
+        for trace in [LARAVEL, JAVA, FATAL, PHP] {
             let entry = format!("[1970-01-01 00:00:07] production.ERROR: no stock\n{trace}\n");
             assert_eq!(problems(&entry.repeat(2)), ["Error"; 2], "{trace}");
         }

@@ -162,7 +162,12 @@ mod tests {
     #[test]
     fn a_trace_is_told_from_lines_that_resemble_one() {
         assert!(TRACE_LINES.examples().all(is_inside_trace));
-        for line in ["#5 ERROR: failed to solve", "at=error code=H12", "failed at 12:00"] {
+        for line in [
+            "#5 ERROR: failed to solve",
+            "at=error code=H12",
+            "failed at 12:00",
+            "  thrown out: error",
+        ] {
             assert!(!is_inside_trace(line), "{line}");
         }
     }
