@@ -313,6 +313,68 @@ fn requests_in_json_are_counted_although_their_headers_are_lists() {
     }
 }
 
+const SINATRA: &str = r#"192.0.2.1 - - [%d/%b/%Y %T] "GET / HTTP/1.1" 200 512 0.02"#;
+
+/// Returns a line for each second of two minutes.
+fn log_of(format: &str) -> String {
+    let start: Timestamp = "2026-03-02T10:00:00Z".parse().unwrap();
+    let times = (0..120).map(|second| start + jiff::SignedDuration::from_secs(second));
+    times.map(|at| at.strftime(format).to_string() + "\n").collect()
+}
+
+#[test]
+fn the_requests_that_logs_knows_are_counted_without_other_lines() {
+    for format in [
+        SINATRA,
+        r#"[%d/%b/%Y %T] "GET /cart HTTP/1.1" 200 512"#,
+        r#"[GIN] %Y/%m/%d - %T | 200 | 2ms | 192.0.2.1 | GET "/""#,
+        "I, [%FT%T.000 #7]  INFO -- : Completed 200 OK in 5ms",
+        r#"{"time":"%FT%TZ","path":"/","status":200}"#,
+        r#"{"time":"%FT%TZ","RequestPath":"/","RequestCount":1%M%S,"DownstreamStatus":200}"#,
+        r#"{"time":%s000,"req":{"method":"GET","url":"/"},"res":{"statusCode":200}}"#,
+    ] {
+        let trace = read(&format!("Listening on port 80\n{}", log_of(format)));
+        assert_eq!(trace.map(|trace| rates(&trace)), Ok(vec![1.0; 2]), "{format}");
+    }
+    refusal(&log_of("[%d/%b/%Y %T] job done"));
+}
+
+#[test]
+fn a_log_in_json_is_read_line_by_line_and_so_has_no_largest_size() {
+    for fields in [r#""path":"/","status":200"#, r#""RequestPath":"/","DownstreamStatus":200"#] {
+        let log = log_of(&format!(r#"{{"time":"%FT%TZ",{fields}}}"#)).repeat(12);
+        let trace = read(&format!("{log}{{\"time\":\"2026-"));
+        assert_eq!(trace.map(|trace| rates(&trace)), Ok(vec![12.0; 2]), "{fields}");
+    }
+}
+
+#[test]
+fn a_log_without_a_zone_takes_the_option() {
+    let time_zone = Some(TimeZone::fixed(jiff::tz::offset(1)));
+    let options = TraceOptions { time_zone, ..TraceOptions::default() };
+    for (format, end) in
+        [(SINATRA.to_owned(), "09:01"), (SINATRA.replace("%T", "%T +0000"), "10:01")]
+    {
+        let trace = read_with(&log_of(&format), &options).unwrap();
+        assert_eq!(trace.samples[0].at.strftime("%R").to_string(), end);
+    }
+    assert!(read(&log_of(SINATRA)).unwrap().to_string().ends_with("read as UTC"));
+}
+
+#[test]
+fn a_report_that_names_statuses_is_no_log() {
+    let table = format!("time,series,rps\n{}", log_of("%FT%TZ,GET /cart 200,20"));
+    let json = log_of(r#"{"time":"%FT%TZ","path":"/","status":200,"count":20}"#);
+    for report in [&table, &json] {
+        assert_eq!(rates(&read(report).unwrap()), [20.0; 120]);
+    }
+    refusal(&format!("{json}{{\"time"));
+    refusal(&table.replace("rps", "cpu"));
+
+    let long = json.replace("count", "web").replace('/', &"/shop".repeat(120));
+    refusal(&format!("{long}{{\"time"));
+}
+
 #[test]
 fn a_report_in_json_is_no_access_log() {
     let report = seconds("", |_| r#"{"ts":@,"uri":"/","status":200,"count":20}"#.into());

@@ -31,6 +31,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 pub use notice::LogNotice;
 pub use severity::Severity;
+pub(crate) use time::request_time;
 use tokio::sync::mpsc;
 
 use crate::model::cluster::{Droplet, DropletId, LogSource};

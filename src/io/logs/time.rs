@@ -5,7 +5,7 @@ use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
 use regex::bytes::Captures;
 
-use super::formats::{BEFORE_TIME, TIME_KEYS, TIMES, without_colors};
+use super::formats::{BEFORE_TIME, STATUSES, TIME_KEYS, TIMES, without_colors};
 use crate::util::zone::split_zone;
 
 /// What a year of two digits lacks.
@@ -26,6 +26,12 @@ pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp
         return Some((found.at, rest.strip_prefix(' ').unwrap_or(rest)));
     }
     Some((found.at, line))
+}
+
+/// Returns the time of a line that reports the status of a response.
+pub fn request_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
+    STATUSES.find(&without_colors(line)).next()?;
+    split_time(line, now, zone).map(|(at, _)| at)
 }
 
 /// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have

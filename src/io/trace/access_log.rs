@@ -1,17 +1,22 @@
-//! Counts the requests in the access logs of nginx, Apache and Caddy.
+//! Counts the requests in an access log. The standard formats of nginx, Apache and Caddy cannot be
+//! anything else, and are read without patterns. All others are those of `io::logs`, whose lines
+//! could also be the rows of a report.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use jiff::tz::{Offset, TimeZone};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Number;
 
-use super::options::TraceError;
-use super::{Trace, TraceUnit, TraceZone};
+use super::options::{TraceError, TraceOptions};
+use super::{MAX_LINE_MIB, Trace, TraceUnit, TraceZone};
+use crate::io::logs::request_time;
 use crate::model::cluster::Sample;
+use crate::util::input::LimitedReader;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -32,8 +37,8 @@ struct CaddyRecord {
     _request: BTreeMap<String, IgnoredAny>,
 }
 
-/// Returns true for a log with a line for each request, which can be a JSON object.
-pub fn is_access_log(head: &str) -> bool {
+/// Returns true for a log in a standard format, whose lines can be JSON objects.
+pub fn is_standard(head: &str) -> bool {
     // A log in JSON may start with any number of other messages of the server.
     let lines_to_try = if head.starts_with('{') { usize::MAX } else { 10 };
     head.lines().take(lines_to_try).any(|line| request_minute(line).is_some())
@@ -50,12 +55,15 @@ fn second_of_record(line: &str) -> Option<i64> {
     let request_keys = ["\"request\"", "\"uri\"", "\"request_uri\""];
     let is_request =
         line.contains("\"status\"") && request_keys.iter().any(|key| line.contains(key));
-    // Caddy logs a request that has failed twice.
-    let is_repetition = line.contains("\"http.log.error");
-    if !is_request || is_repetition {
+    if !is_request || is_repetition(line) {
         return None;
     }
     second_of_caddy(line).or_else(|| find_second(line, '"'))
+}
+
+/// Caddy logs a request that has failed twice.
+fn is_repetition(line: &str) -> bool {
+    line.contains("http.log.error")
 }
 
 fn second_of_caddy(line: &str) -> Option<i64> {
@@ -79,17 +87,63 @@ fn find_second(line: &str, start: char) -> Option<i64> {
 }
 
 /// Returns the requests in each minute. Lines without a time are no requests.
-pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
+pub fn read_standard(reader: impl Read) -> Result<Trace, TraceError> {
+    count_lines(reader, request_minute)?.into_trace(TraceZone::Known)
+}
+
+/// A log in another format.
+pub struct OtherLog<'a> {
+    pub first_request: &'a str,
+    names_zone: bool,
+    /// Completes dates without a year.
+    now: Timestamp,
+}
+
+impl<'a> OtherLog<'a> {
+    /// Returns `None` unless a line has a time and the status of a response.
+    pub fn find(head: &'a str) -> Option<Self> {
+        let now = Timestamp::now();
+        let in_utc = |line| request_time(line, now, Offset::UTC);
+        let first_request = head.lines().find(|line| in_utc(line).is_some())?;
+        let names_zone = in_utc(first_request) == request_time(first_request, now, Offset::MAX);
+        Some(Self { first_request, names_zone, now })
+    }
+
+    pub fn read(&self, reader: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
+        let zone = match &options.time_zone {
+            Some(zone) if !self.names_zone => zone.clone(),
+            _ => TimeZone::UTC,
+        };
+        let requests = count_lines(reader, |line| self.request_minute(line, &zone))?;
+
+        let is_zone_known = self.names_zone || options.time_zone.is_some();
+        requests.into_trace(if is_zone_known { TraceZone::Known } else { TraceZone::Assumed })
+    }
+
+    fn request_minute(&self, line: &str, zone: &TimeZone) -> Option<i64> {
+        if is_repetition(line) {
+            return None;
+        }
+        let as_utc = request_time(line.trim_end(), self.now, Offset::UTC)?;
+        let at = zone.to_timestamp(Offset::UTC.to_datetime(as_utc)).ok()?;
+        Some(at.as_second().div_euclid(60))
+    }
+}
+
+fn count_lines(
+    reader: impl Read,
+    minute_of: impl Fn(&str) -> Option<i64>,
+) -> Result<RequestCounts, TraceError> {
     let mut requests = RequestCounts::default();
-    let mut reader = BufReader::new(reader);
+    let mut reader = BufReader::new(LimitedReader::new(reader, usize::MAX, MAX_LINE_MIB));
     let mut line = Vec::new();
     while reader.read_until(b'\n', &mut line)? > 0 {
-        if let Some(minute) = request_minute(&String::from_utf8_lossy(&line)) {
+        if let Some(minute) = minute_of(&String::from_utf8_lossy(&line)) {
             requests.add(minute);
         }
         line.clear();
     }
-    requests.into_trace(TraceZone::Known)
+    Ok(requests)
 }
 
 /// The number of requests in each minute since 1970.

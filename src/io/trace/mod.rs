@@ -25,6 +25,7 @@ use std::fmt;
 use std::io::Read;
 use std::time::Duration;
 
+use access_log::OtherLog;
 use jiff::civil::Date;
 use jiff::tz::Offset;
 pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
@@ -86,27 +87,75 @@ pub(crate) fn read_with_source(
     options: &TraceOptions,
 ) -> Result<(Trace, TraceSource), TraceError> {
     let text = decode(input)?;
-    if access_log::is_access_log(&text.head) {
-        let trace = access_log::read(LimitedReader::new(text.reader, usize::MAX, MAX_LINE_MIB))?;
-        return Ok((trace, TraceSource::default()));
+    if access_log::is_standard(&text.head) {
+        return Ok((access_log::read_standard(text.reader)?, TraceSource::default()));
     }
-
     if report::is_json(&text.head) {
-        let csv = report::json_to_csv(text.reader)?;
-        let trace = rows::read(&*csv, Separators::CSV, "", options);
-        // The line numbers of the converted text would not match the user's file.
-        return trace.map_err(|error| TraceError { line: None, ..error });
+        return read_json(text.reader, &text.head, options);
     }
+    if let Some(log) = OtherLog::find(&text.head)
+        && !is_csv(&text.head, options)
+    {
+        return Ok((log.read(text.reader, options)?, TraceSource::default()));
+    }
+    read_csv(text.reader, &text.head, options)
+}
 
-    let reader = LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB);
-    if report::is_goaccess(&text.head) {
+/// A table with numbers is no log even if it is refused.
+fn is_csv(head: &str, options: &TraceOptions) -> bool {
+    Separators::find(head).has_data(head) || read_csv(head.as_bytes(), head, options).is_ok()
+}
+
+fn read_csv(
+    input: impl Read,
+    head: &str,
+    options: &TraceOptions,
+) -> Result<(Trace, TraceSource), TraceError> {
+    let reader = LimitedReader::new(input, MAX_MIB, MAX_LINE_MIB);
+    if report::is_goaccess(head) {
         let csv = report::goaccess_to_csv(reader)?;
         return rows::read(&*csv, Separators::CSV, "", options);
     }
 
-    let leading_comments = text.head.lines().map_while(|line| line.strip_prefix('#'));
+    let leading_comments = head.lines().map_while(|line| line.strip_prefix('#'));
     let comment = leading_comments.last().unwrap_or_default();
-    rows::read(reader, Separators::find(&text.head), comment, options)
+    rows::read(reader, Separators::find(head), comment, options)
+}
+
+/// Reads JSON as a table, or else as a log, which can have any size and lines of other kinds.
+fn read_json(
+    mut input: impl Read,
+    head: &str,
+    options: &TraceOptions,
+) -> Result<(Trace, TraceSource), TraceError> {
+    let mut start = Vec::new();
+    input.by_ref().take(report::MAX_JSON_BYTES + 1).read_to_end(&mut start)?;
+    let table = read_json_table(&start, options);
+
+    // If an option would decide, the user has to.
+    let is_no_table = table.as_ref().is_err_and(|error| error.choices.is_empty());
+    if is_no_table
+        && let Some(log) = OtherLog::find(head)
+        && report::is_one_request(log.first_request)
+        && !starts_as_report(head, options)
+    {
+        return Ok((log.read(start.chain(input), options)?, TraceSource::default()));
+    }
+    table
+}
+
+fn starts_as_report(head: &str, options: &TraceOptions) -> bool {
+    read_json_table(head.as_bytes(), options).is_ok_and(|(_, source)| !source.has_counted_lines())
+}
+
+fn read_json_table(
+    json: &[u8],
+    options: &TraceOptions,
+) -> Result<(Trace, TraceSource), TraceError> {
+    let csv = report::json_to_csv(json)?;
+    let trace = rows::read(&*csv, Separators::CSV, "", options);
+    // The line numbers of the converted text would not match the user's file.
+    trace.map_err(|error| TraceError { line: None, ..error })
 }
 
 /// Returns the median of the times between samples. `None` if there are fewer than two.

@@ -7,10 +7,11 @@ use serde_json::{Deserializer, Value};
 
 use super::number::is_number;
 use super::options::TraceError;
+use super::request_table::counts_requests;
 use super::time::is_time;
 
 /// JSON needs twenty times as much memory as its text.
-const MAX_JSON_BYTES: u64 = 16 * 1024 * 1024;
+pub const MAX_JSON_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Returns true for the CSV report of `GoAccess`, which has several tables.
 pub fn is_goaccess(head: &str) -> bool {
@@ -43,16 +44,25 @@ pub fn is_json(head: &str) -> bool {
     ["{\"", "[{", "[["].contains(&start.as_str())
 }
 
+/// Returns true for an object in which no field counts requests.
+pub fn is_one_request(line: &str) -> bool {
+    /// Traefik numbers its requests in this field.
+    const SERIAL_NUMBER: &str = "RequestCount";
+
+    let Ok(Value::Object(fields)) = serde_json::from_str(line) else { return false };
+    !fields.iter().any(|(name, value)| {
+        name != SERIAL_NUMBER && is_number(&text(value)) && counts_requests(name)
+    })
+}
+
 /// Returns the rows in any number of documents, with the titles of the first row.
-pub fn json_to_csv(reader: impl Read) -> Result<Vec<u8>, TraceError> {
-    let mut text = String::new();
-    reader.take(MAX_JSON_BYTES + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > MAX_JSON_BYTES {
+pub fn json_to_csv(json: &[u8]) -> Result<Vec<u8>, TraceError> {
+    if json.len() as u64 > MAX_JSON_BYTES {
         return Err(TraceError::new("JSON can have at most 16 MB. Export the requests as CSV"));
     }
 
     let mut table = JsonTable { titles: Vec::new(), csv: csv::Writer::from_writer(Vec::new()) };
-    for document in Deserializer::from_str(&text).into_iter::<Value>() {
+    for document in Deserializer::from_slice(json).into_iter::<Value>() {
         let document = document?;
         // Other parts of a GoAccess report have no dates.
         table.add_rows(document.pointer("/visitors/data").unwrap_or(&document), "")?;

@@ -168,7 +168,7 @@ fn evidence_of_numbers(table: &TraceTable, column: usize) -> Evidence {
         Meaning::Other if mentions_any(&title, GAUGES) => Evidence::Gauge,
         Meaning::Other => Evidence::Nothing,
         _ if rises_by_one(table, column) => Evidence::MaybeCount,
-        _ if is_amount(&title) && !mentions_any(&title, PARTS) => Evidence::Count,
+        _ if counts_requests(&title) => Evidence::Count,
         _ => Evidence::MaybeCount,
     }
 }
@@ -178,6 +178,11 @@ fn rises_by_one(table: &TraceTable, column: usize) -> bool {
     let numbers: Vec<i64> =
         table.column(column).filter_map(|(_, cell)| cell.parse().ok()).collect();
     numbers.len() > 1 && numbers.windows(2).all(|pair| pair[0].checked_add(1) == Some(pair[1]))
+}
+
+/// Returns true for a title whose numbers stand for several requests.
+pub fn counts_requests(title: &str) -> bool {
+    is_amount(title) && !mentions_any(title, PARTS) && !ends_with_any(title, ATTRIBUTES)
 }
 
 fn is_amount(title: &str) -> bool {

@@ -72,6 +72,11 @@ impl Separators {
             .unwrap_or(Self::CSV)
     }
 
+    /// Returns true if a row has a time and a number.
+    pub fn has_data(self, head: &str) -> bool {
+        self.count_rows(head, is_data) > 0
+    }
+
     fn count_rows(self, head: &str, is_kind: fn(&StringRecord) -> bool) -> usize {
         let rows = self.reader(head.as_bytes()).into_records();
         rows.take(SAMPLE_CELLS).flatten().filter(is_kind).count()
