@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{DropletId, Nonce};
+use dropscale::cluster::{DETACHED_TAG, DropletId, Nonce, PROTECT_TAG};
 use dropscale::control::scaling::{Change, Phase, Resize, Selection};
 use dropscale::control::worker::{ClusterSetup, ClusterState, Command, Handle, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
@@ -154,21 +154,41 @@ async fn a_clone_that_did_not_serve_returns_to_where_it_was() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clone_that_cannot_return_stays_on_its_way_out_and_says_how_to_keep_it() {
-    let bench = Bench::new(BY_ID);
-    let mut terminal = Terminal::removing(&["web001"], &bench).await;
+async fn a_clone_that_the_load_balancer_refuses_stays_detached() {
+    for status in [422, 500] {
+        let bench = Bench::new(BY_ID);
+        let events = put_back_despite(status, &["/v2/load_balancers/"], &bench).await;
+        bench.settle().await;
+        assert_eq!(bench.names(), ["web001"], "{events}");
+        assert!(events.contains("`dropscale attach ") && !events.contains("doctor"), "{events}");
+
+        let clone = bench.clones().remove(0);
+        assert!(!clone.attached && !was_shut_down(&bench));
+        assert_eq!(clone.tags, [DETACHED_TAG, PROTECT_TAG, "web"]);
+    }
+}
+
+/// Takes a removal back while each POST to these paths fails. Returns the events.
+async fn put_back_despite(status: u16, paths: &'static [&str], bench: &Bench) -> String {
+    let mut terminal = Terminal::removing(&["web001"], bench).await;
     terminal.wait_for_phase(Phase::Drain).await;
     bench.world.with(|world| {
-        world.inject(|call| {
-            if call.method == "POST" && call.path.starts_with("/v2/load_balancers/") {
-                return ApiFault::Error(ApiError::new(500, "Unexpected server-side error"));
+        world.inject(move |call| {
+            let is_affected = paths.iter().any(|path| call.path.contains(path));
+            if call.method == "POST" && is_affected {
+                return ApiFault::Error(ApiError::new(status, "It did not work"));
             }
             ApiFault::None
         });
     });
     terminal.put_back(&["web001"]).await;
+    terminal.wait_for_end().await
+}
 
-    let events = terminal.wait_for_end().await;
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_can_neither_return_nor_be_tagged_says_how_to_keep_it() {
+    let bench = Bench::new(BY_ID);
+    let events = put_back_despite(500, &["/v2/load_balancers/", "detached"], &bench).await;
     assert!(events.contains("could not be put back") && events.contains("dropscale:protect"));
     assert!(!was_shut_down(&bench), "{events}");
     bench.settle().await;

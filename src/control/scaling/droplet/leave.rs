@@ -5,7 +5,7 @@
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
-use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum};
+use super::{Form, TaggedClone, balancer, deletion, final_logs, minimum, outside};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
@@ -203,12 +203,22 @@ impl<'a> Removal<'a> {
             work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
             return Ok(Done::new(&clone.name, REMOVED));
         };
-        balancer::restore(work, place, &droplet).await.map_err(explain)?;
+        let mut end = self.taken_back();
+        if let Err(stop) = balancer::restore(work, place, &droplet).await {
+            // Otherwise the next scale-down would choose it first, because it gets no requests.
+            if outside::protect(work, clone.id).await.is_err() {
+                return Err(explain(stop));
+            }
+            end = stop.and(&format!(
+                "{} was kept, but stays detached. To put it back, run `dropscale attach {}`",
+                clone.name, clone.id
+            ));
+        }
 
         work.enter(Phase::Cleanup);
         work.change(|| work.run.cloud.delete_tag(&clone.tag)).await.map_err(explain)?;
         work.set_leftover(None);
-        Err(self.taken_back())
+        Err(end)
     }
 
     /// Gives up the removal of a clone that is still in service, unless its shutdown has started.

@@ -66,11 +66,16 @@ pub async fn protect_outside(
     member: &Member,
 ) -> Result<(), OperationError> {
     if needs_protection(member, &work.run.spec) {
-        // In this order, the protection is always known to be ours.
-        work.tag(DETACHED_TAG, member.droplet.id).await?;
-        work.tag(PROTECT_TAG, member.droplet.id).await?;
+        protect(work, member.droplet.id).await?;
     }
     Ok(())
+}
+
+/// Protects a clone that has no protection yet, until it is attached.
+pub async fn protect(work: &DropletWork<'_>, id: DropletId) -> Result<(), OperationError> {
+    // In this order, the protection is always known to be ours.
+    work.tag(DETACHED_TAG, id).await?;
+    work.tag(PROTECT_TAG, id).await
 }
 
 /// Ends the protection of a clone that was taken out.

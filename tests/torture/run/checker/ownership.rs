@@ -139,6 +139,13 @@ impl Checker {
             {
                 true
             }
+            // A clone that cannot be put back stays detached.
+            _ if self.taken_back.contains_key(&id)
+                && was.has_operation()
+                && [PROTECT_TAG, DETACHED_TAG].contains(&tag) =>
+            {
+                is.tags.contains(tag)
+            }
             _ if is_reboot_tag(tag) => {
                 self.was_asked_to_reboot(id)
                     && (is_base || is_clone || self.touched.contains_key(&id))

@@ -52,7 +52,8 @@ impl Checker {
     }
 
     fn check_clone(&self, id: u64, seen: &Seen) -> Result<(), &'static str> {
-        let by_people = self.touched.contains_key(&id) || self.requested.contains(&id);
+        let was_kept = self.taken_back.contains_key(&id) && seen.tags.contains(PROTECT_TAG);
+        let by_people = was_kept || self.touched.contains_key(&id) || self.requested.contains(&id);
         if seen.has_operation() && !(by_people && seen.tags.contains(PROTECT_TAG)) {
             return Err("is not settled");
         }
