@@ -248,3 +248,40 @@ async fn a_kill_at_any_request_leaves_the_clone_serving_or_on_its_way_out() {
         assert!(remaining.is_sorted() && remaining.contains(&0) && remaining.contains(&1));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_is_withdrawn_at_any_moment_of_its_start() {
+    for delay_ms in sample(5, (0..40).map(|step| step * 100)) {
+        let bench = Bench::new(BY_ID);
+        let mut terminal = Terminal::removing(&["web001"], &bench).await;
+        sleep(Duration::from_millis(delay_ms)).await;
+        terminal.put_back(&["web001"]).await;
+
+        let events = terminal.wait_for_end().await;
+        assert_eq!(bench.names(), ["web001"], "{delay_ms} ms: {events}");
+        assert!(!events.contains("Cannot") && !events.contains("refused"), "{events}");
+        bench.check_settled(&events);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_clone_withdraws_no_waiting_removal() {
+    let bench = Bench::new(&format!("{BY_ID}\ncluster = {{ clones = 2 }}"));
+    let mut terminal = Terminal::removing(&["web001"], &bench).await;
+    terminal.put_back(&["web002"]).await;
+    terminal.wait_for_end().await;
+    assert_eq!(bench.names(), ["web002"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_returns_although_the_user_quits_at_once() {
+    let bench = Bench::new(BY_ID);
+    let mut terminal = Terminal::removing(&["web001"], &bench).await;
+    terminal.wait_for_phase(Phase::Drain).await;
+    terminal.put_back(&["web001"]).await;
+    terminal.control_loop.stop(Duration::from_secs(5)).await;
+
+    bench.settle().await;
+    assert_eq!(bench.names(), ["web001"]);
+    bench.check_settled("after quitting");
+}

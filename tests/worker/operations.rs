@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
-use dropscale::cluster::{DropletId, Pause};
+use dropscale::cluster::{DropletId, Pause, TemporaryLimits};
 use dropscale::control::{scaling, worker};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::scaling::{Change, OperationKind, Selection, has_unfinished};
@@ -236,4 +236,26 @@ async fn a_confirmed_pause_survives_a_reload() {
     let cluster = handle.state.borrow().clusters[0].clone();
     assert_eq!(cluster.observation.as_ref().unwrap().pauses.len(), 1);
     assert_eq!(count(&cluster, |event| matches!(event, EventKind::OperationEnded { .. })), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_and_limits_are_written_although_the_stop_follows_at_once() {
+    let (_, cloud) = world();
+    let setup = Setup::new(vec![cluster(false)], nonces());
+    let mut handle = worker::start(cloud, Arc::new(Processes), SharedSettings::none(), setup);
+    let read = handle.state.wait_for(|state| state.clusters[0].observation.is_some());
+    let at = read.await.unwrap().clusters[0].observation.as_ref().unwrap().at;
+
+    let until = at + Duration::from_secs(3600);
+    let limits = TemporaryLimits { at, until, min: 2, max: 0 };
+    for change in
+        [scaling::Change::Pause(Some(Pause { until })), scaling::Change::Limit(Some(limits))]
+    {
+        let operation = scaling::Operation::requested(change);
+        handle.commands.try_send(worker::Command::Run { cluster: 0, operation }).unwrap();
+    }
+    handle.stop(Duration::from_secs(5)).await;
+
+    let is_done = |event: &EventKind| matches!(event, EventKind::OperationEnded { outcome, .. } if outcome.is_done());
+    assert_eq!(count(&handle.state.borrow().clusters[0], is_done), 2);
 }

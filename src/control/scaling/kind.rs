@@ -93,6 +93,10 @@ impl Kind {
         matches!(self, Self::Pause | Self::Resume)
     }
 
+    pub(crate) fn needs_no_lock(self) -> bool {
+        self.is_of_pause() || self == Self::Limit
+    }
+
     /// Returns true if it continues what earlier operations have started.
     pub fn is_recovery(self) -> bool {
         matches!(self, Self::Recover | Self::RemoveIdle)

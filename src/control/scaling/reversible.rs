@@ -45,6 +45,10 @@ impl ReversibleRemovals {
         });
     }
 
+    pub fn has_request(&self) -> bool {
+        self.0.borrow().values().any(|reversal| *reversal == Reversal::Requested)
+    }
+
     pub(super) fn is_requested(&self, id: DropletId) -> bool {
         self.0.borrow().get(&id) == Some(&Reversal::Requested)
     }

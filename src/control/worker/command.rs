@@ -25,7 +25,8 @@ pub enum Command {
         /// Whether the confirmed plan removes it before the new clone is there.
         may_remove_first: bool,
     },
-    /// Takes back the removal of these clones, which a [`Self::Resize`] has started.
+    /// Takes back the removal of these clones, which a [`Self::Resize`] has asked for. One that has
+    /// not started is withdrawn as a whole.
     PutBack { cluster: usize, droplets: Vec<DropletId> },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
@@ -60,6 +61,18 @@ pub enum Command {
     Demo(DemoCommand),
     /// Stalls the demo's database, or ends that. [`DemoCommand`] is released and cannot grow.
     StallDatabase(bool),
+}
+
+impl Command {
+    /// Returns true if a control loop that stops still carries this out. Other changes would be
+    /// interrupted while they lock the cluster.
+    pub(crate) fn outlasts_stop(&self) -> bool {
+        match self {
+            Self::Run { operation, .. } => operation.kind().id().needs_no_lock(),
+            Self::PutBack { .. } => true,
+            _ => false,
+        }
+    }
 }
 
 /// A change to the simulated cloud of the demo.

@@ -362,7 +362,7 @@ async fn forward(
     loop {
         let command = tokio::select! {
             biased;
-            () = stopped.cancelled() => return,
+            () = stopped.cancelled() => next_after_stop(&mut commands),
             command = commands.recv() => command,
         };
         let Some(command) = command else { return };
@@ -378,6 +378,10 @@ async fn forward(
             let _ = task.send(command.clone());
         }
     }
+}
+
+fn next_after_stop(commands: &mut mpsc::Receiver<Command>) -> Option<Command> {
+    std::iter::from_fn(|| commands.try_recv().ok()).find(Command::outlasts_stop)
 }
 
 fn forward_to_demo(command: DemoCommand, demo: Option<&mpsc::Sender<DemoCommand>>) {

@@ -22,6 +22,7 @@ pub(super) use resize::ResizeQueue;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::changes::{Changes, find_ends};
 use super::detail_schedule::DetailSchedule;
@@ -99,6 +100,10 @@ pub(super) struct ClusterTask<'a> {
     operation: Option<JoinHandle<OperationEnd>>,
     /// The removals of that operation, or of the last one.
     reversible: ReversibleRemovals,
+    /// Whether that operation sets limits.
+    is_setting_limits: bool,
+    /// Lets a stop interrupt that operation, once this task has handled its last command or is gone.
+    may_interrupt: DropGuard,
     operation_ended_at: Instant,
     /// The start of the last refresh that has succeeded.
     observed_at: Instant,
@@ -168,6 +173,8 @@ impl<'a> ClusterTask<'a> {
             samples_revision: None,
             operation: None,
             reversible: ReversibleRemovals::default(),
+            is_setting_limits: false,
+            may_interrupt: CancellationToken::new().drop_guard(),
             operation_ended_at: start,
             observed_at: start,
             beside: JoinSet::new(),
@@ -209,7 +216,7 @@ impl<'a> ClusterTask<'a> {
                     let Some(command) = command else {
                         self.drop_queued();
                         let announcement = self.announce(Autoscaling::Off);
-                        tokio::join!(announcement, self.finish_beside());
+                        tokio::join!(announcement, self.finish_brief_work());
                         return None;
                     };
                     self.handle_command(command);
@@ -246,11 +253,7 @@ impl<'a> ClusterTask<'a> {
             Command::Replace { droplet, may_remove_first, .. } => {
                 self.start_replacement(droplet, may_remove_first);
             }
-            Command::PutBack { droplets, .. } => {
-                for droplet in droplets {
-                    self.put_back(droplet);
-                }
-            }
+            Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;
                 self.schedule();

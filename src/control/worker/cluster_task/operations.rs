@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::task::JoinError;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next, may_follow};
 use crate::control::scaling::{
     Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState,
-    Outcome, Reporter, ReversibleRemovals,
+    Outcome, Outdated, Reporter, ReversibleRemovals,
 };
 use crate::control::worker::{ClusterState, Evaluation, EventKind, cancelled_by};
 use crate::model::cluster::{Observation, Work};
 use crate::model::policy::Refusal;
 
-/// How long a pause may continue after a stop, since no other machine would finish it. The terminal
-/// interface waits only a little longer for the result.
-const PAUSE_GRACE: Duration = Duration::from_millis(600);
+/// How long a pause, limits or the return of a clone may continue after a stop, since no other
+/// machine would finish them. The terminal interface waits only a little longer for the result.
+const STOP_GRACE: Duration = Duration::from_millis(1200);
 
 impl ClusterTask<'_> {
     /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
@@ -73,7 +73,7 @@ impl ClusterTask<'_> {
         let stopped = self.shared.stopped.clone();
         let overdue = async move {
             stopped.cancelled().await;
-            sleep(PAUSE_GRACE).await;
+            sleep(STOP_GRACE).await;
         };
 
         self.beside.spawn(async move {
@@ -90,12 +90,35 @@ impl ClusterTask<'_> {
         self.refresh_soon();
     }
 
-    /// Waits for what runs beside the operation and publishes it, because the control loop ends.
-    pub(super) async fn finish_beside(&mut self) {
+    /// Waits for what may continue after a stop and publishes it, because the control loop ends.
+    pub(super) async fn finish_brief_work(&mut self) {
+        let is_brief = self.is_setting_limits || self.reversible.has_request();
+        if is_brief && let Some(mut operation) = self.operation.take() {
+            let in_time = timeout(STOP_GRACE, &mut operation).await;
+            self.may_interrupt.token().cancel();
+            let result = if let Ok(result) = in_time {
+                result
+            } else {
+                self.publish_progress();
+                operation.await
+            };
+            self.handle_operation_end(result);
+            self.shared.update(self.index, |published| published.clone_from(&self.state));
+        }
+        self.may_interrupt.token().cancel();
+
         while let Some(result) = self.beside.join_next().await {
             self.handle_end_beside(result);
             self.shared.update(self.index, |published| published.clone_from(&self.state));
         }
+    }
+
+    /// The program may exit before an interrupted operation has reported its end.
+    fn publish_progress(&mut self) {
+        while let Ok(progress) = self.progress.try_recv() {
+            self.handle_progress(progress);
+        }
+        self.shared.update(self.index, |published| published.clone_from(&self.state));
     }
 
     /// Returns the work of an operation. It holds on to the published state, because a stop of the
@@ -109,8 +132,13 @@ impl ClusterTask<'_> {
         runner.waiting = self.inbox.resize.waiting.clone();
         runner.reversible = self.reversible.clone();
         let shared = Arc::clone(&self.shared);
+        let may_interrupt = self.may_interrupt.token().clone();
         async move {
-            let end = runner.run(operation, report, shared.stopped.clone()).await;
+            let interrupted = async {
+                shared.stopped.cancelled().await;
+                may_interrupt.cancelled().await;
+            };
+            let end = cancelled_by(interrupted, |stop| runner.run(operation, report, stop)).await;
             drop(shared);
             end
         }
@@ -255,6 +283,7 @@ impl ClusterTask<'_> {
 
         let reporter = self.reporter_with_cause(operation.cause());
         self.reversible = ReversibleRemovals::default();
+        self.is_setting_limits = kind.id() == Kind::Limit;
         let running = self.run_operation(operation, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
@@ -343,7 +372,7 @@ impl ClusterTask<'_> {
     fn continue_after(&mut self, end: &OperationEnd) {
         if end.was_taken_back() {
             self.record_taken_back(end);
-        } else {
+        } else if end.outdated() != Some(&Outdated::Withdrawn) {
             self.record_end(&end.state);
         }
         let had_resize = self.inbox.resize.waiting.get().is_some();

@@ -1,13 +1,26 @@
 //! Passes a person's wish to keep a clone on to the scale-down that is removing it.
 
 use super::ClusterTask;
-use crate::control::scaling::{OperationEnd, Reversal};
+use crate::control::scaling::{Change, OperationEnd, Reversal, Selection};
 use crate::control::worker::EventKind;
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 
 impl ClusterTask<'_> {
-    pub(super) fn put_back(&mut self, id: DropletId) {
+    pub(super) fn put_back(&mut self, ids: &[DropletId]) {
+        let waiting = match self.inbox.resize.waiting.get().map(|resize| resize.change) {
+            Some(Change::Down(Selection::Droplets(waiting))) => waiting,
+            _ => Vec::new(),
+        };
+        if ids.iter().any(|id| waiting.contains(id)) {
+            self.withdraw_resize();
+        }
+        for id in ids.iter().filter(|id| !waiting.contains(id)) {
+            self.reverse_removal(*id);
+        }
+    }
+
+    fn reverse_removal(&mut self, id: DropletId) {
         let name = self.name_in_operation(id).unwrap_or_else(|| format!("droplet {id}"));
         let reversal = self.reversible.request(id);
         let text = match reversal {
