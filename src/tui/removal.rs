@@ -2,10 +2,10 @@
 //! the removal of each clone until its shutdown.
 
 use super::view::Context;
-use crate::control::scaling::{CloneProgress, OperationState, Phase};
+use crate::control::scaling::{Change, CloneProgress, Phase, Selection};
 use crate::model::cluster::DropletId;
 
-pub struct OwnRemoval<'a>(&'a OperationState);
+pub struct OwnRemoval<'a>(Vec<LeavingClone<'a>>);
 
 pub struct LeavingClone<'a> {
     pub id: DropletId,
@@ -15,6 +15,8 @@ pub struct LeavingClone<'a> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum RemovalStage {
+    /// The scale-down has not started.
+    Waiting,
     Reversible,
     TooLate,
     /// The clone is being put back, or its removal has failed.
@@ -23,20 +25,27 @@ pub enum RemovalStage {
 
 impl<'a> OwnRemoval<'a> {
     pub fn find(context: &Context<'a>) -> Option<Self> {
-        let operation = context.cluster.running()?;
-        let is_own = context.own_removals.get(&context.settings.cluster) == Some(&operation.nonce);
-        (is_own && context.cluster.spec.has_load_balancer()).then_some(Self(operation))
+        if !context.cluster.spec.has_load_balancer() {
+            return None;
+        }
+        let mut clones = started_clones(context);
+        clones.extend(waiting_clones(context));
+        if clones.is_empty() { None } else { Some(Self(clones)) }
     }
 
-    pub fn clones(&self) -> impl Iterator<Item = LeavingClone<'a>> {
-        self.0.clones.iter().filter_map(|clone| {
-            let name = clone.name.as_deref()?;
-            Some(LeavingClone { id: clone.droplet?, name, stage: RemovalStage::of(clone) })
-        })
+    pub fn clones(&self) -> impl Iterator<Item = &LeavingClone<'a>> {
+        self.0.iter()
+    }
+
+    /// Returns this clone, and those that can only be withdrawn together with it.
+    pub fn returning_with(&self, id: DropletId) -> Vec<DropletId> {
+        let waiting = self.clones().filter(|clone| clone.stage == RemovalStage::Waiting);
+        let ids: Vec<DropletId> = waiting.map(|clone| clone.id).collect();
+        if ids.contains(&id) { ids } else { vec![id] }
     }
 
     pub fn droplets(&self) -> Vec<DropletId> {
-        self.0.droplets().collect()
+        self.clones().map(|clone| clone.id).collect()
     }
 
     /// Returns true if this clone is on its way out.
@@ -47,6 +56,31 @@ impl<'a> OwnRemoval<'a> {
     pub fn count_reversible(&self) -> usize {
         self.clones().filter(|clone| clone.stage == RemovalStage::Reversible).count()
     }
+}
+
+fn started_clones<'a>(context: &Context<'a>) -> Vec<LeavingClone<'a>> {
+    let Some(operation) = context.cluster.running() else { return Vec::new() };
+    if context.own_removals.get(&context.settings.cluster) != Some(&operation.nonce) {
+        return Vec::new();
+    }
+    let clones = operation.clones.iter().filter_map(|clone| {
+        let name = clone.name.as_deref()?;
+        Some(LeavingClone { id: clone.droplet?, name, stage: RemovalStage::of(clone) })
+    });
+    clones.collect()
+}
+
+fn waiting_clones<'a>(context: &Context<'a>) -> Vec<LeavingClone<'a>> {
+    let cluster = context.cluster;
+    let Some(Change::Down(Selection::Droplets(ids))) = cluster.waiting_resize() else {
+        return Vec::new();
+    };
+    let clones = ids.into_iter().map(|id| {
+        let droplet = cluster.observation.as_ref().and_then(|seen| seen.droplet(id));
+        let name = droplet.map_or("a new clone", |droplet| &droplet.name);
+        LeavingClone { id, name, stage: RemovalStage::Waiting }
+    });
+    clones.collect()
 }
 
 impl RemovalStage {

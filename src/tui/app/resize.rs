@@ -16,6 +16,17 @@ impl App {
         };
     }
 
+    /// Forgets a withdrawn removal, because autoscaling may choose the same clones later.
+    pub(in crate::tui) fn forget_withdrawn(&mut self, sent: &Command) {
+        if let Command::PutBack { cluster, droplets } = sent
+            && let Some(confirmed) = self.confirmed_resizes.get(cluster)
+            && let Change::Down(Selection::Droplets(ids)) = &confirmed.change
+            && ids.iter().all(|id| droplets.contains(id))
+        {
+            self.confirmed_resizes.remove(cluster);
+        }
+    }
+
     /// Recognises a confirmed removal by its clones, because the published state of an operation
     /// does not say who has started it.
     pub(super) fn find_own_removals(&mut self) {

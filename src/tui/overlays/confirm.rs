@@ -164,7 +164,7 @@ pub fn confirm_replacement(droplet: Option<DropletId>) -> Effect {
 pub fn confirm_put_back(selected: Option<DropletId>, context: &Context) -> Option<Effect> {
     let removal = OwnRemoval::find(context)?;
     let ids = match selected {
-        Some(id) if removal.removes(id) => vec![id],
+        Some(id) if removal.removes(id) => removal.returning_with(id),
         Some(id) if context.member(id).is_some_and(|member| !member.attached) => return None,
         _ => removal.droplets(),
     };
@@ -268,6 +268,16 @@ impl Confirm {
 impl View for Confirm {
     fn key_context(&self) -> KeyContext {
         KeyContext::Dialog
+    }
+
+    /// A hurried user presses the key twice, which must not close the dialog as text would.
+    fn borrowed_keys(&self) -> &'static [KeyAction] {
+        match self.question {
+            Question::PutBack(_) | Question::Operate(Change::Attach(_)) => {
+                &[KeyAction::Operate(KeyOperation::Attach)]
+            }
+            _ => &[],
+        }
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
@@ -393,7 +403,7 @@ pub(super) fn draw_buttons(
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     // A release is queued behind the running operation. Pauses and limits do not have to wait.
     let kind = change.kind().id();
-    let is_allowed_meanwhile = kind.is_of_release() || kind.is_of_pause() || kind == Kind::Limit;
+    let is_allowed_meanwhile = kind.is_of_release() || kind.needs_no_lock();
     if !is_allowed_meanwhile {
         check_idle(context)?;
     }
@@ -464,7 +474,7 @@ fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
     for clone in removal.clones().filter(|clone| ids.contains(&clone.id)) {
         let name = clone.name;
         match clone.stage {
-            RemovalStage::Reversible => {
+            RemovalStage::Waiting | RemovalStage::Reversible => {
                 droplets.push(clone.id);
                 names.push(name);
             }

@@ -105,7 +105,8 @@ fn request_entry(request: Request, line: &str, context: &Context) -> Option<List
             if OwnRemoval::find(context).is_some_and(|removal| removal.removes(id)) =>
         {
             let label = format!("Put {} back", context.member(id)?.droplet.name);
-            let ask = move || Effect::overlay(Confirm::new(Question::PutBack(vec![id])));
+            let ids = OwnRemoval::find(context)?.returning_with(id);
+            let ask = move || Effect::overlay(Confirm::new(Question::PutBack(ids.clone())));
             Some(question_entry(label, ask))
         }
         Request::Operate(change) => {
