@@ -107,5 +107,5 @@ pub fn run(
     let (_, reviews) = watch::channel(Arc::default());
     let (_, config) = watch::channel(None);
     let settings = TerminalSettings { options, appearance: None };
-    show(state, reviews, config, sender, settings, None, palette::parse)
+    show(state, reviews, config, sender, settings, None, palette::parse).map(|closed| closed.exit)
 }

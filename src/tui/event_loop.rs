@@ -49,6 +49,14 @@ impl TuiExit {
     }
 }
 
+pub(crate) struct Closed {
+    pub exit: TuiExit,
+    /// The last state that the interface has seen.
+    pub state: Arc<AppState>,
+    /// The commands that have not reached the control loop.
+    pub dropped: Vec<Command>,
+}
+
 pub(crate) struct TerminalSettings {
     pub options: watch::Receiver<Options>,
     /// Adapts the theme of the options to the terminal's background. Without it, the theme stays.
@@ -66,7 +74,7 @@ pub(crate) fn show(
     TerminalSettings { options, appearance }: TerminalSettings,
     recorder: Option<Arc<Recorder>>,
     parse_command: CommandParser,
-) -> Result<TuiExit, TuiError> {
+) -> Result<Closed, TuiError> {
     let replay = recorder.and_then(|recorder| ReplayFeed::start(recorder, state.clone()).ok());
     let tty = Arc::new(Tty::open(options.borrow().mouse)?);
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -75,15 +83,16 @@ pub(crate) fn show(
         .map_err(TuiError::Terminal)?;
 
     let (send_control, control) = mpsc::channel(16);
-    let (send_input, input) = mpsc::channel(256);
+    let (send_input, mut input) = mpsc::channel(256);
     terminal::watch_signals(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     let session = TerminalSession::begin(Arc::clone(&tty))?;
     terminal::watch_hangup(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
-    let event_loop = EventLoop { appearance, replay, ..event_loop };
-    runtime.block_on(event_loop.run(input, control, reviews, config))
+    let mut event_loop = EventLoop { appearance, replay, ..event_loop };
+    let exit = runtime.block_on(event_loop.run(&mut input, control, reviews, config))?;
+    Ok(event_loop.close(exit, &mut input))
 }
 
 /// The name of a saved file, or the error.
@@ -150,8 +159,8 @@ impl EventLoop {
     }
 
     async fn run(
-        mut self,
-        mut input: mpsc::Receiver<Input>,
+        &mut self,
+        input: &mut mpsc::Receiver<Input>,
         mut control: mpsc::Receiver<Control>,
         mut reviews: watch::Receiver<Reviews>,
         mut config: watch::Receiver<Option<Arc<Config>>>,
@@ -190,13 +199,13 @@ impl EventLoop {
                     return Ok(exit);
                 },
                 Some(()) = wait_until(self.keyboard.due_at()) => {
-                    if let Some(exit) = self.handle_input(&mut input) {
+                    if let Some(exit) = self.handle_input(input) {
                         return Ok(exit);
                     }
                 }
                 Some(read) = input.recv() => {
                     self.keyboard.receive(read);
-                    if let Some(exit) = self.handle_input(&mut input) {
+                    if let Some(exit) = self.handle_input(input) {
                         return Ok(exit);
                     }
                 }
@@ -236,6 +245,25 @@ impl EventLoop {
                 () = sleep(redraw_after) => self.needs_redraw = true,
             }
         }
+    }
+
+    /// Sends what the control loop can still do while it stops, and restores the terminal.
+    fn close(mut self, exit: TuiExit, input: &mut mpsc::Receiver<Input>) -> Closed {
+        let state = Arc::clone(&self.state.borrow());
+        // A signal overtakes the keys before it. Keys after quitting are meant for the shell.
+        let mut tasks = if exit == TuiExit::Quit { Vec::new() } else { self.read_keys(input) };
+        let held = self.keyboard.close();
+        tasks.extend(held.deliberate);
+
+        let mut dropped: Vec<Command> = commands_in(held.doubtful).collect();
+        for command in self.unsent.drain(..).chain(commands_in(tasks)) {
+            if !command.outlasts_stop() {
+                dropped.push(command);
+            } else if let Err(error) = self.commands.try_send(command) {
+                dropped.push(error.into_inner());
+            }
+        }
+        Closed { exit, state, dropped }
     }
 
     fn ask_for_background(&self) -> io::Result<()> {
@@ -282,14 +310,18 @@ impl EventLoop {
 
     /// Handles all input that has arrived, so that it needs only one frame.
     fn handle_input(&mut self, input: &mut mpsc::Receiver<Input>) -> Option<TuiExit> {
+        let tasks = self.read_keys(input);
+        self.needs_redraw = true;
+        self.run_tasks(tasks)
+    }
+
+    fn read_keys(&mut self, input: &mut mpsc::Receiver<Input>) -> Vec<Task> {
         // The time comes first, so that no input from before it is missed.
         let now = Instant::now();
         while let Ok(read) = input.try_recv() {
             self.keyboard.receive(read);
         }
-        let tasks = self.keyboard.handle(&mut self.app, now);
-        self.needs_redraw = true;
-        self.run_tasks(tasks)
+        self.keyboard.handle(&mut self.app, now)
     }
 
     fn report_saved(&mut self, saved: Saved) {
@@ -343,6 +375,7 @@ impl EventLoop {
             let result = match task {
                 Task::Quit => return Some(TuiExit::Quit),
                 Task::Send(command) => {
+                    self.app.forget_withdrawn(&command);
                     self.unsent.push_back(command);
                     Ok(())
                 }
@@ -384,6 +417,13 @@ impl EventLoop {
     }
 
     fn open_shell(&mut self, droplet: &Droplet) -> io::Result<()> {
+        // A confirmed change must not wait for the end of the session.
+        while let Ok(permit) = self.commands.try_reserve()
+            && let Some(command) = self.unsent.pop_front()
+        {
+            permit.send(command);
+        }
+
         let ssh = self.options.borrow().ssh.clone();
         match ssh.shell(droplet) {
             Ok(command) => self.session.run_ssh(command)?,
@@ -437,6 +477,13 @@ impl EventLoop {
                 .toast(Level::Error, format!("Cannot start a thread to save the file: {error}"));
         }
     }
+}
+
+fn commands_in(tasks: Vec<Task>) -> impl Iterator<Item = Command> {
+    tasks.into_iter().filter_map(|task| match task {
+        Task::Send(command) => Some(command),
+        _ => None,
+    })
 }
 
 /// Returns `None` at once if there is nothing to wait for.

@@ -19,7 +19,7 @@ use crate::app::program::printable::print_error;
 use crate::app::program::session::{Session, random_nonces, shut_down};
 use crate::app::program::subject::Unconfigured;
 use crate::app::program::token_expiry::expiry_warning;
-use crate::app::program::unfinished::unfinished;
+use crate::app::program::unfinished::{not_carried_out, not_sent, unfinished};
 use crate::config::keymap::PageName;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::control::recording::{Recorder, record_state};
@@ -38,8 +38,8 @@ use crate::tui::{
 use crate::util::advice::add_flags;
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
-/// How long a running operation may take to release its lock when the user quits.
-const STOP_TIMEOUT: Duration = Duration::from_millis(800);
+/// How long a running operation may take to end and release its lock when the user quits.
+const STOP_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// How often the configuration file is checked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -485,7 +485,7 @@ pub fn show(
     }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
-    let exit = tui::show(
+    let closed = tui::show(
         handle.state.clone(),
         reviews,
         config,
@@ -500,13 +500,17 @@ pub fn show(
     runtime.block_on(handle.stop(STOP_TIMEOUT));
     shut_down(runtime);
 
-    if matches!(exit, Ok(tui::TuiExit::Quit | tui::TuiExit::Signal(_))) {
-        for line in unfinished(&before_stop, &state.borrow()) {
+    let closed = closed?;
+    if closed.exit != tui::TuiExit::Hangup {
+        let mut lines = not_carried_out(&closed.state, &before_stop);
+        lines.extend(unfinished(&before_stop, &state.borrow()));
+        lines.extend(closed.dropped.iter().filter_map(|command| not_sent(command, &before_stop)));
+        for line in lines {
             // If this cannot be printed, `status` still reports it.
             print_error(&safe(&add_flags(&line, &command_flags), style));
         }
     }
-    Ok(match exit?.code() {
+    Ok(match closed.exit.code() {
         0 => Exit::Done,
         code => Exit::Signal(code),
     })

@@ -1,29 +1,45 @@
 //! The operations that a stopped program leaves unfinished.
 
-use crate::control::scaling::{OperationState, Outcome};
-use crate::control::worker::{AppState, ClusterState, EventKind, cluster_flag};
+use crate::control::scaling::{Kind, OperationState, Outcome, Phase};
+use crate::control::worker::{AppState, ClusterState, Command, EventKind, cluster_flag};
+use crate::model::cluster::PROTECT_TAG;
 use crate::util::advice::add_flags;
 
 /// Describes the operations that were running or waiting when the control loop was stopped.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
     let mut lines = Vec::new();
     for cluster in &before.clusters {
-        if let Some(operation) = cluster.running()
-            && !has_succeeded(operation, after)
-        {
+        let Some(operation) = cluster.running() else { continue };
+        let latest = find_again(operation, after).unwrap_or(operation);
+        // A removal that was taken back ends as refused.
+        if matches!(latest.outcome, None | Some(Outcome::Failed(_))) {
             lines.push(describe(operation, cluster, before));
+            lines.extend(warn_of_returning_clones(latest));
         }
     }
-    for (cluster_before, cluster_after) in before.clusters.iter().zip(&after.clusters) {
-        lines.extend(not_carried_out(cluster_before, cluster_after));
-    }
+    lines.extend(not_carried_out(before, after));
     lines
 }
 
-fn has_succeeded(operation: &OperationState, state: &AppState) -> bool {
-    let mut operations = state.clusters.iter().filter_map(|cluster| cluster.operation.as_ref());
-    let Some(same) = operations.find(|other| other.nonce == operation.nonce) else { return false };
-    same.outcome.as_ref().is_some_and(Outcome::is_done)
+fn find_again<'a>(operation: &OperationState, state: &'a AppState) -> Option<&'a OperationState> {
+    let mut operations = state.clusters.iter().filter_map(|cluster| cluster.operation.as_deref());
+    operations.find(|other| other.nonce == operation.nonce)
+}
+
+fn warn_of_returning_clones(operation: &OperationState) -> Vec<String> {
+    let mut lines = Vec::new();
+    for clone in &operation.clones {
+        let was_returning = clone.phases.iter().any(|state| state.phase == Phase::Attach);
+        if operation.kind.id() == Kind::Down
+            && was_returning
+            && let Some(name) = &clone.name
+        {
+            lines.push(format!(
+                "That may still remove {name}. To keep it, first give it the tag {PROTECT_TAG}"
+            ));
+        }
+    }
+    lines
 }
 
 fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState) -> String {
@@ -45,8 +61,31 @@ fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState
     format!("Unfinished: {activity} of {}{droplet}{phase}. {advice}", cluster.spec.name)
 }
 
-/// Describes the confirmed operations that were still waiting, and a pause that was cut short.
-fn not_carried_out(before: &ClusterState, after: &ClusterState) -> Vec<String> {
+/// Describes a change that has not reached the control loop.
+pub fn not_sent(command: &Command, state: &AppState) -> Option<String> {
+    let (cluster, change) = match command {
+        Command::Run { cluster, operation } => (cluster, operation.kind().name),
+        Command::Resize { cluster, resize: Some(resize) } => (cluster, resize.change.kind().name),
+        Command::Replace { cluster, .. } => (cluster, "replacing a clone"),
+        Command::PutBack { cluster, .. } => (cluster, "putting back a clone"),
+        Command::Auto { cluster, on: true } => (cluster, "autoscaling"),
+        _ => return None,
+    };
+    Some(not_started(change, &state.clusters.get(*cluster)?.spec.name))
+}
+
+fn not_started(change: &str, cluster: &str) -> String {
+    format!("Not started: {} of {cluster}", change.to_lowercase())
+}
+
+/// Describes the confirmed operations that were dropped between two states, and the pauses and
+/// limits that were not written.
+pub fn not_carried_out(before: &AppState, after: &AppState) -> Vec<String> {
+    let clusters = before.clusters.iter().zip(&after.clusters);
+    clusters.flat_map(|(before, after)| not_carried_out_in(before, after)).collect()
+}
+
+fn not_carried_out_in(before: &ClusterState, after: &ClusterState) -> Vec<String> {
     let known = before.events.last();
     let mut lines = Vec::new();
     for event in after.events.iter() {
@@ -58,13 +97,11 @@ fn not_carried_out(before: &ClusterState, after: &ClusterState) -> Vec<String> {
 
         let cluster = &after.spec.name;
         match &event.kind {
-            EventKind::OperationDropped(kind) => {
-                lines.push(format!("Not started: {} of {cluster}", kind.name.to_lowercase()));
-            }
-            EventKind::OperationEnded { kind, outcome: Outcome::Failed(why), .. }
-                if kind.id().is_of_pause() =>
+            EventKind::OperationDropped(kind) => lines.push(not_started(kind.name, cluster)),
+            EventKind::OperationEnded { kind, outcome, .. }
+                if kind.id().needs_no_lock() && !outcome.is_done() =>
             {
-                lines.push(format!("{} of {cluster} failed: {why}", kind.name));
+                lines.push(format!("{} of {cluster} failed: {}", kind.name, outcome.text()));
             }
             _ => {}
         }

@@ -50,8 +50,12 @@ impl App {
 
     pub(super) fn add_toast(&mut self, level: Level, text: String, is_of_dialog: bool) {
         let until = Instant::now() + TOAST_DURATION;
-        self.toasts.retain(|toast| toast.text != text);
+        self.dismiss_toast(&text);
         self.toasts.push(Toast { level, text, until, is_of_dialog });
+    }
+
+    pub(in crate::tui) fn dismiss_toast(&mut self, text: &str) {
+        self.toasts.retain(|toast| toast.text != text);
     }
 
     /// Opens or closes an overlay, and removes the messages about the previous one.

@@ -1,5 +1,6 @@
 //! Changes that wait for a moment, because their keys may be the start of a word: `d` and `y` also
-//! begin "dynamic", and the `a` in "cat" would stop autoscaling.
+//! begin "dynamic", and the `a` in "cat" would stop autoscaling. A deliberate confirmation only
+//! waits to see whether it begins a word itself.
 
 use std::time::{Duration, Instant};
 
@@ -13,29 +14,55 @@ use crate::control::worker::{Command, DemoCommand};
 use crate::tui::task::Task;
 
 /// Twice the time between two letters at 40 words a minute.
-const WAIT_FOR_NEXT_KEY: Duration = Duration::from_millis(600);
+pub const WAIT_FOR_NEXT_KEY: Duration = Duration::from_millis(600);
 
 /// A script may go on pressing keys until it sees the change.
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
+
+/// What has led up to the key that makes a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lead {
+    Nothing,
+    /// Other keys came just before it.
+    Keys,
+    /// It answers a dialog after a pause, or one that no word opens.
+    Question,
+}
 
 #[derive(Debug)]
 pub struct Held {
     tasks: Vec<Task>,
     /// The key that has made the last change.
     cause: Press,
-    /// Whether other keys came just before that key.
-    follows_keys: bool,
+    lead: Lead,
+    /// Whether Enter has followed that key at once, so that it begins no word.
+    has_ended_line: bool,
     /// The last key since then.
     last: Option<Press>,
 }
 
 impl Held {
-    pub fn new(tasks: Vec<Task>, cause: Press, follows_keys: bool) -> Self {
-        Self { tasks, cause, follows_keys, last: None }
+    pub fn new(tasks: Vec<Task>, cause: Press, lead: Lead) -> Self {
+        Self { tasks, cause, lead, has_ended_line: false, last: None }
     }
 
     pub fn add_key(&mut self, press: Press) {
         self.last = Some(press);
+    }
+
+    pub fn add_echo(&mut self, press: Press) {
+        self.has_ended_line |= press.is_enter();
+    }
+
+    /// Returns true for a deliberate confirmation that has begun no word so far.
+    pub fn is_deliberate(&self) -> bool {
+        self.lead == Lead::Question && self.last.is_none()
+    }
+
+    /// Returns true if this key shows that a deliberate confirmation begins no word.
+    pub fn is_upheld_by(&self, press: Press) -> bool {
+        let is_complete = self.has_ended_line || self.cause.is_enter();
+        self.is_deliberate() && (is_complete || !press.edits_word())
     }
 
     pub fn into_tasks(self) -> Vec<Task> {
@@ -55,8 +82,9 @@ impl Held {
 
     /// Returns true for a key that belongs to the confirmation: the same key again, or Enter.
     pub fn is_echoed_by(&self, press: Press) -> bool {
-        let was_confirmed = matches!(self.cause.context, KeyContext::Dialog | KeyContext::Number);
-        was_confirmed && self.last.is_none() && (press.key == self.cause.key || press.is_enter())
+        self.cause.is_in_dialog()
+            && self.last.is_none()
+            && (press.key == self.cause.key || press.is_enter())
     }
 
     /// Returns true if this key shows that the change was made by a letter of a word.
@@ -73,7 +101,10 @@ impl Held {
         let Some(last) = self.last else { return false };
         let is_letter = matches!(last.key.code, KeyCode::Char(_));
         let selects_row = matches!(last.action, Some(KeyAction::Up | KeyAction::Down));
-        self.cause.context == KeyContext::Page && self.follows_keys && is_letter && !selects_row
+        self.cause.context == KeyContext::Page
+            && self.lead == Lead::Keys
+            && is_letter
+            && !selects_row
     }
 
     /// Returns true if a key does something else once these changes have been made.
@@ -103,6 +134,10 @@ pub fn changes_cluster(task: &Task) -> bool {
                     | Command::Demo(DemoCommand::KillDroplet(_) | DemoCommand::BreakDroplet(_))
             )
     )
+}
+
+pub fn is_put_back(task: &Task) -> bool {
+    matches!(task, Task::Send(Command::PutBack { .. }))
 }
 
 fn is_about_autoscaling(task: &Task) -> bool {

@@ -19,14 +19,14 @@ use std::time::{Duration, Instant};
 
 use burst::Burst;
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
-use held::{Held, changes_cluster};
+use held::{Held, Lead, WAIT_FOR_NEXT_KEY, changes_cluster, is_put_back};
 use pace::Pace;
 use press::Press;
 use typing::Typing;
 
 use super::App;
 use super::task::Task;
-use crate::config::keymap::KeyContext;
+use crate::config::keymap::{KeyAction, KeyContext};
 use crate::model::findings::Level;
 
 /// Some terminals send this for Enter on the keypad.
@@ -36,12 +36,21 @@ const LINE_FEED: KeyEvent = KeyEvent::new(KeyCode::Char('j'), KeyModifiers::CONT
 const TIME_TO_PUBLISH: Duration = Duration::from_millis(50);
 
 const TEXT_WARNING: &str = "That looked like text and changed nothing. Wait a second or press esc";
+const TEXT_AFTER_CHANGE: &str = "Your change stands, but the rest looked like text. Press esc";
 
 /// The events of one read from the terminal. No frame is drawn between them, unless a dialog asks.
 #[derive(Debug)]
 pub struct Input {
     pub events: Vec<Event>,
     pub at: Instant,
+}
+
+/// The changes that were still held when the interface closed.
+#[derive(Debug, Default)]
+pub struct LastChanges {
+    pub deliberate: Vec<Task>,
+    /// Their keys may have been text.
+    pub doubtful: Vec<Task>,
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +65,8 @@ pub struct Keyboard {
     /// Whether a dialog has to be drawn before the next key.
     is_frame_requested: bool,
     is_after_carriage_return: bool,
+    /// Whether the open dialog asks about a command from the palette.
+    is_command_asking: bool,
 }
 
 impl Keyboard {
@@ -73,14 +84,30 @@ impl Keyboard {
 
         while let Some((event, at)) = self.queue.pop_front() {
             tasks.extend(self.advance_to(at, app));
-            if self.builds_on_held(app, &event, at) {
+            let mut builds_on_held = self.builds_on_held(app, &event, at);
+            if builds_on_held && self.may_continue_word(app, &event, at) {
+                let next_key_by = at + WAIT_FOR_NEXT_KEY;
+                if now < next_key_by {
+                    self.queue.push_front((event, at));
+                    self.resumes_at = Some(next_key_by);
+                    return tasks;
+                }
+                builds_on_held = !self.is_letter_next(app, next_key_by);
+            }
+            if builds_on_held {
                 tasks.extend(self.release(app));
                 self.queue.push_front((event, at));
                 self.resumes_at = Some(now + TIME_TO_PUBLISH);
                 return tasks;
             }
 
-            tasks.extend(self.handle_event(app, &event, at));
+            let event_tasks = self.handle_event(app, &event, at);
+            self.is_command_asking &= app.is_asking();
+            self.dismiss_outdated_warning(&event_tasks, app);
+            tasks.extend(event_tasks);
+            if tasks.contains(&Task::Quit) {
+                return tasks;
+            }
             if app.take_frame_request() && !self.burst.as_ref().is_some_and(Burst::may_be_text) {
                 self.is_frame_requested = true;
                 return tasks;
@@ -88,6 +115,20 @@ impl Keyboard {
         }
         tasks.extend(self.advance_to(now, app));
         tasks
+    }
+
+    /// Takes the held changes, because no further key will show what they were.
+    pub fn close(&mut self) -> LastChanges {
+        let is_text = self.is_burst_text();
+        let mut changes = LastChanges::default();
+        match self.held.take() {
+            Some(held) if held.is_deliberate() && !is_text => {
+                changes.deliberate = held.into_tasks()
+            }
+            Some(held) => changes.doubtful = held.into_tasks(),
+            None => {}
+        }
+        changes
     }
 
     /// Returns when [`Self::handle`] has something to do without further input.
@@ -137,6 +178,27 @@ impl Keyboard {
         !may_be_text && held.is_needed_by(Press::new(*key, at, app))
     }
 
+    /// Returns true for the `a` of "yarn". Only the next key tells it from a further command.
+    fn may_continue_word(&self, app: &mut App, event: &Event, at: Instant) -> bool {
+        let (Some(held), Event::Key(key)) = (&self.held, event) else { return false };
+        let press = Press::new(*key, at, app);
+        press.action == Some(KeyAction::ToggleAuto)
+            && held.is_deliberate()
+            && !held.is_upheld_by(press)
+    }
+
+    fn is_letter_next(&self, app: &mut App, before: Instant) -> bool {
+        let Some((Event::Key(key), at)) = self.queue.front() else { return false };
+        *at < before && Press::new(*key, *at, app).edits_word()
+    }
+
+    /// "Changed nothing" must not stand beside a later change.
+    fn dismiss_outdated_warning(&self, tasks: &[Task], app: &mut App) {
+        if self.held.is_some() || app.is_asking() || tasks.iter().any(changes_cluster) {
+            app.dismiss_toast(TEXT_WARNING);
+        }
+    }
+
     fn handle_event(&mut self, app: &mut App, event: &Event, at: Instant) -> Vec<Task> {
         let Event::Key(key) = *event else {
             let released = self.release(app);
@@ -159,7 +221,11 @@ impl Keyboard {
 
         self.pace.record_key(press.key, at);
         if press.occurs_in_text() {
-            return self.handle_character(app, press);
+            return self.handle_text_key(app, press);
+        }
+        if press.action == Some(KeyAction::QuitNow) {
+            // This key also cancels a line in a shell, so it releases nothing.
+            return app.handle_input(event);
         }
 
         let released = self.release(app);
@@ -170,15 +236,27 @@ impl Keyboard {
     }
 
     /// Returns the tasks that need not wait.
-    fn handle_character(&mut self, app: &mut App, press: Press) -> Vec<Task> {
-        if self.held.as_ref().is_some_and(|held| held.is_echoed_by(press)) {
+    fn handle_text_key(&mut self, app: &mut App, press: Press) -> Vec<Task> {
+        let Some(held) = &mut self.held else { return self.handle_character(app, press) };
+        if held.is_echoed_by(press) {
+            held.add_echo(press);
             if let Some(burst) = &mut self.burst {
                 burst.prolong(press.at);
             }
             return Vec::new();
         }
 
-        let follows_keys = self.typing.has_keys();
+        let is_pasted = self.burst.is_some() && press.character().is_some();
+        let mut tasks = Vec::new();
+        if held.is_upheld_by(press) && !is_pasted {
+            tasks = self.release(app);
+        }
+        tasks.extend(self.handle_character(app, press));
+        tasks
+    }
+
+    fn handle_character(&mut self, app: &mut App, press: Press) -> Vec<Task> {
+        let lead = self.lead_of(press);
         self.typing.add(press);
         self.burst.get_or_insert_with(|| Burst::new(press)).add(press);
         if press.means_nothing() {
@@ -198,11 +276,25 @@ impl Keyboard {
         if self.typing.is_text {
             return self.keep_harmless(tasks, app);
         }
-        self.hold_changes(tasks, press, follows_keys)
+        if press.context == KeyContext::Text && app.is_asking() {
+            self.is_command_asking = true;
+        }
+        self.hold_changes(tasks, press, lead)
+    }
+
+    fn lead_of(&self, press: Press) -> Lead {
+        let last_key_at = self.typing.last_key_at();
+        let follows_pause = last_key_at.is_none_or(|at| at + WAIT_FOR_NEXT_KEY <= press.at);
+        let is_answer = press.is_in_dialog() && (follows_pause || self.is_command_asking);
+        // An answer does not vouch for an earlier change that is still held.
+        if is_answer && self.held.is_none() {
+            return Lead::Question;
+        }
+        if last_key_at.is_some() { Lead::Keys } else { Lead::Nothing }
     }
 
     /// Returns the other tasks.
-    fn hold_changes(&mut self, tasks: Vec<Task>, press: Press, follows_keys: bool) -> Vec<Task> {
+    fn hold_changes(&mut self, tasks: Vec<Task>, press: Press, lead: Lead) -> Vec<Task> {
         // A quit that needs a confirmation stops autoscaling or an operation.
         let quit_waits = press.context == KeyContext::Dialog || self.held.is_some();
         let waits = |task: &Task| changes_cluster(task) || (quit_waits && *task == Task::Quit);
@@ -212,7 +304,10 @@ impl Keyboard {
         }
 
         let earlier = self.held.take().map(Held::into_tasks).unwrap_or_default();
-        self.held = Some(Held::new([earlier, changes].concat(), press, follows_keys));
+        let changes = [earlier, changes].concat();
+        // Dropping this change would delete a clone, so it gets the benefit of the doubt.
+        let lead = if changes.iter().all(is_put_back) { Lead::Question } else { lead };
+        self.held = Some(Held::new(changes, press, lead));
         if let Some(burst) = &mut self.burst {
             burst.has_change = true;
         }
@@ -233,27 +328,35 @@ impl Keyboard {
     }
 
     fn refuse_text(&mut self, app: &mut App) {
-        self.held = None;
+        if self.held.take().is_some() {
+            self.typing.has_sent_change = false;
+        }
         self.typing.is_text = true;
         self.typing.was_refused = true;
         if app.is_asking() {
             app.close_overlay();
         }
-        app.toast(Level::Warning, TEXT_WARNING);
+        let warning = if self.typing.has_sent_change { TEXT_AFTER_CHANGE } else { TEXT_WARNING };
+        app.toast(Level::Warning, warning);
+    }
+
+    fn is_burst_text(&self) -> bool {
+        let (Some(burst), Some(held)) = (&self.burst, &self.held) else { return false };
+        burst.has_changed_as_text(held.only_adds())
     }
 
     fn end_burst(&mut self, app: &mut App) {
-        if let Some(burst) = self.burst.take()
-            && let Some(held) = &self.held
-            && burst.has_changed_as_text(held.only_adds())
-        {
+        if self.is_burst_text() {
             self.refuse_text(app);
         }
+        self.burst = None;
     }
 
     /// Returns the held changes, unless their burst was text.
     fn release(&mut self, app: &mut App) -> Vec<Task> {
         self.end_burst(app);
-        self.held.take().map(Held::into_tasks).unwrap_or_default()
+        let Some(held) = self.held.take() else { return Vec::new() };
+        self.typing.has_sent_change = self.typing.last_key_at().is_some();
+        held.into_tasks()
     }
 }

@@ -23,11 +23,33 @@ impl Press {
 
     /// Returns true for characters, and for unbound keys such as those that edit a shell's line.
     pub fn occurs_in_text(self) -> bool {
-        let is_plain = (self.key.modifiers - KeyModifiers::SHIFT).is_empty();
         let is_character =
             matches!(self.key.code, KeyCode::Char(_) | KeyCode::Enter | KeyCode::Tab);
         let is_unbound = self.action.is_none() && !self.is_escape();
-        (is_plain && is_character) || is_unbound || self.key == super::LINE_FEED
+        (self.is_plain() && is_character) || is_unbound || self.key == super::LINE_FEED
+    }
+
+    /// Returns true for a key that continues a word, or erases its last letter.
+    pub fn edits_word(self) -> bool {
+        match self.character() {
+            Some(character) => character.is_alphanumeric() || "'-_.".contains(character),
+            None => self.key.code == KeyCode::Backspace,
+        }
+    }
+
+    pub fn character(self) -> Option<char> {
+        match self.key.code {
+            KeyCode::Char(character) if self.is_plain() => Some(character),
+            _ => None,
+        }
+    }
+
+    fn is_plain(self) -> bool {
+        (self.key.modifiers - KeyModifiers::SHIFT).is_empty()
+    }
+
+    pub fn is_in_dialog(self) -> bool {
+        matches!(self.context, KeyContext::Dialog | KeyContext::Number)
     }
 
     /// tmux sends Escape and the next key just like that key with alt.

@@ -19,6 +19,8 @@ pub struct Typing {
     pub is_text: bool,
     /// Whether the warning about text was shown.
     pub was_refused: bool,
+    /// Whether the last change that these keys have made was sent.
+    pub has_sent_change: bool,
 }
 
 impl Typing {
@@ -28,8 +30,8 @@ impl Typing {
         }
     }
 
-    pub fn has_keys(&self) -> bool {
-        self.last.is_some()
+    pub fn last_key_at(&self) -> Option<Instant> {
+        self.last.map(|last| last.at)
     }
 
     pub fn add(&mut self, press: Press) {

@@ -20,11 +20,8 @@ use super::tty::INPUT_POLL;
 use crate::tui::keyboard::Input;
 use crate::tui::palette::Background;
 
-/// How long the main thread may take to end the process.
-const GRACE_PERIOD: Duration = Duration::from_secs(1);
-
-/// The same after the terminal is gone.
-const GRACE_PERIOD_AFTER_HANGUP: Duration = Duration::from_millis(500);
+/// How long the main thread may take to end the process, which includes a confirmed pause.
+const GRACE_PERIOD: Duration = Duration::from_millis(1700);
 
 /// A request to the event loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +90,7 @@ pub fn watch_hangup(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> {
     thread::Builder::new().name("hangup".to_owned()).spawn(move || {
         Tty::wait_for_hangup();
         let _ = control.try_send(Control::Hangup);
-        thread::sleep(GRACE_PERIOD_AFTER_HANGUP);
+        thread::sleep(GRACE_PERIOD);
         tty.abandon();
         process::exit(HANGUP.into());
     })?;

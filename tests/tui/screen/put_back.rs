@@ -2,6 +2,8 @@
 
 use dropscale::scaling::{CloneProgress, Phase, PhaseState};
 
+use super::resize::{let_wait, removal_of};
+use super::session::{Session, cluster};
 use super::*;
 
 fn put_back(numbers: &[u64]) -> [Task; 1] {
@@ -94,4 +96,39 @@ fn a_selected_droplet_that_is_detached_is_still_meant() {
     screen.press(KeyCode::Enter);
     screen.keys("A");
     screen.expect("An operation is running");
+}
+
+#[test]
+fn a_removal_that_has_not_started_is_offered_and_may_start_meanwhile() {
+    for starts in [false, true] {
+        let mut screen = Screen::new(Fixture::new(4));
+        screen.keys("dy");
+        let_wait(&mut screen, removal_of(3));
+        screen.keys("A");
+        screen.expect("Stop the removal of web003");
+        if starts {
+            screen.update(|state| state.clusters = Fixture::new(4).scaling_down().build().clusters);
+        }
+        assert_eq!(screen.keys("y"), put_back(&[3]));
+    }
+}
+
+#[test]
+fn a_waiting_removal_is_withdrawn_as_a_whole_and_an_addition_not_at_all() {
+    use dropscale::scaling::Change::{Down, Up};
+
+    let mut screen = Screen::new(Fixture::new(4));
+    let_wait(&mut screen, Down(Selection::Droplets(vec![clone(3), clone(2)])));
+    assert_eq!(screen.keys("GAy"), put_back(&[3, 2]));
+    let_wait(&mut screen, Up(1));
+    assert_eq!(screen.keys("Ay"), []);
+}
+
+#[test]
+fn a_doubled_or_stray_key_does_not_lose_the_clone() {
+    for keys in ["AAy", "AAAyy", "AyA", "Ay⑤"] {
+        let mut session = Session::new(cluster(false), "");
+        session.screen = draining_after("dy");
+        assert_eq!(session.type_keys(keys, 150).changes(), put_back(&[3]), "{keys}");
+    }
 }

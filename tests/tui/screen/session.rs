@@ -18,7 +18,7 @@ pub const FRAME_BYTES: usize = 8000;
 /// Feeds the keyboard like the event loop, on a clock of its own.
 pub struct Session {
     pub screen: Screen,
-    keyboard: Keyboard,
+    pub keyboard: Keyboard,
     now: Instant,
     pub frames: usize,
     pub tasks: Vec<Task>,
@@ -48,6 +48,8 @@ impl Session {
             '\x1b' => KeyCode::Esc.into(),
             '\x7f' => KeyCode::Backspace.into(),
             '\x03' => KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL),
+            '\x01' => KeyEvent::new(KeyCode::Char('a'), KeyModifiers::CONTROL),
+            '⑤' => KeyCode::F(5).into(),
             '\t' => KeyCode::Tab.into(),
             '\n' => KeyEvent::new(KeyCode::Char('j'), KeyModifiers::CONTROL),
             _ => KeyCode::Char(character).into(),

@@ -312,3 +312,75 @@ fn during_a_release_only_a_lone_word_rolls_it_back() {
         assert_eq!(session.type_keys(text, 200).changes().len(), changes, "{text:?}");
     }
 }
+
+/// A dialog that the user has looked at, and one that a command has opened a moment ago.
+fn deliberate_dialogs() -> [Session; 2] {
+    let mut of_command = open("", false);
+    of_command.send(":pause 2h\r", 100);
+    [open("d", false), of_command]
+}
+
+#[test]
+fn a_deliberate_confirmation_stands_whatever_key_follows() {
+    for keys in ["y⑤", "y\x01", "y?e", "y e", "y\rm", "yy⑤"] {
+        for mut session in deliberate_dialogs() {
+            assert_eq!(session.type_keys(keys, 200).changes().len(), 1, "{keys:?}");
+            session.screen.expect_absent("changed nothing");
+        }
+    }
+}
+
+#[test]
+fn a_y_that_begins_a_word_or_is_erased_is_not_deliberate() {
+    for (keys, pause_ms) in
+        [("yarn", 200), ("ye a", 200), ("y'all", 200), ("y\x7f", 200), ("y = 3", 0)]
+    {
+        for mut session in deliberate_dialogs() {
+            assert_eq!(session.type_keys(keys, pause_ms).changes(), [], "{keys:?}");
+            session.screen.expect(TEXT_WARNING);
+        }
+    }
+}
+
+#[test]
+fn a_y_inside_a_run_of_letters_is_not_deliberate() {
+    for text in ["tidy up", "by the way", "tidy\x01", ":scale 2\r\x1btidy up"] {
+        assert_eq!(open("j", false).type_keys(text, 500).changes(), [], "{text:?}");
+    }
+}
+
+#[test]
+fn the_warning_about_text_goes_with_the_next_change() {
+    for keys in ["m\x1bdy", "m\x1ba"] {
+        let mut session = open("", true);
+        assert_eq!(session.type_keys(keys, 200).changes().len(), 1);
+        session.screen.expect_absent("changed nothing");
+    }
+}
+
+#[test]
+fn leaving_tells_a_deliberate_confirmation_from_a_word() {
+    let cases = [
+        ("d", "y", [1, 0]),
+        ("", ":pause 2h\ry\r", [1, 0]),
+        ("", "tidy", [0, 1]),
+        ("d", "yes", [0, 1]),
+    ];
+    for ((place, keys, counts), last_key) in pairs(cases, ["\x03", ""]) {
+        let mut session = open(place, false);
+        let held = session.type_keys(keys, 200).send(last_key, 0).keyboard.close();
+        assert_eq!([held.deliberate.len(), held.doubtful.len()], counts, "{keys:?}");
+        assert_eq!(session.changes(), []);
+    }
+}
+
+#[test]
+fn only_a_lone_a_stops_the_autoscaling_that_was_just_confirmed() {
+    assert_eq!(open("a", false).type_keys("yarn", 200).changes(), []);
+
+    let auto = |on| Task::Send(Command::Auto { cluster: 0, on });
+    let mut session = open("a", false);
+    assert_eq!(session.send("y", 200).send("a", 600).tasks, [auto(true)]);
+    session.screen.update(|state| state.clusters[0].auto = true);
+    assert_eq!(session.changes(), [auto(true), auto(false)]);
+}

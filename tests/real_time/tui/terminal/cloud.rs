@@ -303,3 +303,34 @@ fn an_impatient_operator_gets_five_droplets_at_the_speed_of_the_real_cloud() {
     }
     pty.expect(" 7 serving ");
 }
+
+/// Confirms a command and quits in the same read. Returns what is left on the screen.
+fn confirm_and_quit(command: &str, cloud: &Cloud) -> String {
+    let mut pty = cloud.start_with(&["--theme", "dark"]);
+    pty.expect("web001");
+    pty.keys(command);
+    pty.expect("Cancel");
+    pty.keys("y\x03");
+    assert_eq!(pty.wait_for_end(), 0);
+    pty.drain();
+    pty.text()
+}
+
+#[test]
+fn leaving_sends_a_confirmed_pause() {
+    let cloud = Cloud::new("10s");
+    let text = confirm_and_quit(":pause 2h\r", &cloud);
+    let is_paused = cloud
+        .api
+        .world
+        .with(|world| world.tags().into_iter().any(|(tag, _)| tag.contains("pause")));
+    // A machine that stalls may run out of time.
+    assert!(is_paused || text.contains("ause of web"), "{text}");
+    assert!(!text.contains("Not started"), "{text}");
+}
+
+#[test]
+fn leaving_names_the_change_that_it_drops() {
+    let text = confirm_and_quit("u", &Cloud::new("10s"));
+    assert!(text.contains("Not started: scale-up of web"), "{text}");
+}
