@@ -6,13 +6,14 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::Result;
 
-const ESCAPES: [(&str, &str); 8] = [
+const ESCAPES: [(&str, &str); 9] = [
     ("\\n", "\n"),
     ("\\r", "\r"),
     ("\\t", "\t"),
     ("\\e", "\x1b"),
     ("{up}", "\x1b[A"),
     ("{down}", "\x1b[B"),
+    ("{ctrl-c}", "\x03"),
     ("{nbsp}", "\u{a0}"),
     ("{bom}", "\u{feff}"),
 ];
