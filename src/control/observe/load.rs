@@ -10,7 +10,8 @@ use jiff::Timestamp;
 use super::Samples;
 use crate::io::cloud::Window;
 use crate::model::cluster::{
-    Estimate, LoadSample, Member, Metric, Observation, Role, Sample, Scope, Series, quantile,
+    Estimate, LoadSample, Member, Metric, Observation, Role, Sample, Scope, Series, elapsed,
+    quantile,
 };
 use crate::model::policy::cap_load_averages;
 use crate::model::policy::target::is_saturated;
@@ -61,6 +62,10 @@ const TOLERANCE: f64 = 1.1;
 
 /// How many earlier samples tell the work that a request causes.
 const REFERENCE_SAMPLES: usize = 5;
+
+/// A clone is warming up if it exceeds all older droplets by this factor within its first steps.
+const WARM_UP_EXCESS: f64 = 1.25;
+const WARM_UP_STEPS: u32 = 4;
 
 /// A droplet with the results of its health check.
 struct CheckedMember<'a> {
@@ -165,8 +170,9 @@ impl Past<'_> {
         start: Timestamp,
         at: Timestamp,
     ) -> Option<Estimate> {
-        let mut values: Vec<f64> =
-            measured.iter().filter_map(|checked| self.value(checked.member, metric, at)).collect();
+        let value_of =
+            |it: &&CheckedMember<'_>| self.value_without_warm_up(it.member, measured, metric, at);
+        let mut values: Vec<f64> = measured.iter().filter_map(value_of).collect();
         if metric == Metric::Load && self.observation.load_balancer.is_some() {
             cap_load_averages(&mut values);
         }
@@ -183,6 +189,32 @@ impl Past<'_> {
         }
         // There is no larger population, and so no margin of error.
         Estimate::from_sample(&values, 0)
+    }
+
+    /// A new clone gets no more requests than the others. If it is far busier, it is filling its caches,
+    /// and counts like the busiest of them. A release has to see what its new version needs.
+    fn value_without_warm_up(
+        &self,
+        member: &Member,
+        measured: &[&CheckedMember<'_>],
+        metric: Metric,
+        at: Timestamp,
+    ) -> Option<f64> {
+        let value = self.value(member, metric, at)?;
+        let is_new = |it: &Member| elapsed(self.assumed_start(it), at) < self.step * WARM_UP_STEPS;
+        let is_balanced =
+            self.observation.load_balancer.is_some() && self.observation.releasing.is_none();
+        if !is_balanced || !matches!(metric, Metric::Cpu | Metric::Load) || !is_new(member) {
+            return Some(value);
+        }
+
+        let others = measured.iter().map(|checked| checked.member);
+        let peers =
+            others.filter(|it| !is_new(it) && it.droplet.size.vcpus <= member.droplet.size.vcpus);
+        match peers.filter_map(|peer| self.value(peer, metric, at)).reduce(f64::max) {
+            Some(busiest) if value > busiest * WARM_UP_EXCESS => Some(busiest),
+            _ => Some(value),
+        }
     }
 
     fn reads_all(&self) -> bool {
