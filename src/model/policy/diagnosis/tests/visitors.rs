@@ -42,7 +42,7 @@ fn usual_errors_are_no_trouble_even_if_their_share_rises_at_night() {
     let story = Story::new(4).with_samples(30, 200.0, 0.02, 100.0);
     assert!(!story.diagnosis().has_harm());
     assert!(!story.clone().with_samples(5, 40.0, 0.1, 100.0).diagnosis().has_harm());
-    assert!(story.with_samples(1, 200.0, 0.05, 100.0).diagnosis().has_harm());
+    assert!(story.with_samples(1, 200.0, 0.08, 100.0).diagnosis().has_harm());
 }
 
 #[test]
@@ -261,4 +261,13 @@ fn the_end_of_a_backup_is_no_sign_of_a_stall() {
     story.base_job_percent = 0.0;
     let story = story.overloaded(3, 60.0, 0.1);
     assert!(story.diagnosis().has_harm() && !story.diagnosis().is_stall());
+}
+
+#[test]
+fn mild_errors_are_a_trouble_if_they_last_are_slow_or_come_at_a_new_load() {
+    let mild = |samples, rate, p95_ms| known_good().with_samples(samples, rate, 0.03, p95_ms);
+    assert!(!mild(6, 135.0, 100.0).diagnosis().has_harm());
+    assert_eq!(mild(7, 135.0, 100.0).desired(), 4);
+    assert!(mild(1, 135.0, 5000.0).diagnosis().has_harm());
+    assert!(mild(1, 160.0, 100.0).diagnosis().has_harm());
 }

@@ -3,9 +3,9 @@
 //! looked like overload, and the load or a removal explains its start.
 
 use super::effect::{Addition, Effect};
-use super::limit::{NOISE, PLANNED_SHARE, cpu_per_request};
+use super::limit::{PLANNED_SHARE, cpu_per_request};
 use super::removal::MAX_LEAP;
-use super::step::{CLEARLY_MORE, LEAST_LOAD, Step, whole_droplets};
+use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, Step, whole_droplets};
 use super::trouble::{Symptom, Trouble};
 use super::{MEMORY, Timeline};
 use crate::model::cluster::{LearnedLimit, elapsed, last, quantile};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::lesson::{Lesson, load_of_failed_removal};
-use super::step::{CLEARLY_MORE, Step};
+use super::step::{CLEARLY_MORE, NOISE, Step};
 use super::{Evidence, MEMORY, Timeline};
 use crate::model::cluster::{LearnedLimit, Metric, elapsed, last, quantile};
 use crate::model::policy::diagnosis::mean;
@@ -24,7 +24,6 @@ const SIMILAR: f64 = 1.25;
 
 /// This many good samples erase a limit if they exceed it by more than noise.
 const ERASING_STEPS: usize = 3;
-pub(super) const NOISE: f64 = 1.05;
 
 /// Traffic is steady if the halves of this many steps differ by at most the first share, and the
 /// newest differs from their mean by at most the second. Chance must not change the count after

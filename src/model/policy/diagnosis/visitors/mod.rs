@@ -7,6 +7,7 @@
 //! full, `limit` stays below that, and `removal` keeps each removal near what is known. `stall` only
 //! chooses words.
 
+mod burst;
 mod effect;
 mod lesson;
 mod limit;

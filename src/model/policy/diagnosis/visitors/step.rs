@@ -17,6 +17,9 @@ pub(crate) const RESPONSE_STEPS: u32 = 360;
 /// few minutes.
 pub(crate) const CLEARLY_MORE: f64 = 1.15;
 
+/// Up to this factor, two values are the same.
+pub(super) const NOISE: f64 = 1.05;
+
 /// Below this many requests per second for each droplet, one scanner can multiply the load.
 pub(super) const LEAST_LOAD: f64 = 1.0;
 
@@ -24,7 +27,7 @@ pub(super) const LEAST_LOAD: f64 = 1.0;
 const KNOWN_GOOD_RANK: usize = 3;
 
 /// A cluster with more errors has never worked, however usual they are.
-const MAX_GOOD_ERROR_SHARE: f64 = 0.2;
+pub(super) const MAX_GOOD_ERROR_SHARE: f64 = 0.2;
 
 /// The response time of fewer responses is chance.
 const FEW_RESPONSES: f64 = 60.0;
@@ -45,11 +48,16 @@ pub(super) struct Step {
     pub symptom: Option<Symptom>,
     /// A good step between two bad ones is a part of their trouble.
     pub is_in_trouble: bool,
+    pub is_in_burst: bool,
 }
 
 impl Step {
     pub fn error_share(&self) -> f64 {
         self.responses.error_share()
+    }
+
+    pub fn load(&self) -> Option<f64> {
+        Some(self.rate / self.serving?)
     }
 
     pub fn p95_ms(&self) -> Option<f64> {
@@ -62,7 +70,11 @@ impl Step {
 
     /// Returns the requests per second for each droplet, if the step proves that they were served.
     pub fn good_load(&self) -> Option<f64> {
-        if self.is_in_trouble || self.is_in_release || !is_mostly_served(&self.responses) {
+        if self.is_in_trouble
+            || self.is_in_burst
+            || self.is_in_release
+            || !is_mostly_served(&self.responses)
+        {
             return None;
         }
         Some(self.rate / self.most_serving?)
@@ -108,6 +120,7 @@ pub(super) fn read(evidence: Evidence<'_>) -> Vec<Step> {
             is_in_release: releases.iter().any(|period| period.contains(&at)),
             symptom: None,
             is_in_trouble: false,
+            is_in_burst: false,
         });
     }
     fill_in_most_serving(&mut steps, observation);

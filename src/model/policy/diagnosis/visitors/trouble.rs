@@ -3,6 +3,7 @@
 
 use jiff::Timestamp;
 
+use super::burst::Bursts;
 use super::step::{Step, telling_p95_ms, whole_droplets};
 use super::{Evidence, MEMORY, RESPONSE_STEPS};
 use crate::model::cluster::{
@@ -16,13 +17,13 @@ pub(super) const MAX_GAP_STEPS: u32 = 3;
 pub(crate) const HARMLESS_ERROR_SHARE: f64 = 0.01;
 
 /// Errors are far above the usual ones from this factor on, both as a share and as a number.
-const ERROR_FACTOR: f64 = 1.5;
+pub(super) const ERROR_FACTOR: f64 = 1.5;
 
 /// By how many standard deviations the number of errors has to exceed what chance gives.
 const ERROR_DEVIATIONS: f64 = 4.0;
 
-/// A site that has more errors even on good days may be overloaded all the time.
-const MAX_HARMLESS_USUAL_SHARE: f64 = 0.05;
+/// More errors may be an overload, even if they are short or usual.
+pub(super) const MILD_ERROR_SHARE: f64 = 0.05;
 
 /// Responses are slow if they take this many times as long as usual, and this much longer.
 const SLOW_FACTOR: f64 = 3.0;
@@ -87,9 +88,9 @@ impl Trouble {
 /// The medians of the good steps of six hours.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Usual {
-    error_share: f64,
+    pub error_share: f64,
     errors: f64,
-    p95_ms: Option<f64>,
+    pub p95_ms: Option<f64>,
 }
 
 impl Usual {
@@ -113,12 +114,12 @@ impl Usual {
     }
 
     /// At night, the same errors of a scanner are a larger share, so their number has to rise too.
-    fn has_errors(&self, responses: &Responses) -> bool {
+    pub fn has_errors(&self, responses: &Responses) -> bool {
         self.has_high_error_share(responses)
             && responses.server_errors >= self.errors * ERROR_FACTOR
     }
 
-    fn is_slow(&self, responses: &Responses) -> bool {
+    pub fn is_slow(&self, responses: &Responses) -> bool {
         let times = telling_p95_ms(responses).zip(self.p95_ms);
         times.is_some_and(|(p95_ms, usual_ms)| is_far_slower(p95_ms, usual_ms))
     }
@@ -132,7 +133,7 @@ pub(crate) fn is_far_slower(p95_ms: f64, usual_ms: f64) -> bool {
 pub(super) fn is_as_on_good_days(newest: &Responses, all: &[Responses]) -> bool {
     let unknown = Usual { error_share: 0.0, errors: 0.0, p95_ms: None };
     let mut good = Usual::of(all, 10).unwrap_or(unknown);
-    if good.error_share > MAX_HARMLESS_USUAL_SHARE {
+    if good.error_share > MILD_ERROR_SHARE {
         good.error_share = 0.0;
     }
     !good.has_high_error_share(newest) && !good.is_slow(newest)
@@ -177,6 +178,7 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
 
     let mut troubles: Vec<Trouble> = Vec::new();
     let mut calm = Calm::default();
+    let mut bursts = Bursts::default();
     for index in 0..steps.len() {
         let at = steps[index].at;
         if let Some(open) = troubles.last_mut().filter(|trouble| !trouble.is_over) {
@@ -185,6 +187,13 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
                 calm = Calm::of_lasting(&steps[open.first..index]);
             }
             open.is_over = elapsed(steps[open.last].at, at) > max_gap;
+        }
+
+        let follows_good_step =
+            steps[..index].last().is_some_and(|it| it.symptom.is_none() && !it.is_in_burst);
+        if follows_good_step && let Some(usual) = calm.usual {
+            bursts.note_good(&steps[index - 1]);
+            bursts.mark(&mut steps[index..], usual);
         }
 
         let do_checks_fail = checks_fail_since.is_some_and(|since| at >= since);
@@ -206,7 +215,9 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
             (None, None) => {}
         }
         // A site that always misses its target, or its check, still has usual errors.
-        if find_symptom(&steps[index], calm.usual, None, false).is_none() {
+        if !steps[index].is_in_burst
+            && find_symptom(&steps[index], calm.usual, None, false).is_none()
+        {
             calm.add(steps[index].responses, evidence);
         }
     }
@@ -233,7 +244,7 @@ fn find_symptom(
     target_ms: Option<f64>,
     do_checks_fail: bool,
 ) -> Option<Symptom> {
-    if usual.is_some_and(|usual| usual.has_errors(&step.responses)) {
+    if !step.is_in_burst && usual.is_some_and(|usual| usual.has_errors(&step.responses)) {
         return Some(Symptom::Errors);
     }
     if step.misses(target_ms) || usual.is_some_and(|usual| usual.is_slow(&step.responses)) {

@@ -1,0 +1,46 @@
+//! Many sites fail a few requests now and then, whatever their load. Such a burst is no trouble: it
+//! holds nothing, adds nothing and teaches nothing. Errors that last, or come with slow responses,
+//! are no burst.
+
+use super::step::{MAX_GOOD_ERROR_SHARE, NOISE, Step};
+use super::trouble::{ERROR_FACTOR, MILD_ERROR_SHARE, Usual};
+
+/// Errors of a quarter of an hour may be a mild overload.
+const LASTING_STEPS: usize = 7;
+
+/// What the steps so far say about the next errors.
+#[derive(Default)]
+pub(super) struct Bursts {
+    highest_fine_load: f64,
+    /// The largest share of quick errors that has passed without more droplets.
+    largest_share: f64,
+}
+
+impl Bursts {
+    pub fn note_good(&mut self, step: &Step) {
+        self.highest_fine_load = self.highest_fine_load.max(step.good_load().unwrap_or(0.0));
+    }
+
+    /// Marks the errors with which these steps begin, if they are a burst so far.
+    pub fn mark(&mut self, steps: &mut [Step], usual: Usual) {
+        let length = steps.iter().take_while(|step| usual.has_errors(&step.responses)).count();
+        let (run, later) = steps.split_at_mut(length);
+        let Some(first) = run.first() else { return };
+        let share = run.iter().map(Step::error_share).fold(0.0, f64::max) - usual.error_share;
+        let is_slow = run.iter().any(|step| usual.is_slow(&step.responses));
+        if is_slow || length >= LASTING_STEPS || share > MAX_GOOD_ERROR_SHARE {
+            return;
+        }
+
+        let is_load_fine = first.load().is_some_and(|load| load <= self.highest_fine_load * NOISE);
+        let is_familiar = share <= self.largest_share * ERROR_FACTOR;
+        if later.first().is_some_and(|next| next.serving <= first.serving) {
+            self.largest_share = self.largest_share.max(share);
+        }
+        if is_familiar || (is_load_fine && share < MILD_ERROR_SHARE) {
+            for step in run {
+                step.is_in_burst = true;
+            }
+        }
+    }
+}
