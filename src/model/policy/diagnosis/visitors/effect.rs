@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 
 use super::Timeline;
-use super::step::{Step, whole_droplets};
-use super::trouble::{Symptom, Trouble};
+use super::step::{CLEARLY_MORE, NOISE, Step, differ, whole_droplets};
+use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use crate::model::cluster::{Member, ScalingRecord};
 
 /// An addition is judged by this many samples.
@@ -14,17 +14,8 @@ const JUDGED_STEPS: usize = 2;
 /// requests make any droplet a little better, even if the cause is elsewhere.
 const LEAST_EFFECT: f64 = 0.4;
 
-/// If requests time out in a queue, a slower droplet may fail them all, and it gains little from each
-/// clone. A smaller fall of the errors then counts.
-const LEAST_EFFECT_IN_QUEUE: f64 = 0.15;
-const ERROR_NOISE_IN_QUEUE: f64 = 0.002;
-
-/// Smaller changes are noise: of the share of errors, and relative to the other values.
-const ERROR_NOISE: f64 = 0.01;
-const NOISE: f64 = 0.05;
-
-/// A larger rise of the successful responses is never asked for, because few may have been missing.
-const MOST_EXPECTED_RISE: f64 = 0.15;
+/// A smaller change of the share of errors is noise.
+const ERROR_NOISE: f64 = 0.002;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
@@ -32,9 +23,12 @@ pub(super) enum Effect {
     Unknown,
     /// The trouble has ended, perhaps by itself.
     Ended,
+    /// Fewer requests fail, and more succeed.
     FewerErrors,
     /// More requests succeed, or they are faster.
     Better,
+    /// Fewer requests fail, but no more succeed. Clients may retry less, or the traffic may have dipped.
+    Unclear,
     None,
 }
 
@@ -114,25 +108,39 @@ impl<'a> Addition<'a> {
     pub fn effect(&self) -> Effect {
         let Some(newest) = self.after.last() else { return Effect::Unknown };
         match self.effect_in(newest) {
-            Effect::None if self.after.len() < JUDGED_STEPS => Effect::Unknown,
+            Effect::None | Effect::Unclear if self.after.len() < JUDGED_STEPS => Effect::Unknown,
             effect => effect,
         }
     }
 
     /// Returns true if it has eased a trouble that went on. A stall that ends cannot look like that.
     pub fn has_eased_trouble(&self) -> bool {
-        // Without errors, more successful responses may only be more traffic.
-        let has_errors = self.before.symptom == Some(Symptom::Errors);
-        let has_helped = |step| match self.effect_in(step) {
-            Effect::FewerErrors => true,
-            Effect::Better => has_errors || self.is_faster(step),
-            Effect::Unknown | Effect::Ended | Effect::None => false,
-        };
+        let has_helped =
+            |step| matches!(self.effect_in(step), Effect::FewerErrors | Effect::Better);
         self.after.len() == JUDGED_STEPS && self.after.iter().all(has_helped)
+    }
+
+    /// Returns true if a later step shows the same trouble as without these droplets: as many
+    /// requests succeed, or all do and are as slow.
+    pub fn has_changed_nothing(&self, later: &Step) -> bool {
+        let before = self.before;
+        if !self.is_seen() || before.symptom != later.symptom {
+            return false;
+        }
+        if later.is_failing() {
+            return !differ(before.successes, later.successes, self.least_rise().min(NOISE));
+        }
+        let has_slowed_down = later.p95_ms() > before.p95_ms().map(|ms| ms * CLEARLY_MORE);
+        !has_slowed_down && self.effect() != Effect::Better
     }
 
     fn growth(&self) -> f64 {
         self.added() as f64 / self.droplets_before
+    }
+
+    /// Returns the factor by which the successful responses have to rise. Few may have been missing.
+    fn least_rise(&self) -> f64 {
+        (1.0 + self.growth() * LEAST_EFFECT).min(CLEARLY_MORE)
     }
 
     fn effect_in(&self, after: &Step) -> Effect {
@@ -141,33 +149,43 @@ impl<'a> Addition<'a> {
         }
         let before = self.before;
         let was_slow = self.trouble.is_slow(before, self.target_ms);
-
         let fall = before.error_share() - after.error_share();
         let unusual_share = before.error_share() - self.trouble.usual_error_share();
-        let possible_fall = ((1.0 - before.error_share()) * self.growth()).min(unusual_share);
-        let least_fall = if was_slow {
-            (possible_fall * LEAST_EFFECT_IN_QUEUE).max(ERROR_NOISE_IN_QUEUE)
-        } else {
-            (possible_fall * LEAST_EFFECT).max(ERROR_NOISE)
-        };
-        if fall >= least_fall {
-            return Effect::FewerErrors;
+
+        // A full database serves a constant number, and a stalled one a constant share.
+        if before.is_failing() && after.successes > before.successes * self.least_rise() {
+            let possible_fall = (before.served_share() * self.growth()).min(unusual_share);
+            if fall >= (possible_fall * LEAST_EFFECT).max(ERROR_NOISE) {
+                return Effect::FewerErrors;
+            }
+            if was_slow && fall.abs() > ERROR_NOISE {
+                return Effect::Better;
+            }
         }
 
-        // Beside quick errors, successful responses only rise with the traffic.
-        let least_rise = (self.growth() * LEAST_EFFECT).clamp(NOISE, MOST_EXPECTED_RISE);
-        let have_successes_risen = after.successes > before.successes * (1.0 + least_rise);
-        // A quick error is no help.
-        let is_faster = fall > -ERROR_NOISE && self.is_faster(after);
-        if was_slow && (have_successes_risen || is_faster) { Effect::Better } else { Effect::None }
+        // A quick error is no help, and neither is less traffic.
+        let serves_as_many =
+            fall > -HARMLESS_ERROR_SHARE && after.successes * NOISE >= before.successes;
+        if was_slow && serves_as_many && self.is_faster(after) {
+            return Effect::Better;
+        }
+        // This is what they bring if one slower droplet fails all those requests.
+        if before.is_failing() && fall * CLEARLY_MORE >= unusual_share * self.share() {
+            return Effect::Unclear;
+        }
+        Effect::None
+    }
+
+    /// Returns the share of the requests that the new droplets get.
+    fn share(&self) -> f64 {
+        self.growth() / (1.0 + self.growth())
     }
 
     fn is_faster(&self, after: &Step) -> bool {
         let (Some(before_ms), Some(after_ms)) = (self.before.p95_ms(), after.p95_ms()) else {
             return false;
         };
-        let least_fall = (LEAST_EFFECT * self.growth() / (1.0 + self.growth())).max(NOISE);
-        after_ms <= before_ms * (1.0 - least_fall)
+        after_ms * NOISE <= before_ms && after_ms <= before_ms * (1.0 - LEAST_EFFECT * self.share())
     }
 }
 

@@ -37,8 +37,9 @@ use crate::model::policy::target::round_up;
 /// How long a trouble holds back removals, and the time before it that tells what is usual.
 const MEMORY: Duration = Duration::from_secs(6 * 3600);
 
-/// Troubles that are closer together than this belong to one bad spell.
-const MAX_SPELL_GAP: Duration = Duration::from_secs(3600);
+/// Troubles that are closer together than this belong to one bad spell, and a guess that did not
+/// help holds the next one back for this long.
+const HOUR: Duration = Duration::from_secs(3600);
 
 /// The newest responses may be this many steps old.
 const FRESH_STEPS: u32 = 3;
@@ -279,7 +280,7 @@ impl<'a> Timeline<'a> {
 
     /// Returns the troubles that lead up to the last one without a long rest, the oldest first.
     fn spell(&self) -> &[Trouble] {
-        let max_gap = self.evidence.policy.paced(MAX_SPELL_GAP);
+        let max_gap = self.evidence.policy.paced(HOUR);
         let is_close = |earlier: &Trouble, later: &Trouble| {
             elapsed(self.steps[earlier.last].at, self.steps[later.first].at) <= max_gap
         };

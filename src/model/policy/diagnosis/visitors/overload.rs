@@ -1,6 +1,7 @@
 //! Visitors suffer at a load that these droplets have not served before, or right after a removal.
 //! The cluster then returns to a load that was fine, whatever the CPU says.
 
+use super::effect::Addition;
 use super::lesson::{is_only_slow, served_load};
 use super::limit::PLANNED_SHARE;
 use super::step::{CLEARLY_MORE, LEAST_LOAD};
@@ -64,6 +65,10 @@ fn droplets_for_load(
         return None;
     }
 
+    if is_bottleneck_elsewhere(trouble, timeline) {
+        return None;
+    }
+
     // Droplets that still serve as much as ever show where they are full.
     let planned_load = match served_load(trouble, known_good, timeline) {
         Some(served) => served * PLANNED_SHARE,
@@ -75,6 +80,19 @@ fn droplets_for_load(
         return None;
     }
     Some(round_up(rate / planned_load).min(present * 2).min(timeline.most_droplets()))
+}
+
+/// Returns true if the last droplets have changed nothing. A site that has collapsed may only recover
+/// once there are nearly enough, so it has to serve as much as before its trouble.
+fn is_bottleneck_elsewhere(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let newest = &timeline.steps[trouble.last];
+    let before = timeline.steps[..trouble.first].last();
+    let has_collapsed =
+        before.is_none_or(|before| newest.successes * CLEARLY_MORE < before.successes);
+    if has_collapsed || timeline.newly_failing().next().is_some() {
+        return false;
+    }
+    Addition::find_all(trouble, timeline).last().is_some_and(|it| it.has_changed_nothing(newest))
 }
 
 fn droplets_before_removal(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<usize> {

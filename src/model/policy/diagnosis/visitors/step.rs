@@ -56,6 +56,14 @@ impl Step {
         self.responses.error_share()
     }
 
+    pub fn served_share(&self) -> f64 {
+        1.0 - self.error_share()
+    }
+
+    pub fn is_failing(&self) -> bool {
+        self.symptom == Some(Symptom::Errors)
+    }
+
     pub fn load(&self) -> Option<f64> {
         Some(self.rate / self.serving?)
     }
@@ -139,6 +147,10 @@ fn fill_in_most_serving(steps: &mut [Step], observation: &Observation) {
             steps[index].most_serving = Some(whole_droplets(most));
         }
     }
+}
+
+pub(super) fn differ(left: f64, right: f64, factor: f64) -> bool {
+    left.max(right) > left.min(right) * factor
 }
 
 /// Rounds a mean number of droplets up, unless it only differs by a rounding error.

@@ -3,10 +3,10 @@
 
 use super::effect::{Addition, Effect};
 use super::limit::PLANNED_SHARE;
-use super::step::Step;
-use super::trouble::{SLOW_MARGIN_MS, Symptom, Trouble};
-use super::{Timeline, stall};
-use crate::model::cluster::{FEW_ERRORS, Member, Metric, RecordedReason};
+use super::step::{CLEARLY_MORE, NOISE, Step, differ};
+use super::trouble::{Symptom, Trouble};
+use super::{HOUR, Timeline};
+use crate::model::cluster::{Member, Metric, RecordedReason, ScalingRecord, elapsed};
 use crate::model::policy::target::round_up;
 
 /// The bad samples that a trial waits for. Most stalls end sooner by themselves.
@@ -15,17 +15,8 @@ const PATIENCE_STEPS: usize = 4;
 /// A target for the response time asks for droplets, so only chance has to be ruled out.
 const PATIENCE_STEPS_WITH_TARGET: usize = 2;
 
-/// After this many clones that did not help, a bad spell only gets another one if requests queue.
-const MAX_USELESS_TRIALS: usize = 2;
-
-/// From this share of the load that a clone has relieved, that clone is used up.
-const SAME_LOAD: f64 = 0.95;
-
-/// A trouble is another one if its errors or its response time differ by this factor.
-const CHANGE_FACTOR: f64 = 1.5;
-
-/// Shares of errors below this are all alike.
-const SMALL_ERROR_SHARE: f64 = 0.01;
+/// After this many guesses that did not help, a trouble only gets another if requests queue and fail.
+const MAX_USELESS_GUESSES: usize = 2;
 
 /// Each count includes the droplets that fail their check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +68,7 @@ impl VisitorTrial {
         let present = timeline.present_droplets();
         let additions = Addition::find_all(trouble, timeline);
         if let Some(addition) = additions.last() {
-            let doubled_step = if is_trial(addition) { addition.added() * 2 } else { 1 };
+            let doubled_step = if is_trial(addition.record) { addition.added() * 2 } else { 1 };
             match addition.effect() {
                 Effect::FewerErrors => {
                     return Self::Helped {
@@ -85,13 +76,16 @@ impl VisitorTrial {
                     };
                 }
                 Effect::Better => return Self::Helped { droplets: present + doubled_step },
-                Effect::Unknown | Effect::None if do_droplets_fail_in_turns(trouble, timeline) => {
+                Effect::Unknown | Effect::Unclear | Effect::None
+                    if do_droplets_fail_in_turns(trouble, timeline) =>
+                {
                     if addition.is_seen() {
                         return Self::Overrun { droplets: present * 2 };
                     }
                     return Self::Running;
                 }
                 Effect::Unknown => return Self::Running,
+                Effect::Unclear => return Self::Due { droplets: present + 1 },
                 // The trouble was gone with the new droplets, and has returned without a rest.
                 Effect::Ended | Effect::None => {}
             }
@@ -115,8 +109,8 @@ fn has_lasted(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool
     is_bad(&newest) && steps.filter(is_bad).count() >= patience.max(timeline.samples_to_confirm())
 }
 
-fn is_trial(addition: &Addition<'_>) -> bool {
-    match &addition.record.reason {
+pub(super) fn is_trial(record: &ScalingRecord) -> bool {
+    match &record.reason {
         RecordedReason::Target(metric, ..) => *metric == Metric::ResponseTime,
         reason => *reason == RecordedReason::trial_for_visitors(),
     }
@@ -149,38 +143,42 @@ fn do_droplets_fail_in_turns(trouble: &Trouble, timeline: &Timeline<'_>) -> bool
     is_any_slow && timeline.newly_failing().any(has_passed_since)
 }
 
-/// Returns true unless the trials of this bad spell say that another clone would be useless.
-/// Otherwise each stall of a series would add one.
+/// Returns true unless the guesses of this bad spell say that another clone would be useless.
+/// Otherwise each stall of a series would add one. No such verdict is final.
 fn may_try(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
     let additions = timeline.spell().iter().flat_map(|it| Addition::find_all(it, timeline));
-    let trials: Vec<Addition<'_>> = additions.filter(is_trial).collect();
-    let Some(last) = trials.last() else { return true };
+    let is_guess = |it: &Addition<'_>| is_trial(it.record) || it.effect() == Effect::None;
+    let guesses: Vec<Addition<'_>> = additions.filter(is_guess).collect();
+    let Some(last) = guesses.last() else { return true };
 
     let load = newest.rate / timeline.present_droplets().max(1) as f64;
-    let is_used_up = load >= last.before.rate / last.droplets_before * SAME_LOAD;
+    let is_used_up = load * NOISE >= last.before.rate / last.droplets_before;
     if last.effect() == Effect::Ended && is_used_up {
         return true;
     }
-    let useless = trials.iter().filter(|trial| !trial.has_eased_trouble());
-    let has_tries_left = useless.count() < MAX_USELESS_TRIALS;
-    has_changed(last.before, newest)
-        && (has_tries_left || do_requests_queue(trouble, newest, timeline))
+
+    let start = timeline.steps[trouble.first].at;
+    let useless =
+        guesses.iter().filter(|it| it.record.at >= start && !it.has_eased_trouble()).count();
+    let wait = timeline.evidence.policy.paced(HOUR).mul_f64(useless.max(1) as f64);
+    if elapsed(last.record.at.max(start), newest.at) >= wait {
+        return true;
+    }
+
+    let do_requests_queue =
+        |step: &Step| step.is_failing() && trouble.is_slow(step, timeline.target_ms());
+    if do_requests_queue(newest) {
+        return !do_requests_queue(last.before) || has_moved(last.before, newest, NOISE);
+    }
+    useless < MAX_USELESS_GUESSES && has_moved(last.before, newest, CLEARLY_MORE)
 }
 
-/// Returns true if requests wait and fail, while the droplets work as hard for each as before.
-fn do_requests_queue(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
-    newest.responses.server_errors >= FEW_ERRORS
-        && trouble.is_slow(newest, timeline.target_ms())
-        && !stall::has_work_fallen(trouble, timeline)
-}
-
-fn has_changed(then: &Step, now: &Step) -> bool {
-    let differ = |left: f64, right: f64| left.max(right) > left.min(right) * CHANGE_FACTOR;
-    let errors = |step: &Step| step.error_share().max(SMALL_ERROR_SHARE);
-    let times = then.p95_ms().zip(now.p95_ms());
-    // Quick responses get quicker with any clone, whatever fails.
-    let has_time_changed = times.is_some_and(|(then_ms, now_ms)| {
-        differ(then_ms, now_ms) && (then_ms - now_ms).abs() > SLOW_MARGIN_MS
-    });
-    differ(errors(then), errors(now)) || has_time_changed
+/// Returns true if the site serves another amount. While requests fail, traffic alone only moves
+/// either the number of successes or their share.
+fn has_moved(then: &Step, now: &Step, factor: f64) -> bool {
+    if then.is_failing() != now.is_failing() {
+        return true;
+    }
+    let has_share_moved = differ(then.served_share(), now.served_share(), NOISE);
+    differ(then.successes, now.successes, factor) && (has_share_moved || !now.is_failing())
 }

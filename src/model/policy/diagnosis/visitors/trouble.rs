@@ -27,7 +27,7 @@ pub(super) const MILD_ERROR_SHARE: f64 = 0.05;
 
 /// Responses are slow if they take this many times as long as usual, and this much longer.
 const SLOW_FACTOR: f64 = 3.0;
-pub(super) const SLOW_MARGIN_MS: f64 = 500.0;
+const SLOW_MARGIN_MS: f64 = 500.0;
 
 const MIN_USUAL_STEPS: usize = 3;
 const MAX_USUAL_STEPS: usize = RESPONSE_STEPS as usize / 2;
@@ -90,7 +90,7 @@ impl Trouble {
 pub(super) struct Usual {
     pub error_share: f64,
     errors: f64,
-    pub p95_ms: Option<f64>,
+    p95_ms: Option<f64>,
 }
 
 impl Usual {
