@@ -170,7 +170,8 @@ impl CurrentAlerts {
         let is_trying = deciding.is_some_and(|it| it.topic == Topic::Trial && !it.needs_attention);
         let is_in_vain = decision.is_addition_in_vain() && !is_trying;
         if (is_in_vain || diagnosis.has_failed_trial())
-            && let Some(report) = reports.first()
+            && let Some(report) =
+                reports.iter().find(|it| it.topic == Topic::Trial).or(reports.first())
         {
             self.add(AlertEvent::CannotScale, None, Notice::from(report.clone()).text());
         }

@@ -44,7 +44,7 @@ pub enum RecordedReason {
 }
 
 /// The fixed words of this version and of earlier ones, and what they mean.
-const WORDS: [(&str, &str); 17] = [
+const WORDS: [(&str, &str); 18] = [
     ("manual", "requested by hand"),
     ("release", "a new version was released"),
     ("calm", "all metrics are beyond their scale-down thresholds"),
@@ -58,6 +58,7 @@ const WORDS: [(&str, &str); 17] = [
     ("trial", "most droplets failed the health check, so one clone was tried"),
     ("too-many-requests", "visitors suffered at more requests than were known to be fine"),
     ("removal-taken-back", "visitors suffered after the last removal"),
+    ("addition-taken-back", "errors rose when the last droplets joined"),
     ("trial-for-visitors", "visitors suffered, so more droplets were tried"),
     ("learned-limit", "the requests came close to the learned limit"),
     ("did-not-help", "the last clone did not help"),
@@ -122,6 +123,16 @@ impl RecordedReason {
     /// The reason for clones that try to end errors or slow responses.
     pub(crate) fn trial_for_visitors() -> Self {
         Self::word("trial-for-visitors")
+    }
+
+    /// The reason for clones that return to a load that was fine.
+    pub(crate) fn too_many_requests() -> Self {
+        Self::word("too-many-requests")
+    }
+
+    /// The reason for the removal of clones that seem to cause errors.
+    pub(crate) fn addition_taken_back() -> Self {
+        Self::word("addition-taken-back")
     }
 
     /// The reason for the removal of a clone that was only tried.

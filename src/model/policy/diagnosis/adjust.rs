@@ -5,14 +5,14 @@
 //!
 //! 1. [`ADDITIONS`] can ask for more droplets than the metrics do.
 //! 2. [`BRAKES`] can make an addition of the metrics smaller.
-//! 3. A clone that was tried in vain leaves again.
+//! 3. Clones that were tried in vain, or did harm, leave again.
 //! 4. [`HOLDS`] can make a removal smaller.
 
 use super::metric_trial::MetricTrial;
 use super::visitors::{Limit, VisitorTrial};
 use super::{Diagnosis, TrialStep, is_of_processors, only_droplet};
 use crate::model::cluster::Metric;
-use crate::model::policy::stepwise::NO_SAY;
+use crate::model::policy::stepwise::{self, NO_SAY};
 use crate::model::policy::target::round_up;
 use crate::model::policy::{Need, Rule, Vote};
 
@@ -38,6 +38,8 @@ pub enum Basis {
     Overload,
     /// They suffer for another reason, and a clone may help.
     VisitorTrial,
+    /// More droplets have not helped, or have caused errors.
+    Bottleneck,
     /// The application is known to be full at some load.
     Limit,
     /// A removal would go far beyond the known-good load.
@@ -89,7 +91,11 @@ impl Diagnosis {
             return asked;
         };
         let is_floor = asked <= current && droplets <= current;
-        if is_floor && !matches!(basis, Basis::Trial(_)) { droplets.max(asked) } else { droplets }
+        if is_floor && !matches!(basis, Basis::Trial(_) | Basis::Bottleneck) {
+            droplets.max(asked)
+        } else {
+            droplets
+        }
     }
 
     /// Returns how the diagnosis differs from what the newest samples ask for.
@@ -105,6 +111,11 @@ impl Diagnosis {
 
         if addition.is_some_and(|addition| addition.droplets > allowed) {
             return addition;
+        }
+        if allowed <= current
+            && let Some(droplets) = self.count_without_backfire(rules, current)
+        {
+            return Some(Adjustment { droplets, basis: Basis::Bottleneck });
         }
         if allowed <= current
             && let Some(index) = self.trial_to_end(rules, current)
@@ -176,6 +187,15 @@ impl Diagnosis {
         }
     }
 
+    /// Returns the count without the clones that seem to cause errors, as far as the load allows.
+    fn count_without_backfire(&self, rules: &[Rule], current: usize) -> Option<usize> {
+        let fewest = self.visitors.backfire?.undone_at?.max(self.min_droplets);
+        let needs =
+            rules.iter().filter(|it| !stepwise::applies_to(it.metric)).filter_map(|it| it.need);
+        let droplets = needs.map(|need| need.plain_count()).fold(fewest, usize::max);
+        (droplets < current).then_some(droplets)
+    }
+
     /// Returns the trial whose clone did not help, unless the load needs that clone by now.
     fn trial_to_end(&self, rules: &[Rule], current: usize) -> Option<usize> {
         let index = self.metric_trials.iter().position(MetricTrial::can_end)?;
@@ -191,7 +211,13 @@ impl Diagnosis {
     /// Returns the droplets that one of the [`HOLDS`] keeps.
     fn keep(&self, basis: Basis, rules: &[Rule], current: usize) -> Option<usize> {
         match basis {
-            Basis::Harm => self.visitors.harm.as_ref()?.hold_ends_at.map(|_| current),
+            Basis::Harm => {
+                self.visitors.harm.as_ref()?.hold_ends_at?;
+                match self.visitors.backfire {
+                    Some(backfire) if backfire.has_traffic_fallen => Some(backfire.from),
+                    _ => Some(current),
+                }
+            }
             Basis::Outage => self.outage.map(|_| current),
             Basis::Limit => Some(self.binding_limit()?.droplets_to_keep(current)),
             Basis::Spread => {

@@ -9,8 +9,9 @@
 //! rule's count, and `text` and `visitor_text` have the words.
 //!
 //! Everything follows from what the API returns now, so a timer decides like the service. The
-//! metrics suggest causes but prove none, and a missing droplet costs more than a needless one. So
-//! each hold is as narrow as its evidence, and has an end.
+//! metrics suggest causes but prove none, and both a missing and a needless droplet can fail
+//! requests. So each hold is as narrow as its evidence, each guess has to prove itself, and no
+//! verdict is final.
 
 mod adjust;
 mod health_trial;
@@ -43,7 +44,7 @@ pub(crate) use visitors::{
     CLEARLY_MORE, HARMLESS_ERROR_SHARE, RESPONSE_STEPS, is_far_slower, is_mostly_served,
     known_good_load,
 };
-use visitors::{VisitorTrial, Visitors};
+use visitors::{Harm, VisitorTrial, Visitors};
 
 use super::{Decision, Policy, ScalingAction};
 use crate::model::cluster::{
@@ -214,12 +215,19 @@ impl Diagnosis {
         self.spread.has_overloaded_droplet()
     }
 
-    /// Returns true if a metric stays above its target, and the last clone did not help.
+    /// Returns true if requests fail although droplets were added, or since then.
+    fn has_bottleneck(&self) -> bool {
+        self.visitors.backfire.is_some() || self.visitors.plateau.is_some()
+    }
+
+    /// Returns true if requests keep failing or a target stays missed, and the last clone did not help.
     pub fn has_failed_trial(&self) -> bool {
-        let misses_target = self.visitors.harm.as_ref().is_some_and(|harm| harm.misses_target);
+        let is_serious = self.visitors.harm.as_ref().is_some_and(Harm::is_serious);
         let is_useless = matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. }));
         let has_failed = |trial: &MetricTrial| !matches!(trial.step, TrialStep::Running { .. });
-        (misses_target && is_useless) || self.metric_trials.iter().any(has_failed)
+        (is_serious && is_useless)
+            || self.has_bottleneck()
+            || self.metric_trials.iter().any(has_failed)
     }
 
     fn busiest(&self) -> Option<&Busiest> {

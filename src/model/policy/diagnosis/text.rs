@@ -78,7 +78,7 @@ impl Diagnosis {
             Basis::Outage => "may be an outage",
             Basis::Spread => "the busiest droplet",
             Basis::Noise => "room for noise",
-            Basis::OnlyDroplet | Basis::Trial(_) => return None,
+            Basis::OnlyDroplet | Basis::Trial(_) | Basis::Bottleneck => return None,
         };
         Some(Floor { droplets, why, ignores_load: matches!(basis, Basis::Harm | Basis::Outage) })
     }
@@ -115,7 +115,9 @@ impl Diagnosis {
         if self.is_spread_notable() {
             others.push(Basis::Spread);
         }
-        if matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. })) {
+        if self.has_bottleneck() {
+            others.push(Basis::Bottleneck);
+        } else if matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. })) {
             others.push(Basis::VisitorTrial);
         }
         if self.binding_limit().is_some_and(|limit| !self.is_permanent(limit, decision)) {
@@ -151,6 +153,9 @@ impl Diagnosis {
         match decision.wanted {
             ScalingAction::NoChange => explanation.keeps = Some(decision.current),
             ScalingAction::Up => explanation.recorded = self.recorded_addition(basis),
+            ScalingAction::Down if basis == Basis::Bottleneck => {
+                explanation.recorded = RecordedReason::addition_taken_back()
+            }
             ScalingAction::Down => explanation.recorded = RecordedReason::did_not_help(),
         }
         explanation
@@ -182,7 +187,7 @@ impl Diagnosis {
         let is_taken_back = self.visitors.overload.is_some_and(|it| it.is_taken_back);
         match basis {
             Basis::Overload if is_taken_back => RecordedReason::word("removal-taken-back"),
-            Basis::Overload => RecordedReason::word("too-many-requests"),
+            Basis::Overload => RecordedReason::too_many_requests(),
             Basis::VisitorTrial => RecordedReason::trial_for_visitors(),
             Basis::Limit => RecordedReason::word("learned-limit"),
             _ => RecordedReason::busiest(),
@@ -221,7 +226,7 @@ impl Diagnosis {
                     matches!(adjustment.basis, Basis::Overload | Basis::VisitorTrial);
                 is_for_visitors || Some(adjustment.droplets) > needed_now(&decision.rules, current)
             }
-            ScalingAction::Down => matches!(adjustment.basis, Basis::Trial(_)),
+            ScalingAction::Down => matches!(adjustment.basis, Basis::Trial(_) | Basis::Bottleneck),
         };
         is_reason.then_some(adjustment)
     }
@@ -229,6 +234,7 @@ impl Diagnosis {
     fn report_of(&self, basis: Basis, decision: &Decision) -> Option<Report> {
         match basis {
             Basis::Harm => Some(self.report_harm(self.visitors.harm.as_ref()?)),
+            Basis::Bottleneck => self.report_bottleneck(),
             Basis::Overload => self.report_overload(),
             Basis::VisitorTrial => self.report_visitor_trial(),
             Basis::Limit => Some(self.report_limit(self.visitors.limit.as_ref()?)),

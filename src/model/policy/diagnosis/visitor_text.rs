@@ -2,7 +2,7 @@
 //! can check it against the charts.
 
 use super::text::{Report, Topic};
-use super::visitors::{Harm, Limit, Symptom, VisitorTrial};
+use super::visitors::{Backfire, Harm, Limit, Plateau, Symptom, VisitorTrial};
 use super::{Cause, Diagnosis};
 use crate::model::cluster::{Metric, elapsed};
 use crate::model::policy::explain::first_fitting;
@@ -13,6 +13,9 @@ use crate::model::policy::{Decision, ForecastMode, Policy};
 const WHOLE_LOAD: f64 = 10.0;
 
 const HOUR_S: u64 = 3600;
+
+const NEXT_GUESS: &str =
+    "Autoscaling tries another clone if that changes, or after an hour or more.";
 
 impl Diagnosis {
     pub(super) fn report_harm(&self, harm: &Harm) -> Report {
@@ -112,9 +115,7 @@ impl Diagnosis {
                 "and droplets fail their check in turns",
                 "That looks like overload, so autoscaling adds more.",
             ),
-            VisitorTrial::Useless { .. } => {
-                ("and another droplet did not help", "Autoscaling adds no more for that.")
-            }
+            VisitorTrial::Useless { .. } => ("and another droplet did not help", NEXT_GUESS),
         };
 
         let is_useless = matches!(trial, VisitorTrial::Useless { .. });
@@ -123,10 +124,36 @@ impl Diagnosis {
             cause: if is_useless { Cause::Shared } else { Cause::Unknown },
             droplet: None,
             topic: Topic::Trial,
-            needs_attention: is_useless && harm.misses_target,
+            needs_attention: is_useless && harm.is_serious(),
             evidence: format!("{symptom}, {outcome}"),
             effect: effect.to_owned(),
             advice: if is_useless { advice.to_owned() } else { String::new() },
+        })
+    }
+
+    pub(super) fn report_bottleneck(&self) -> Option<Report> {
+        let (evidence, effect, advice) = match self.visitors.backfire {
+            Some(backfire) if backfire.undone_at.is_some() || self.visitors.plateau.is_none() => {
+                let effect = match backfire.undone_at {
+                    Some(_) => "Autoscaling takes that addition back, unless the load needs it.",
+                    None => "Autoscaling only removes droplets again once the traffic falls.",
+                };
+                (describe_backfire(backfire), effect, "check your database's connection limit")
+            }
+            _ => (
+                describe_plateau(self.visitors.plateau?),
+                "The bottleneck may be outside of the droplets.",
+                "check what they share, such as a database",
+            ),
+        };
+        Some(Report {
+            cause: Cause::Shared,
+            droplet: None,
+            topic: Topic::Trial,
+            needs_attention: true,
+            evidence,
+            effect: effect.to_owned(),
+            advice: advice.to_owned(),
         })
     }
 
@@ -179,6 +206,24 @@ impl Diagnosis {
         let good = format_load(self.visitors.known_good_load.unwrap_or(0.0));
         format!("only {good}/s for each droplet are known to be fine so far")
     }
+}
+
+fn describe_backfire(
+    Backfire { from, to, error_share_before, error_share, .. }: Backfire,
+) -> String {
+    format!(
+        "errors rose from {:.0}% to {:.0}% as the cluster grew from {from} to {to}",
+        error_share_before * 100.0,
+        error_share * 100.0
+    )
+}
+
+fn describe_plateau(Plateau { successes_per_second, fewer_droplets, droplets }: Plateau) -> String {
+    format!(
+        "more droplets did not help: the site has served about {} requests a second with \
+         {fewer_droplets} and with {droplets}",
+        format_load(successes_per_second)
+    )
 }
 
 /// Says why a limit adds or keeps droplets, on one line.

@@ -123,7 +123,9 @@ fn an_unexplained_trouble_gets_one_clone_after_eight_minutes_and_more_if_that_he
     assert_eq!(story.clone().overloaded(1, 330.0, 0.3).desired(), 7, "its effect is not known yet");
     assert_eq!(story.clone().overloaded(2, 330.0, 0.3).desired(), 12);
     let useless = story.overloaded(10, 330.0, 0.4);
-    assert!(useless.desired() == 7 && useless.says("another droplet did not help"));
+    assert!(
+        useless.desired() == 7 && useless.says("about 198 requests a second with 6 and with 7")
+    );
 }
 
 #[test]
@@ -270,4 +272,46 @@ fn mild_errors_are_a_trouble_if_they_last_are_slow_or_come_at_a_new_load() {
     assert_eq!(mild(7, 135.0, 100.0).desired(), 4);
     assert!(mild(1, 135.0, 5000.0).diagnosis().has_harm());
     assert!(mild(1, 160.0, 100.0).diagnosis().has_harm());
+}
+
+#[test]
+fn a_useless_trial_is_repeated_after_an_hour_and_then_after_two() {
+    let failing = |story: Story, samples| story.overloaded(samples, 330.0, 0.4);
+    let story = failing(failing(Story::new(6).fine(30, 330.0), 4).scales_to(7), 29);
+    assert_eq!(story.desired(), 7);
+    let story = failing(failing(story, 2).scales_to(8), 59);
+    assert_eq!(story.desired(), 8);
+    assert_eq!(failing(story, 2).desired(), 9);
+}
+
+#[test]
+fn a_clone_that_was_taken_back_in_vain_is_tried_again() {
+    let failing = |story: Story, samples, share| story.with_samples(samples, 220.0, share, 100.0);
+    let slow = Story::new(4).fine(30, 220.0).overloaded(4, 220.0, 0.0);
+    let taken_back = failing(slow.scales_to(5), 2, 0.12).scales_to(4);
+
+    assert_eq!(taken_back.clone().overloaded(40, 220.0, 0.0).desired(), 4);
+    let tried_again = failing(taken_back, 3, 0.3).scales_to(5);
+    assert!(failing(tried_again, 2, 0.12).desired() > 5);
+}
+
+#[test]
+fn a_droplet_of_a_person_is_named_and_stays_until_the_traffic_falls() {
+    let story = Story::new(4).fine(30, 220.0).scaled_to(5, RecordedReason::word("manual"));
+    let story = story.with_samples(3, 220.0, 0.12, 100.0);
+    assert!(story.desired() == 5 && story.says("connection limit"));
+    assert_eq!(
+        Story { ignores_errors: true, ..story }.with_samples(10, 150.0, 0.12, 100.0).desired(),
+        4
+    );
+}
+
+#[test]
+fn without_scale_on_errors_only_the_hold_and_the_return_of_a_removal_remain() {
+    let ignoring = |story| Story { ignores_errors: true, ..story };
+    assert_eq!(ignoring(known_good()).overloaded(10, 186.0, 0.6).desired(), 3);
+
+    let removal = ignoring(Story::new(4)).fine(30, 160.0).scales_to(3);
+    let story = removal.overloaded(1, 160.0, 0.06).scales_to(4).fine(12, 160.0);
+    assert_eq!(story.with_stored(&after_one_overload().limit().unwrap()).limit(), None);
 }

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use super::Timeline;
+use super::bottleneck::is_taken_back;
 use super::step::{CLEARLY_MORE, NOISE, Step, differ, whole_droplets};
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use crate::model::cluster::{Member, ScalingRecord};
@@ -54,6 +55,9 @@ impl<'a> Addition<'a> {
         let mut droplets = trouble.droplets_at_start();
         let mut additions = Vec::new();
         for record in timeline.evidence.past.records {
+            if is_taken_back(record) && record.at <= end {
+                additions.clear();
+            }
             if record.to <= record.from || !(start..=end).contains(&record.at) {
                 continue;
             }

@@ -2,11 +2,12 @@
 //! not, the question is whether these droplets have served such a load before.
 //!
 //! `step` joins the responses with the number of droplets, and `trouble` finds the times in which
-//! visitors suffered. `effect` judges what added droplets did. The rules build on those: `overload`
-//! returns to a load that was fine, `trial` tries a clone, `lesson` learns where the application is
-//! full, `limit` stays below that, and `removal` keeps each removal near what is known. `stall` only
-//! chooses words.
+//! visitors suffered for more than a `burst`. `effect` judges what added droplets did. The rules build
+//! on those: `overload` returns to a load that was fine, `trial` tries a clone, `bottleneck` takes a
+//! harmful one back, `lesson` learns where the application is full, `limit` stays below that, and
+//! `removal` keeps each removal near what is known. `stall` only chooses words.
 
+mod bottleneck;
 mod burst;
 mod effect;
 mod lesson;
@@ -20,6 +21,7 @@ mod trouble;
 
 use std::time::Duration;
 
+pub(super) use bottleneck::{Backfire, Plateau};
 use jiff::Timestamp;
 pub(super) use limit::Limit;
 pub(super) use overload::Overload;
@@ -56,6 +58,8 @@ pub struct Visitors {
     pub harm: Option<Harm>,
     pub overload: Option<Overload>,
     pub trial: Option<VisitorTrial>,
+    pub plateau: Option<Plateau>,
+    pub backfire: Option<Backfire>,
     pub limit: Option<Limit>,
     /// Whether good samples have exceeded the limit that the tag has.
     pub has_disproved_limit: bool,
@@ -111,11 +115,17 @@ impl Visitors {
             visitors.has_load_risen = load > known_good * CLEARLY_MORE;
         }
         visitors.harm = trouble.map(|trouble| Harm::new(trouble, known_good, &timeline));
+        if let Some(trouble) = trouble {
+            visitors.plateau = Plateau::find(trouble, &timeline);
+            visitors.backfire = Backfire::find(trouble, &timeline);
+        }
         if !has_targets {
             return visitors;
         }
 
-        if let Some(trouble) = trouble {
+        if let Some(trouble) = trouble
+            && visitors.backfire.is_none_or(|it| it.undone_at.is_none())
+        {
             visitors.overload = Overload::find(trouble, known_good, learned.as_ref(), &timeline);
             // Clones that are overrun at once never serve, so a removal may never be taken back.
             if timeline.may_grow()
@@ -142,6 +152,11 @@ impl Visitors {
 }
 
 impl Harm {
+    /// Slow responses only need a person if they miss a target.
+    pub fn is_serious(&self) -> bool {
+        self.misses_target || self.symptom == Symptom::Errors
+    }
+
     fn new(trouble: &Trouble, known_good: Option<f64>, timeline: &Timeline<'_>) -> Self {
         let Evidence { observation, policy, .. } = timeline.evidence;
         let last_bad = &timeline.steps[trouble.last];
@@ -199,7 +214,7 @@ impl<'a> Timeline<'a> {
     /// Returns true if a trouble may get more droplets than the cluster had before it.
     fn may_grow(&self) -> bool {
         let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
-        !self.evidence.ignores_errors || misses_target
+        (!self.evidence.ignores_errors || misses_target) && !bottleneck::forbids_guess(self)
     }
 
     fn age(&self, step: &Step) -> Duration {

@@ -1,0 +1,167 @@
+//! Signs that the droplets share a bottleneck, such as a database. More of them then serve no more
+//! requests, or even fail some, because each opens connections. A guess that did harm is taken back.
+
+use super::effect::{Addition, Effect};
+use super::step::{CLEARLY_MORE, NOISE, Step};
+use super::trial::is_trial;
+use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
+use super::{HOUR, MEMORY, Timeline};
+use crate::model::cluster::{RecordedReason, ScalingRecord, elapsed, last};
+use crate::model::policy::target::round_up;
+
+/// As many requests succeed as with fewer droplets, and the rest still fails.
+#[derive(Debug, Clone, Copy)]
+pub struct Plateau {
+    pub successes_per_second: f64,
+    pub fewer_droplets: usize,
+    pub droplets: usize,
+}
+
+impl Plateau {
+    pub(super) fn find(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<Self> {
+        let newest = timeline.newest().filter(|step| step.is_failing())?;
+        let droplets = timeline.present_droplets();
+        let first = Addition::find_all(trouble, timeline).into_iter().find(|it| {
+            it.effect() == Effect::None
+                && it.has_changed_nothing(newest)
+                && it.record.from < droplets
+        })?;
+        let fewer_droplets = round_up(first.droplets_before);
+        Some(Self { successes_per_second: newest.successes, fewer_droplets, droplets })
+    }
+}
+
+/// Errors have jumped as droplets joined, and are still there.
+#[derive(Debug, Clone, Copy)]
+pub struct Backfire {
+    pub from: usize,
+    pub to: usize,
+    pub error_share_before: f64,
+    pub error_share: f64,
+    /// The count to return to, if the droplets were only a guess.
+    pub undone_at: Option<usize>,
+    /// Whether the traffic for which they came has gone. The hold would then only keep the errors.
+    pub has_traffic_fallen: bool,
+}
+
+impl Backfire {
+    pub(super) fn find(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<Self> {
+        let newest = timeline.newest().filter(|step| step.is_failing())?;
+        let present = timeline.present_droplets();
+        let records = timeline.evidence.past.records.iter().rev();
+
+        for record in records.filter(|record| record.from < record.to.min(present)) {
+            let Some([before, after]) = steps_around_joining(record, timeline) else { continue };
+            let is_of_trouble = after.at >= timeline.steps[trouble.first].at;
+            let is_still_there =
+                newest.error_share() >= (after.error_share() - before.error_share()) / 2.0;
+            if is_of_trouble
+                && is_still_there
+                && have_errors_jumped(record, [before, after], trouble, timeline)
+            {
+                return Some(Self {
+                    from: record.from,
+                    to: record.to,
+                    error_share_before: before.error_share(),
+                    error_share: after.error_share(),
+                    undone_at: count_without_guesses(record, after, timeline),
+                    has_traffic_fallen: newest.rate * CLEARLY_MORE < before.rate.min(after.rate),
+                });
+            }
+        }
+        None
+    }
+}
+
+/// Returns a step before the droplets of a record have served, and the first whole one with them.
+fn steps_around_joining<'a>(
+    record: &ScalingRecord,
+    timeline: &'a Timeline<'_>,
+) -> Option<[&'a Step; 2]> {
+    let steps = &timeline.steps;
+    let start = steps.partition_point(|step| step.at <= record.at);
+    let serving_before = steps[..start].last()?.serving?;
+    let joining =
+        start + steps[start..].iter().position(|it| it.serving > Some(serving_before + 0.01))?;
+
+    // A droplet opens its connections before any step counts it.
+    let before = last(&steps[..joining], 2)
+        .iter()
+        .min_by(|a, b| a.error_share().total_cmp(&b.error_share()))?;
+    Some([before, steps.get(joining + 1)?])
+}
+
+/// Errors that come with longer waits or a higher load are an overload, which needs the droplets.
+fn have_errors_jumped(
+    record: &ScalingRecord,
+    [before, after]: [&Step; 2],
+    trouble: &Trouble,
+    timeline: &Timeline<'_>,
+) -> bool {
+    let newly_failing = 1.0 - after.served_share() / before.served_share();
+    let has_jumped = after.is_failing() && newly_failing > HARMLESS_ERROR_SHARE;
+    let is_busier = after.load() > before.load().map(|load| load * NOISE);
+    if !has_jumped || is_busier || after.is_in_release || timeline.newly_failing().next().is_some()
+    {
+        return false;
+    }
+
+    let is_quick = !trouble.is_slow(after, timeline.target_ms());
+    let new_share = 1.0 - record.from as f64 / record.to as f64;
+    let is_within_share = newly_failing <= new_share * CLEARLY_MORE;
+    if before.is_failing() {
+        let has_lost_successes = after.successes < before.successes * (1.0 - HARMLESS_ERROR_SHARE);
+        return is_quick && is_within_share && has_lost_successes;
+    }
+    is_quick || (is_within_share && after.p95_ms() <= before.p95_ms().map(|ms| ms * CLEARLY_MORE))
+}
+
+/// Returns the droplets that seem to work, but at least those that were no recent guess.
+fn count_without_guesses(
+    record: &ScalingRecord,
+    after: &Step,
+    timeline: &Timeline<'_>,
+) -> Option<usize> {
+    let evidence = timeline.evidence;
+    let is_recent_guess = |it: &&ScalingRecord| {
+        let is_guess = is_trial(it) || it.reason == RecordedReason::too_many_requests();
+        is_guess
+            && it.to > it.from
+            && elapsed(it.at, evidence.observation.at) < evidence.policy.paced(HOUR)
+    };
+    // With `max_step`, taking them back needs several removals.
+    let records = evidence.past.records.iter().rev().skip_while(|it| is_taken_back(it));
+    let first_guess = records.take_while(is_recent_guess).last().filter(|it| it.at <= record.at)?;
+
+    let failing = round_up(record.to as f64 * after.error_share() / NOISE).max(1);
+    let count = record.to.saturating_sub(failing).max(first_guess.from);
+    (count < timeline.present_droplets()).then_some(count)
+}
+
+pub(super) fn is_taken_back(record: &ScalingRecord) -> bool {
+    record.reason == RecordedReason::addition_taken_back()
+}
+
+/// Returns true after a guess was taken back, unless as many requests fail without it. After an hour,
+/// any errors are worth the risk again, but slow responses are not.
+pub(super) fn forbids_guess(timeline: &Timeline<'_>) -> bool {
+    let policy = timeline.evidence.policy;
+    let Some(record) = timeline.evidence.past.records.iter().rfind(|it| is_taken_back(it)) else {
+        return false;
+    };
+    let Some(harmed) = timeline.steps.iter().rfind(|step| step.at <= record.at) else {
+        return false;
+    };
+    let Some(newest) = timeline.newest() else { return false };
+
+    let age = elapsed(record.at, newest.at);
+    let has_grown_since =
+        timeline.evidence.past.records.iter().any(|it| it.at > record.at && it.to > record.to);
+    if age >= policy.paced(MEMORY) || has_grown_since || timeline.present_droplets() < record.to {
+        return false;
+    }
+    if !newest.is_failing() || age < timeline.step_length() * 2 {
+        return true;
+    }
+    age < policy.paced(HOUR) && newest.error_share() + HARMLESS_ERROR_SHARE < harmed.error_share()
+}
