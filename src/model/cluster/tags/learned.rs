@@ -8,6 +8,16 @@ use jiff::Timestamp;
 use super::fields::parse_unix_seconds;
 use crate::model::cluster::{ClusterSpec, Observation, Tag, TagValue, elapsed};
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Certainty {
+    /// No sample has shown the limit, so it keeps droplets for a day and is not renewed.
+    Assumed,
+    /// It keeps droplets.
+    Measured,
+    /// It adds droplets too.
+    Confirmed,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LearnedLimit {
     /// The start of the trouble that has taught it.
@@ -15,8 +25,7 @@ pub(crate) struct LearnedLimit {
     pub until: Timestamp,
     /// In requests per second for each droplet.
     pub load: f64,
-    /// A confirmed limit adds droplets. Otherwise it only keeps them.
-    pub is_confirmed: bool,
+    pub certainty: Certainty,
     /// The size of the clones, for which alone it applies.
     pub size: String,
 }
@@ -26,13 +35,17 @@ impl LearnedLimit {
         at: Timestamp,
         lifetime: Duration,
         load: f64,
-        is_confirmed: bool,
+        certainty: Certainty,
         size: &str,
     ) -> Self {
         let until = at.checked_add(lifetime).unwrap_or(at);
         // The machine that learns it must decide like one that reads the tag.
         let load = (load * 100.0).round() / 100.0;
-        Self { at, until, load, is_confirmed, size: size.to_owned() }
+        Self { at, until, load, certainty, size: size.to_owned() }
+    }
+
+    pub fn is_confirmed(&self) -> bool {
+        self.certainty == Certainty::Confirmed
     }
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
@@ -40,21 +53,26 @@ impl LearnedLimit {
         let at = parse_unix_seconds(parts.next()?)?;
         let until = parse_unix_seconds(parts.next()?)?;
         let load: f64 = parts.next()?.replace('_', ".").parse().ok()?;
-        let is_confirmed = match parts.next()? {
-            "adds" => true,
-            "keeps" => false,
+        let certainty = match parts.next()? {
+            "adds" => Certainty::Confirmed,
+            "keeps" => Certainty::Measured,
+            "assumed" => Certainty::Assumed,
             _ => return None,
         };
         let size = parts.next()?.to_owned();
         let is_valid = load.is_finite() && load > 0.0 && parts.next().is_none();
-        is_valid.then_some(Self { at, until, load, is_confirmed, size })
+        is_valid.then_some(Self { at, until, load, certainty, size })
     }
 
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, until, size, .. } = self;
         // Tags cannot contain a decimal point.
         let load = self.load.to_string().replace('.', "_");
-        let effect = if self.is_confirmed { "adds" } else { "keeps" };
+        let effect = match self.certainty {
+            Certainty::Confirmed => "adds",
+            Certainty::Measured => "keeps",
+            Certainty::Assumed => "assumed",
+        };
         let (at, until) = (at.as_second(), until.as_second());
         format!("dropscale-full:{prefix}:{at}:{until}:{load}:{effect}:{size}")
     }
@@ -79,10 +97,10 @@ impl Observation {
         lifetime: Duration,
     ) -> Option<LearnedLimit> {
         let applies = |limit: &LearnedLimit| {
-            (limit.at..limit.until).contains(&self.at) && elapsed(limit.at, self.at) < lifetime
+            (limit.at..limit.until).contains(&self.at) && elapsed(self.at, limit.until) <= lifetime
         };
         let limits = self.learned_limits(spec).into_iter().filter(applies);
-        limits.max_by_key(|limit| (limit.at, limit.is_confirmed))
+        limits.max_by_key(|limit| (limit.at, limit.certainty, limit.until))
     }
 
     /// Returns the size that a limit is learned for: that of new clones.

@@ -447,12 +447,12 @@ const AUTOSCALING: &[TagKind] = &[
     TagKind {
         start: "dropscale-full:",
         scope: TagScope::Prefix,
-        fields: "<time>:<until>:<requests>:<adds|keeps>:<size>",
+        fields: "<time>:<until>:<requests>:<adds|keeps|assumed>:<size>",
         read: |fields| LearnedLimit::from_fields(fields).map(TagValue::LearnedLimit),
         carrier: Carrier::Base,
         meaning: "The [learned limit](autoscaling-rules.md#the-learned-limit), in requests a \
                   second for each droplet",
-        end: "after 25 hours, or when droplets serve more",
+        end: "at `<until>` unless it is renewed, or when droplets serve more",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

@@ -142,8 +142,14 @@ fn examples(prefix: &str) -> Vec<String> {
         RETIRED_TAG.to_owned(),
         Pause { until: at }.tag(prefix),
         SeriesHold::new(at, Nonce::new(7), "bastion").tag(prefix),
-        LearnedLimit::new(at, std::time::Duration::from_secs(90_000), 45.25, true, "s-1vcpu-2gb")
-            .tag(prefix),
+        LearnedLimit::new(
+            at,
+            std::time::Duration::from_secs(90_000),
+            45.25,
+            Certainty::Confirmed,
+            "s-1vcpu-2gb",
+        )
+        .tag(prefix),
         TemporaryLimits { at, until: at, min: 2, max: 0 }.tag(prefix),
         backoff.tag(prefix),
         format!("dropscale-failed:{prefix}:finish:5:65:185:2:refused:delete:7-9:422:It_is_locked"),

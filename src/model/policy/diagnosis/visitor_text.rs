@@ -4,15 +4,13 @@
 use super::text::{Report, Topic};
 use super::visitors::{Backfire, Harm, Limit, Plateau, Symptom, VisitorTrial};
 use super::{Cause, Diagnosis};
-use crate::model::cluster::{Metric, elapsed};
+use crate::model::cluster::Metric;
 use crate::model::policy::explain::first_fitting;
 use crate::model::policy::forecast::planned_limit;
 use crate::model::policy::{Decision, ForecastMode, Policy};
 
 /// A load of this many requests per second is given without a decimal.
 const WHOLE_LOAD: f64 = 10.0;
-
-const HOUR_S: u64 = 3600;
 
 const NEXT_GUESS: &str =
     "Autoscaling tries another clone if that changes, or after an hour or more.";
@@ -167,7 +165,9 @@ impl Diagnosis {
         }
 
         let planned = format_load(limit.planned_load());
-        let action = if limit.learned.is_confirmed {
+        let action = if limit.is_probed {
+            "lets the load exceed that by 10% off-peak, to see if it still holds".to_owned()
+        } else if limit.learned.is_confirmed() {
             format!("plans for {planned}/s on each droplet")
         } else {
             format!("removes no droplet beyond {planned}/s on each")
@@ -179,7 +179,7 @@ impl Diagnosis {
             topic: Topic::Limit,
             needs_attention: false,
             evidence,
-            effect: format!("For the next {}, autoscaling {action}.", self.hours_until(limit)),
+            effect: format!("Autoscaling {action}."),
             advice: format!("set `target.requests = {target}` to make that permanent"),
         }
     }
@@ -189,14 +189,6 @@ impl Diagnosis {
         let requests = decision.rules.iter().find(|rule| rule.metric == Metric::Requests);
         let target = requests.and_then(|rule| rule.target);
         target.is_some_and(|target| target * self.requests_allowance < limit.learned.load)
-    }
-
-    fn hours_until(&self, limit: &Limit) -> String {
-        let seconds = elapsed(self.at, limit.learned.until).as_secs();
-        if seconds < HOUR_S {
-            return self.time_until(limit.learned.until);
-        }
-        format!("{}h", seconds / HOUR_S)
     }
 
     pub(super) fn describe_small_steps(&self) -> String {

@@ -1,7 +1,7 @@
 //! The rules that listen to the visitors.
 
 use super::story::Story;
-use crate::model::cluster::{Metric, RecordedReason};
+use crate::model::cluster::{Certainty, LearnedLimit, Metric, RecordedReason};
 use crate::model::policy::ForecastMode;
 
 /// Three droplets that have served 45 requests a second each, at 45% CPU.
@@ -109,7 +109,7 @@ fn a_trouble_right_after_a_removal_takes_it_back_and_teaches_a_limit() {
 
     let story = story.scales_to(4).fine(12, 160.0);
     let limit = story.limit().unwrap();
-    assert!((limit.load - 50.0).abs() < 0.01 && limit.is_confirmed, "{limit:?}");
+    assert!((limit.load - 50.0).abs() < 0.01 && limit.is_confirmed(), "{limit:?}");
     assert_eq!(story.desired(), 4);
     assert_eq!(story.fine(1, 190.0).desired(), 5, "it adds before requests fail again");
 }
@@ -158,7 +158,7 @@ fn nothing_is_tried_during_a_release() {
 fn one_overload_teaches_a_limit_that_only_keeps_droplets() {
     let story = after_one_overload();
     let limit = story.limit().unwrap();
-    assert!((limit.load - 50.0).abs() < 0.01 && !limit.is_confirmed, "{limit:?}");
+    assert!((limit.load - 50.0).abs() < 0.01 && !limit.is_confirmed(), "{limit:?}");
     assert_eq!(story.desired(), 5);
     assert!(story.says("your application seems full at 50 requests a second, at 50% CPU"));
     assert!(story.says("set `target.requests = 42`"));
@@ -177,7 +177,7 @@ fn the_advice_allows_for_the_forecast() {
 #[test]
 fn a_second_overload_is_answered_at_once_and_confirms_the_limit() {
     let story = after_one_overload().overloaded(1, 270.0, 20.0 / 270.0).scales_to(7);
-    assert!(story.fine(6, 270.0).limit().unwrap().is_confirmed);
+    assert!(story.fine(6, 270.0).limit().unwrap().is_confirmed());
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn after_a_trouble_one_removal_takes_a_third_of_the_droplets_at_most() {
 fn a_failed_removal_is_not_repeated_even_if_a_stall_has_followed_it() {
     let story = Story::new(4).fine(30, 160.0).scales_to(3).overloaded(1, 160.0, 10.0 / 160.0);
     let story = story.scales_to(4).stalled(20, 160.0, 0.4).fine(50, 160.0);
-    assert!(story.desired() == 4 && !story.limit().unwrap().is_confirmed);
+    assert!(story.desired() == 4 && !story.limit().unwrap().is_confirmed());
 
     let only_stalled = Story::new(4).fine(30, 160.0).scales_to(3).stalled(1, 160.0, 0.4);
     assert_eq!(only_stalled.scales_to(4).stalled(20, 160.0, 0.4).fine(50, 160.0).desired(), 3);
@@ -314,4 +314,22 @@ fn without_scale_on_errors_only_the_hold_and_the_return_of_a_removal_remain() {
     let removal = ignoring(Story::new(4)).fine(30, 160.0).scales_to(3);
     let story = removal.overloaded(1, 160.0, 0.06).scales_to(4).fine(12, 160.0);
     assert_eq!(story.with_stored(&after_one_overload().limit().unwrap()).limit(), None);
+}
+
+#[test]
+fn only_a_measured_limit_is_renewed() {
+    let story = after_one_overload();
+    for certainty in [Certainty::Measured, Certainty::Assumed] {
+        let limit = LearnedLimit { certainty, ..story.limit().unwrap() };
+        let later = story.clone().with_stored(&limit).without_samples().fine(200, 186.0);
+        assert_eq!(later.limit().unwrap().until > limit.until, certainty == Certainty::Measured);
+    }
+}
+
+#[test]
+fn an_old_limit_is_only_probed_off_peak() {
+    let mut limit = after_one_overload().limit().unwrap();
+    limit.at -= std::time::Duration::from_secs(8 * 86_400);
+    let after = |rate| Story::new(6).with_stored(&limit).fine(60, rate).fine(20, 216.0).desired();
+    assert_eq!([after(100.0), after(255.0)], [6, 5]);
 }

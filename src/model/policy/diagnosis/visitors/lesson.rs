@@ -8,7 +8,7 @@ use super::removal::MAX_LEAP;
 use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, Step, whole_droplets};
 use super::trouble::{Symptom, Trouble};
 use super::{MEMORY, Timeline};
-use crate::model::cluster::{LearnedLimit, elapsed, last, quantile};
+use crate::model::cluster::{Certainty, LearnedLimit, elapsed, last, quantile};
 use crate::model::policy::levels::FULL_PERCENT;
 
 /// Full droplets serve at least this share of what they served when they were fine. Stalled ones
@@ -185,6 +185,7 @@ pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>)
 /// What one trouble says about the limit.
 pub(super) struct Lesson {
     pub load: f64,
+    pub certainty: Certainty,
     /// Otherwise it may be a stall in growing traffic, and only counts if it happens again.
     pub is_clear: bool,
 }
@@ -240,6 +241,7 @@ impl Lesson {
         }
         let is_far_above = exceeded_load.is_some_and(|good| start_load > good * CLEARLY_MORE);
         let is_clear = served.is_some() || is_far_above || was_eased;
-        (load >= LEAST_LOAD).then_some(Self { load, is_clear })
+        let certainty = if served.is_some() { Certainty::Measured } else { Certainty::Assumed };
+        (load >= LEAST_LOAD).then_some(Self { load, certainty, is_clear })
     }
 }

@@ -1,13 +1,13 @@
 //! Keeps the load below the limit at which the application is full. The limit follows from the
-//! stored one and the lessons since, until good samples disprove it.
+//! stored one and the lessons since, until good samples disprove it. A limit that ended by itself
+//! would be found again in the next rush hour, so it is renewed, and probed off-peak.
 
 use std::time::Duration;
 
 use super::lesson::{Lesson, load_of_failed_removal};
 use super::step::{CLEARLY_MORE, NOISE, Step};
 use super::{Evidence, MEMORY, Timeline};
-use crate::model::cluster::{LearnedLimit, Metric, elapsed, last, quantile};
-use crate::model::policy::diagnosis::mean;
+use crate::model::cluster::{Certainty, LearnedLimit, Metric, elapsed, quantile};
 use crate::model::policy::levels::CROWDED_PERCENT;
 use crate::model::policy::target::round_up;
 
@@ -25,12 +25,11 @@ const SIMILAR: f64 = 1.25;
 /// This many good samples erase a limit if they exceed it by more than noise.
 const ERASING_STEPS: usize = 3;
 
-/// Traffic is steady if the halves of this many steps differ by at most the first share, and the
-/// newest differs from their mean by at most the second. Chance must not change the count after
-/// hours, so a removal then leaves that much room, and an addition waits until the limit is reached.
-const STEADY_STEPS: usize = 22;
-const MAX_TREND: f64 = 0.035;
-const MAX_NOISE: f64 = 0.08;
+/// A limit is renewed by this time, and probed once it is this old.
+const WEEK: Duration = Duration::from_secs(7 * 86_400);
+
+/// A probe lets the load go to this multiple of the limit.
+const PROBED_SHARE: f64 = 1.1;
 
 /// A learned limit, and what it means for the present requests.
 #[derive(Debug, Clone)]
@@ -38,8 +37,8 @@ pub struct Limit {
     pub learned: LearnedLimit,
     /// The requests per second that droplets are planned for. `None` if they are unknown.
     rate: Option<f64>,
-    /// The mean of the requests per second, if they are steady.
-    steady_rate: Option<f64>,
+    /// Whether the load may exceed it a little, to find out if it still holds.
+    pub is_probed: bool,
     /// The CPU usage that is expected at the limit.
     pub cpu_percent: Option<f64>,
 }
@@ -48,9 +47,9 @@ impl Limit {
     pub(super) fn new(learned: LearnedLimit, timeline: &Timeline<'_>) -> Self {
         let cpu_percent = cpu_per_request(timeline).map(|percent| percent * learned.load);
         Self {
+            is_probed: is_probe_due(&learned, timeline),
             learned,
             rate: recent_rate(timeline),
-            steady_rate: steady_rate(timeline),
             cpu_percent,
         }
     }
@@ -69,21 +68,18 @@ impl Limit {
     /// Unknown requests are not few, so they keep all droplets.
     pub fn droplets_to_keep(&self, current: usize) -> usize {
         let Some(rate) = self.rate else { return current };
-        let with_noise = self.steady_rate.map_or(rate, |mean| rate.max(mean * (1.0 + MAX_NOISE)));
-        round_up(with_noise / self.planned_load())
+        let share = if self.is_probed { PROBED_SHARE } else { PLANNED_SHARE };
+        round_up(rate / (self.learned.load * share))
     }
 
     /// Returns the droplets that the requests need, if they are about to reach a confirmed limit.
     pub fn droplets_to_reach(&self, current: usize) -> Option<usize> {
         let rate = self.rate?;
         let limit_rate = self.learned.load * current as f64;
-        let is_near = match self.steady_rate {
-            Some(mean) => mean > limit_rate / NOISE,
-            None => rate > limit_rate * ADDING_SHARE,
-        };
+        let is_near = rate > limit_rate * if self.is_probed { PROBED_SHARE } else { ADDING_SHARE };
         // Visitors who are fine far above the limit are about to disprove it.
         let is_far_above = rate > limit_rate * CLEARLY_MORE;
-        let adds = self.learned.is_confirmed && is_near && !is_far_above;
+        let adds = self.learned.is_confirmed() && is_near && !is_far_above;
         adds.then(|| round_up(rate / self.planned_load()))
     }
 
@@ -101,16 +97,32 @@ fn recent_rate(timeline: &Timeline<'_>) -> Option<f64> {
     recent.filter(|step| !step.is_in_trouble).map(|step| step.rate).reduce(f64::max)
 }
 
-fn steady_rate(timeline: &Timeline<'_>) -> Option<f64> {
-    let rates: Vec<f64> = last(&timeline.steps, STEADY_STEPS).iter().map(|it| it.rate).collect();
-    if rates.len() < STEADY_STEPS {
-        return None;
+/// Returns true off-peak, once a limit is a week old or a release may have changed it. Good samples
+/// then erase it. The first bad one ends the probe, and teaches the limit again.
+fn is_probe_due(limit: &LearnedLimit, timeline: &Timeline<'_>) -> bool {
+    let Evidence { observation, policy, .. } = timeline.evidence;
+    let is_old = elapsed(limit.at, observation.at) >= policy.paced(WEEK);
+    let is_outdated =
+        observation.release_record().is_some_and(|it| it.at > limit.at && !it.has_failed());
+    if !(is_old || is_outdated) || !timeline.troubles.is_empty() || observation.releasing.is_some()
+    {
+        return false;
     }
-    let level = mean(&rates);
-    let (earlier, later) = rates.split_at(STEADY_STEPS / 2);
-    let has_trend = (mean(later) - mean(earlier)).abs() > level * MAX_TREND;
-    let has_jumped = (rates.last()? - level).abs() > level * MAX_NOISE;
-    (!has_trend && !has_jumped).then_some(level)
+    let low_rate = quantile(timeline.steps.iter().map(|step| step.rate), 25);
+    recent_rate(timeline).zip(low_rate).is_some_and(|(rate, low)| rate <= low * CLEARLY_MORE)
+}
+
+/// Extends a limit in its last day if it has been keeping droplets. Only its tag knows it by then.
+fn renew(mut limit: LearnedLimit, timeline: &Timeline<'_>) -> LearnedLimit {
+    let Evidence { observation, policy, .. } = timeline.evidence;
+    let is_due =
+        elapsed(observation.at, limit.until) < policy.paced(LIFETIME.saturating_sub(MEMORY));
+    let rate_of_minimum = limit.load * PLANNED_SHARE * policy.min as f64;
+    let is_needed = timeline.steps.iter().any(|step| step.rate > rate_of_minimum);
+    if is_due && is_needed && limit.certainty != Certainty::Assumed {
+        limit.until += policy.paced(WEEK);
+    }
+    limit
 }
 
 /// Takes a low sample, because backups and the work of an idle droplet only ever add to it.
@@ -130,7 +142,7 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
     let lifetime = policy.paced(LIFETIME);
     let size = observation.size_for_limit(spec)?;
 
-    let stored = observation.learned_limit(spec, lifetime);
+    let stored = observation.learned_limit(spec, policy.paced(LIFETIME + WEEK));
     let known_until =
         stored.as_ref().map_or(timeline.resized_at, |it| it.at.max(timeline.resized_at));
     let mut limit = stored.filter(|it| it.size == *size && it.at >= timeline.resized_at);
@@ -150,7 +162,7 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
             if let Some(load) = load
                 && limit.as_ref().is_none_or(|limit| load * NOISE < limit.load)
             {
-                limit = Some(LearnedLimit::new(first.at, lifetime, load, false, size));
+                limit = Some(LearnedLimit::new(first.at, lifetime, load, Certainty::Assumed, size));
             }
             continue;
         };
@@ -160,19 +172,20 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
         };
         let is_repeated = limit.iter().chain(&suspected).any(is_similar);
         let is_confirmed = is_repeated || trouble.removal.is_some();
-        let new = LearnedLimit::new(first.at, lifetime, lesson.load, is_confirmed, size);
+        let certainty = if is_confirmed { Certainty::Confirmed } else { lesson.certainty };
+        let new = LearnedLimit::new(first.at, lifetime, lesson.load, certainty, size);
         if lesson.is_clear || is_confirmed {
             limit = Some(new);
         } else {
             suspected = Some(new);
         }
     }
-    limit.filter(|limit| !is_disproved(limit, &timeline.steps))
+    limit.filter(|limit| !is_disproved(limit, &timeline.steps)).map(|limit| renew(limit, timeline))
 }
 
 pub(super) fn is_stored_one_disproved(timeline: &Timeline<'_>) -> bool {
     let Evidence { observation, spec, policy, .. } = timeline.evidence;
-    let stored = observation.learned_limit(spec, policy.paced(LIFETIME));
+    let stored = observation.learned_limit(spec, policy.paced(LIFETIME + WEEK));
     let is_of_size = |limit: &LearnedLimit| Some(&limit.size) == observation.size_for_limit(spec);
     stored.is_some_and(|limit| is_of_size(&limit) && is_disproved(&limit, &timeline.steps))
 }
