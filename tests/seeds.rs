@@ -16,21 +16,27 @@ pub fn chosen_seeds() -> Vec<u64> {
     seeds
 }
 
-/// Prints each failure that `try_seed` returns. `long_test` is the test that repeats one.
-pub fn try_seeds(seeds: Vec<u64>, try_seed: fn(u64) -> Option<String>, long_test: &str) {
+pub fn on_all_cores(seeds: Vec<u64>, work: impl Fn(u64) + Sync) {
     let seeds = Mutex::new(seeds.into_iter());
-    let failures = Mutex::new(Vec::new());
     let next_seed = || seeds.lock().unwrap().next();
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().unwrap().get() {
             scope.spawn(|| {
                 while let Some(seed) = next_seed() {
-                    if let Some(failure) = try_seed(seed) {
-                        println!("{failure}");
-                        failures.lock().unwrap().push(seed);
-                    }
+                    work(seed);
                 }
             });
+        }
+    });
+}
+
+/// Prints each failure that `try_seed` returns. `long_test` is the test that repeats one.
+pub fn try_seeds(seeds: Vec<u64>, try_seed: fn(u64) -> Option<String>, long_test: &str) {
+    let failures = Mutex::new(Vec::new());
+    on_all_cores(seeds, |seed| {
+        if let Some(failure) = try_seed(seed) {
+            println!("{failure}");
+            failures.lock().unwrap().push(seed);
         }
     });
 

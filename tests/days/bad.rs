@@ -159,3 +159,9 @@ fn the_end_of_a_flood_is_no_outage_but_vanished_traffic_may_be() {
     let outage = Day::new(6, 70.0, 50).with_step(2, -380.0);
     assert_counts(&outage, &[6], "That may be an outage");
 }
+
+#[test]
+fn a_clone_that_warms_up_brings_no_other() {
+    let warm_up = Trouble::between(Kind::Backup, 0, 7).on("web002");
+    assert_counts(&by(Rule::Cpu, Day::new(2, 66.0, 20)).with(warm_up), &[2, 3], "");
+}

@@ -54,6 +54,17 @@ pub enum Kind {
     Hang,
     FailingDatabase(f64),
     SlowDatabase,
+    /// A third party adds this many milliseconds to each response.
+    ThirdParty(u32),
+    /// The database serves this many requests a second. The others fail after `timeout_s`.
+    Throughput {
+        rate: f64,
+        timeout_s: u32,
+    },
+    /// The database accepts this many connections, and each droplet opens five.
+    Connections(u16),
+    /// About 1% of the requests fail, all within this share of the samples.
+    Bursts(f64),
     /// A share of the requests always fails.
     UsualErrors(f64),
     Crash,
@@ -98,7 +109,14 @@ impl Kind {
     pub fn is_beyond_scaling(self) -> bool {
         matches!(
             self,
-            Self::Sticky | Self::Crash | Self::Exit | Self::FailingDatabase(_) | Self::SlowDatabase
+            Self::Sticky
+                | Self::Crash
+                | Self::Exit
+                | Self::FailingDatabase(_)
+                | Self::SlowDatabase
+                | Self::Throughput { .. }
+                | Self::Connections(_)
+                | Self::Bursts(_)
         )
     }
 
@@ -117,6 +135,16 @@ impl Kind {
             }
             Self::SlowDatabase => {
                 "kind = 'database'\nfailing = 0.0\nwork = 0.8\ndelay = '2s'".to_owned()
+            }
+            Self::ThirdParty(ms) => {
+                format!("kind = 'database'\nfailing = 0.0\nwork = 1.0\ndelay = '{ms}ms'")
+            }
+            Self::Throughput { rate, timeout_s } => {
+                format!("kind = 'throughput'\nrate = {rate:?}\ntimeout = '{timeout_s}s'")
+            }
+            Self::Connections(limit) => format!("kind = 'connections'\neach = 5\nlimit = {limit}"),
+            Self::Bursts(chance) => {
+                format!("kind = 'bursts'\nfailing = {:?}\nchance = {chance:?}", 0.01 / chance)
             }
             Self::UsualErrors(share) => {
                 format!("kind = 'database'\nfailing = {share:?}\nwork = 1.0")
@@ -182,6 +210,10 @@ pub struct Day {
     pub seed: u64,
     pub minutes: u32,
     pub rule: Rule,
+    /// `scale_on_errors = false`.
+    pub ignores_errors: bool,
+    /// A learned limit in the form of version 0.7.0, with its age in minutes at the start.
+    pub stored_limit: Option<(f64, u32)>,
     pub driver: Driver,
     pub droplets: u32,
     pub min: usize,
@@ -206,6 +238,8 @@ impl Day {
             seed: 1,
             minutes,
             rule: Rule::Forecast,
+            ignores_errors: false,
+            stored_limit: None,
             driver: Driver::Service,
             droplets,
             min: 1,
@@ -259,16 +293,6 @@ impl Day {
 
     pub fn has(&self, is_kind: impl Fn(Kind) -> bool, from: u32, until: u32) -> bool {
         self.troubles.iter().any(|trouble| is_kind(trouble.kind) && trouble.touches(from, until))
-    }
-
-    /// Returns the share of the processors at which the workers are all busy, if they are limited.
-    pub fn full_at(&self, minute: u32) -> Option<f64> {
-        let present = self.troubles.iter().filter(|trouble| trouble.touches(minute, minute));
-        let limits = present.filter_map(|trouble| match trouble.kind {
-            Kind::Workers(workers) => Some(workers.full_at),
-            _ => None,
-        });
-        limits.reduce(f64::min)
     }
 
     pub fn scenario(&self) -> Scenario {

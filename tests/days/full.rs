@@ -124,3 +124,73 @@ fn a_spike_during_a_removal_is_answered_as_quickly_as_one_without() {
         assert!(minute <= first_addition(1, 42.0, rule).0.max(4), "{rule:?}: {minute}m");
     }
 }
+
+fn limit_since(minute: u32, share: f64) -> Trouble {
+    Trouble::since(Kind::Workers(Workers::full_at(share)), minute)
+}
+
+fn roomy(droplets: u32, cpu_percent: f64, minutes: u32) -> Day {
+    Day { max: 50, ..Day::new(droplets, cpu_percent, minutes) }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_useless_trial_does_not_keep_droplets_from_the_next_overload() {
+    let day = roomy(4, 65.0, 110).with(Trouble::between(Kind::FailingDatabase(0.4), 4, 34));
+    assert_fails_at_most(30 + 24, &day.with(limit_since(54, 0.3)));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn capacity_that_falls_again_as_the_trial_clone_joins_gets_more_droplets() {
+    assert_fails_at_most(
+        27,
+        &roomy(6, 75.0, 70).with(limit_since(4, 0.66)).with(limit_since(14, 0.35)),
+    );
+}
+
+/// The checks wait in the queue, so hardly any request succeeds until there are nearly enough droplets.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn fivefold_traffic_is_answered_although_the_first_droplets_show_no_effect() {
+    let day = Day { max: 50, ..nearly_full(Workers::full_at(0.3), 70) }
+        .with(Trouble::always(Kind::QueuedCheck));
+    let added = day.rate * 4.0;
+    assert_fails_at_most(24, &day.with_step(4, added));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_halved_capacity_gets_droplets_at_less_traffic_than_was_fine() {
+    let workers = Workers { timeout_s: 0, ..Workers::full_at(0.5) };
+    let day =
+        roomy(6, 72.0, 110).with_step(4, -168.0).with(Trouble::since(Kind::Workers(workers), 8));
+    assert_fails_at_most(8, &day);
+}
+
+/// Seven droplets serve 280 requests a second, and are full at 50 each.
+fn with_limit_of_age(minutes: u32, true_share: f64) -> Day {
+    Day { stored_limit: Some((50.0, minutes)), ..roomy(7, 42.0, 90) }
+        .with(limit_since(0, true_share))
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_true_limit_outlasts_its_first_day() {
+    for (driver, outcome) in outcomes(&with_limit_of_age(24 * 60 + 30, 0.52)) {
+        assert!(outcome.counts() == [7] && outcome.failing_minutes() == 0, "{driver:?}\n{outcome}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn after_a_week_a_limit_is_probed_once() {
+    let week =
+        |true_share| Day { rate: 324.0, droplets: 8, ..with_limit_of_age(7 * 24 * 60, true_share) };
+    let outgrown = run(&week(1.0));
+    assert!(outgrown.minutes[89].droplets <= 5 && outgrown.failing_minutes() == 0, "{outgrown}");
+
+    let unchanged = run(&week(0.5));
+    assert!((1..=6).contains(&unchanged.failing_minutes()), "{unchanged}");
+    assert!(unchanged.minutes.iter().all(|minute| minute.failed_share < 0.12), "{unchanged}");
+}

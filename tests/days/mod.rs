@@ -3,7 +3,8 @@
 //! `day` describes one and `run` lives through it. `bad` has known bad days, `full` has applications
 //! that are full before their processors are, and `false_alarms` has failures that more droplets do
 //! not end. `random` draws days from a seed for `checker`, which knows the simulator's truth.
-//! `rivals` compares other rules.
+//! `shared` has bottlenecks that all droplets share. `rivals` has other rules, and `score` compares
+//! them on the random days.
 
 mod bad;
 mod checker;
@@ -14,3 +15,5 @@ pub mod overload;
 mod random;
 mod rivals;
 pub mod run;
+mod score;
+mod shared;

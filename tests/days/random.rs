@@ -13,6 +13,9 @@ use crate::seeds::{chosen_seeds, try_seeds};
 /// A day goes on for this long after its last change.
 const CALM_MINUTES: u32 = 135;
 
+/// From this seed on, half of the days share a bottleneck. Tests name the days of earlier seeds.
+const FIRST_SHARING_SEED: u64 = 2000;
+
 const RULES: [Rule; 7] = [
     Rule::Forecast,
     Rule::Cpu,
@@ -27,7 +30,7 @@ fn between(rng: &mut Rng, range: Range<f64>) -> f64 {
     range.start + rng.f64() * (range.end - range.start)
 }
 
-fn draw(seed: u64) -> Day {
+pub fn draw(seed: u64) -> Day {
     let rng = &mut Rng::with_seed(seed);
     let rule = rng.choice(RULES).unwrap();
     let driver = if seed.is_multiple_of(2) { Driver::Service } else { Driver::Timer };
@@ -48,6 +51,9 @@ fn draw(seed: u64) -> Day {
 
     let from = rng.u32(10..30);
     let until = from + rng.u32(10..100);
+    if seed >= FIRST_SHARING_SEED && rule != Rule::DefaultThresholds && rng.bool() {
+        return with_shared_trouble(Day { minutes: until + CALM_MINUTES, ..day }, rng, from, until);
+    }
     day.troubles.extend(draw_incident(rng, from, until));
     if rng.u8(0..3) > 0 {
         let add = day.rate * between(rng, -0.6..0.7);
@@ -82,6 +88,45 @@ fn draw_incident(rng: &mut Rng, from: u32, until: u32) -> Option<Trouble> {
         4 => Some(during(Kind::Sticky)),
         5 => Some(during(Kind::Crash)),
         _ => None,
+    }
+}
+
+/// Gives a day a trouble outside of its droplets, which more of them cannot end.
+fn with_shared_trouble(mut day: Day, rng: &mut Rng, from: u32, until: u32) -> Day {
+    match rng.u8(0..4) {
+        0 => day.troubles.push(Trouble::always(Kind::Retries(rng.u16(1..=3)))),
+        1 => day.troubles.push(Trouble::always(Kind::GiveUp(rng.u16(3..=20)))),
+        _ => {}
+    }
+    let third_party = Trouble::between(Kind::ThirdParty(rng.u32(700..3000)), from, until);
+    let add = day.rate * between(rng, 0.2..0.8);
+
+    match rng.u8(0..4) {
+        0 => {
+            // The CPU needs no more droplets than the database has connections for.
+            day.min = day.droplets as usize;
+            day.rate *= 0.6;
+            let limit = u16::try_from(day.droplets).unwrap() * 5 + rng.u16(0..5);
+            let stall =
+                Trouble::between(Kind::FailingDatabase(between(rng, 0.1..0.6)), from, until);
+            let cause = if rng.u8(0..3) == 0 { stall } else { third_party };
+            day.with(Trouble::always(Kind::Connections(limit))).with(cause)
+        }
+        1 => {
+            let rate = day.rate + add * between(rng, 0.3..0.8);
+            let limit = Kind::Throughput { rate, timeout_s: rng.choice([0, 2, 10]).unwrap() };
+            day.with(Trouble::always(limit)).with_ramp(from, rng.u32(0..30), add).with_ramp(
+                until + 30,
+                rng.u32(0..30),
+                -add,
+            )
+        }
+        2 => day.with(third_party).with_ramp(from, until - from, add),
+        _ => {
+            day.history_minutes = 120;
+            let bursts = Trouble::always(Kind::Bursts(between(rng, 0.2..0.5)));
+            day.with(bursts).with_ramp(from, 30, add).with_ramp(until + 30, 60, -add * 1.1)
+        }
     }
 }
 
@@ -132,15 +177,18 @@ fn try_seed(seed: u64) -> Option<String> {
 }
 
 #[test]
-fn random_days_come_to_rest_without_overload() {
-    try_seeds(sample(21, 0..42).collect(), try_seed, "thousands_of_random_days");
+fn random_days_have_no_lasting_overload() {
+    try_seeds(sample(21, 1979..2021).collect(), try_seed, "thousands_of_random_days");
 }
 
 /// Each of these has found a fault in what is learned from the visitors, or in what is said about it.
 #[test]
 #[ignore = "slow: .ci/run runs it"]
-fn days_with_two_troubles_in_a_row_come_to_rest() {
-    let seeds = vec![267, 286, 298, 1119, 1132, 1156, 1265, 1485, 1549, 1563, 1630];
+fn sensitive_days_have_no_lasting_overload() {
+    let seeds = vec![
+        95, 267, 286, 298, 335, 360, 364, 1007, 1119, 1132, 1156, 1184, 1231, 1265, 1485, 1496,
+        1549, 1563, 1630,
+    ];
     try_seeds(seeds, try_seed, "thousands_of_random_days");
 }
 

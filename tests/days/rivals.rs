@@ -9,8 +9,9 @@ use dropscale::cluster::Metric;
 use dropscale::scaling::{Change, Operation, Selection};
 use tokio::time::{Instant, sleep};
 
-use super::day::{Day, Kind, MAX_DROPLETS, Rule, Trouble};
+use super::day::{Day, Kind, Rule, Trouble};
 use super::run::{MINUTE, Outcome, Stage, run, run_with};
+use super::shared;
 
 const TARGET: f64 = 60.0;
 const POOL_COOLDOWN: Duration = Duration::from_secs(600);
@@ -31,7 +32,7 @@ impl Reading {
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a few droplets")]
 fn round_up(droplets: f64) -> usize {
-    (droplets.ceil() as usize).clamp(1, MAX_DROPLETS)
+    (droplets.ceil() as usize).max(1)
 }
 
 /// The count times the usage over the target, with a cooldown for both directions.
@@ -87,7 +88,11 @@ async fn follow(stage: &Stage, mut rule: impl FnMut(&Reading) -> usize) {
         });
         let reading = Reading { droplets: observation.count(), usages: usages.collect() };
 
-        let wanted = rule(&reading);
+        if reading.usages.is_empty() {
+            continue;
+        }
+
+        let wanted = rule(&reading).clamp(stage.setup.policy.min, stage.setup.policy.max);
         let change = match wanted.cmp(&reading.droplets) {
             std::cmp::Ordering::Greater => Change::Up(wanted - reading.droplets),
             std::cmp::Ordering::Less => Change::Down(Selection::Count(reading.droplets - wanted)),
@@ -97,6 +102,11 @@ async fn follow(stage: &Stage, mut rule: impl FnMut(&Reading) -> usize) {
     }
 }
 
+pub fn run_kubernetes(day: &Day) -> Outcome {
+    let plain = Day { rule: Rule::Cpu, ..day.clone() };
+    run_with(&plain, async |stage| follow(stage, kubernetes()).await)
+}
+
 fn cell(outcome: &Outcome) -> String {
     format!("{:.0} / {:.0}", outcome.failed_requests / 1000.0, outcome.droplet_hours)
 }
@@ -104,7 +114,7 @@ fn cell(outcome: &Outcome) -> String {
 /// Prints the table of `docs/measurements.md`.
 #[test]
 #[ignore = "takes minutes"]
-fn a_good_day_and_five_bad_ones() {
+fn a_good_day_and_the_bad_ones() {
     let good = Day::good();
     let with = |trouble| good.clone().with(trouble);
     let days = [
@@ -123,6 +133,13 @@ fn a_good_day_and_five_bad_ones() {
         ),
         ("connections stay from night to noon", with(Trouble::between(Kind::Sticky, 780, 1440))),
         ("full at 50% CPU", Day::with_one_thread()),
+        ("a fifth droplet gets too few connections (2 hours)", shared::few_connections()),
+        (
+            "the database serves 400 of 500 requests a second (3 hours)",
+            shared::full_database(30, 5),
+        ),
+        ("a third party is slow while traffic rises (2 hours)", shared::slow_third_party()),
+        ("1% of the requests fail in bursts", with(Trouble::always(Kind::Bursts(0.3)))),
     ];
 
     println!("| day | dropscale | without the forecast | Autoscale Pools | Kubernetes |");
@@ -133,7 +150,7 @@ fn a_good_day_and_five_bad_ones() {
             run(&day),
             run(&plain),
             run_with(&plain, async |stage| follow(stage, pools()).await),
-            run_with(&plain, async |stage| follow(stage, kubernetes()).await),
+            run_kubernetes(&day),
         ];
         println!("| {name} | {} |", outcomes.each_ref().map(cell).join(" | "));
         assert!(outcomes.iter().all(|outcome| !outcome.scalings.is_empty()), "{name}");

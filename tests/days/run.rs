@@ -6,8 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::{Metric, Nonce, RecordedReason, ScalingRecord, Series};
+use dropscale::NotificationFeed;
+use dropscale::cluster::{Nonce, RecordedReason, ScalingRecord, Series};
 use dropscale::findings::Level;
+use dropscale::hook::{ClusterSettings, SharedSettings};
 use dropscale::scaling::Nonces;
 use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock, World};
 use dropscale::worker::{ClusterSetup, Controller, EventKind, Setup, start};
@@ -49,25 +51,6 @@ pub struct Scaling {
     pub reason: RecordedReason,
 }
 
-impl Scaling {
-    pub fn is_taken_back(&self) -> bool {
-        matches!(&self.reason, RecordedReason::Word(word) if word == "removal-taken-back")
-    }
-
-    /// Returns true if it starts or ends the trial of a clone.
-    pub fn is_trial(&self) -> bool {
-        match &self.reason {
-            RecordedReason::Target(metric, ..) => {
-                matches!(metric, Metric::ResponseTime | Metric::Memory)
-            }
-            RecordedReason::Word(word) => {
-                ["trial", "trial-for-visitors", "did-not-help"].contains(&word.as_str())
-            }
-            RecordedReason::Threshold(..) => false,
-        }
-    }
-}
-
 /// Something that the service has reported.
 #[derive(Debug, Clone)]
 pub struct Statement {
@@ -81,6 +64,7 @@ pub struct Outcome {
     pub minutes: Vec<Minute>,
     pub scalings: Vec<Scaling>,
     pub statements: Vec<Statement>,
+    pub requests: f64,
     pub failed_requests: f64,
     pub droplet_hours: f64,
 }
@@ -160,6 +144,27 @@ impl Stage {
         }
     }
 
+    /// Like [`Self::run_service`], but keeps what a receiver of `cannot_scale` gets.
+    pub async fn run_with_receiver(&self) {
+        let handle =
+            start(self.cloud.clone(), Setup::new(vec![self.setup.clone()], self.nonces.clone()));
+        let mut feed = NotificationFeed::default();
+        for minute in 1..u32::MAX {
+            sleep(MINUTE).await;
+            let now = Timestamp::from_second(EPOCH_S).unwrap() + MINUTE * minute;
+            for body in feed.update(&handle.state.borrow().clusters[0], now) {
+                if body["event"] == "cannot_scale" {
+                    let text = body["message"].to_string();
+                    self.statements.lock().unwrap().push(Statement {
+                        minute,
+                        level: Level::Error,
+                        text,
+                    });
+                }
+            }
+        }
+    }
+
     async fn run_timer(&self) {
         let cache = Arc::new(Mutex::new(Series::default()));
         loop {
@@ -202,9 +207,15 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
     runtime.block_on(async {
         let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
         let world = SharedWorld::new(&day.scenario(), day.seed, clock.clone()).unwrap();
+        if let Some((load, age_minutes)) = day.stored_limit {
+            world.with(|world| store_limit(world, load, age_minutes, day.size));
+        }
+        let settings =
+            ClusterSettings { ignores_errors: day.ignores_errors, ..ClusterSettings::default() };
+        let settings = SharedSettings::new([("web".to_owned(), settings)]);
         let counter = AtomicU64::new(1);
         let stage = Stage {
-            cloud: Arc::new(SimulatedCloud::new(world.clone(), clock)),
+            cloud: Arc::new(SimulatedCloud::new(world.clone(), clock).with_settings(settings)),
             setup: day.setup(),
             nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
             statements: Mutex::default(),
@@ -220,10 +231,21 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
             minutes,
             scalings: scalings(world),
             statements,
+            requests: world.totals().requests,
             failed_requests: world.totals().failed_requests,
             droplet_hours: world.totals().droplet_hours,
         })
     })
+}
+
+fn store_limit(world: &mut World, load: f64, age_minutes: u32, size: &str) {
+    let at = EPOCH_S - i64::from(age_minutes) * 60;
+    // A limit that is older than its first 25 hours has been renewed.
+    let until = (at + 25 * 3600).max(EPOCH_S + 1800);
+    let tag = format!("dropscale-full:web:{at}:{until}:{load}:adds:{size}");
+    let base = world.droplets().next().unwrap().id;
+    world.create_tag(&tag).unwrap();
+    world.tag_droplet(&tag, base).unwrap();
 }
 
 async fn watch(world: &SharedWorld, length: u32) -> Vec<Minute> {
