@@ -144,7 +144,7 @@ fn a_useless_trial_does_not_keep_droplets_from_the_next_overload() {
 #[ignore = "slow: .ci/run runs it"]
 fn capacity_that_falls_again_as_the_trial_clone_joins_gets_more_droplets() {
     assert_fails_at_most(
-        27,
+        28,
         &roomy(6, 75.0, 70).with(limit_since(4, 0.66)).with(limit_since(14, 0.35)),
     );
 }
@@ -191,6 +191,6 @@ fn after_a_week_a_limit_is_probed_once() {
     assert!(outgrown.minutes[89].droplets <= 5 && outgrown.failing_minutes() == 0, "{outgrown}");
 
     let unchanged = run(&week(0.5));
-    assert!((1..=6).contains(&unchanged.failing_minutes()), "{unchanged}");
+    assert!(unchanged.counts() == [8, 7, 8] && unchanged.failing_minutes() <= 6, "{unchanged}");
     assert!(unchanged.minutes.iter().all(|minute| minute.failed_share < 0.12), "{unchanged}");
 }

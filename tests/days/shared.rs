@@ -55,16 +55,16 @@ fn a_harmful_trial_is_not_repeated_while_its_cause_lasts() {
 fn a_droplet_that_the_cpu_needs_stays_and_its_errors_are_sent() {
     let day = day(4, 65.0, 60).with(Trouble::always(Kind::Connections(22))).with_ramp(4, 20, 80.0);
     let outcome = run_with(&day, Stage::run_with_receiver);
-    assert!(outcome.minutes[35..].iter().all(|minute| minute.droplets >= 5), "{outcome}");
-    assert!(outcome.says("rose from 0% to 12% as the cluster grew from 4 to 5"), "{outcome}");
-    assert!(outcome.says("connection limit") && outcome.minutes[59].droplets == 5, "{outcome}");
+    assert!(outcome.minutes[35..].iter().all(|minute| minute.droplets >= 6), "{outcome}");
+    assert!(outcome.says("rose from 0% to 27% as the cluster grew from 4 to 6"), "{outcome}");
+    assert!(outcome.says("connection limit") && outcome.minutes[59].droplets == 6, "{outcome}");
 }
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_full_database_gets_few_droplets_and_is_named() {
     for (rise_minutes, timeout_s, retries, most) in
-        [(30, 5, 0, 10), (30, 0, 0, 10), (0, 5, 0, 12), (30, 5, 2, 14)]
+        [(30, 5, 0, 10), (30, 0, 0, 10), (0, 5, 0, 12), (30, 5, 2, 12)]
     {
         let day =
             full_database(rise_minutes, timeout_s).with(Trouble::always(Kind::Retries(retries)));

@@ -1,6 +1,6 @@
 //! Many sites fail a few requests now and then, whatever their load. Such a burst is no trouble: it
-//! holds nothing, adds nothing and teaches nothing. Errors that last, or come with slow responses,
-//! are no burst.
+//! holds nothing, adds nothing and teaches nothing. Errors that last are no burst, and slow responses
+//! beside one still count.
 
 use super::step::{MAX_GOOD_ERROR_SHARE, NOISE, Step};
 use super::trouble::{ERROR_FACTOR, MILD_ERROR_SHARE, Usual};
@@ -28,16 +28,16 @@ impl Bursts {
         let Some(first) = run.first() else { return };
         let share = run.iter().map(Step::error_share).fold(0.0, f64::max) - usual.error_share;
         let is_slow = run.iter().any(|step| usual.is_slow(&step.responses));
-        if is_slow || length >= LASTING_STEPS || share > MAX_GOOD_ERROR_SHARE {
+        if length >= LASTING_STEPS || share > MAX_GOOD_ERROR_SHARE {
             return;
         }
 
         let is_load_fine = first.load().is_some_and(|load| load <= self.highest_fine_load * NOISE);
         let is_familiar = share <= self.largest_share * ERROR_FACTOR;
-        if later.first().is_some_and(|next| next.serving <= first.serving) {
+        if !is_slow && later.first().is_some_and(|next| next.serving <= first.serving) {
             self.largest_share = self.largest_share.max(share);
         }
-        if is_familiar || (is_load_fine && share < MILD_ERROR_SHARE) {
+        if is_familiar || (!is_slow && is_load_fine && share < MILD_ERROR_SHARE) {
             for step in run {
                 step.is_in_burst = true;
             }

@@ -128,7 +128,7 @@ impl<'a> Addition<'a> {
     /// requests succeed, or all do and are as slow.
     pub fn has_changed_nothing(&self, later: &Step) -> bool {
         let before = self.before;
-        if !self.is_seen() || before.symptom != later.symptom {
+        if before.symptom != later.symptom {
             return false;
         }
         if later.is_failing() {
