@@ -49,7 +49,6 @@ impl Diagnosis {
         let symptom = match (harm.symptom, harm.has_ended) {
             (Symptom::Errors, true) => return "requests failed a moment ago".to_owned(),
             (Symptom::SlowResponses, true) => return "responses were slow a moment ago".to_owned(),
-            (Symptom::FailingChecks, _) => "health checks fail".to_owned(),
             (Symptom::Errors, false) => "requests fail".to_owned(),
             (Symptom::SlowResponses, false) => {
                 format!("responses take {}", time.unwrap_or_default())
@@ -80,7 +79,6 @@ impl Diagnosis {
             _ if !self.visitors.overload?.is_taken_back => self.describe_harm(harm),
             Symptom::Errors => "requests have failed since the last removal".to_owned(),
             Symptom::SlowResponses => "responses have been slow since the last removal".to_owned(),
-            Symptom::FailingChecks => "health checks have failed since the last removal".to_owned(),
         };
         Some(Report {
             cause: Cause::Traffic,

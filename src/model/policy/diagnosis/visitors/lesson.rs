@@ -4,16 +4,11 @@
 
 use super::effect::{Addition, Effect};
 use super::limit::{PLANNED_SHARE, cpu_per_request};
-use super::removal::MAX_LEAP;
 use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, Step, whole_droplets};
 use super::trouble::{Symptom, Trouble};
 use super::{MEMORY, Timeline};
 use crate::model::cluster::{Certainty, LearnedLimit, elapsed, last, quantile};
 use crate::model::policy::levels::FULL_PERCENT;
-
-/// Full droplets serve at least this share of what they served when they were fine. Stalled ones
-/// serve less.
-const STILL_SERVED: f64 = 0.95;
 
 /// If the trouble does not show the limit, it is assumed this far above the load that was fine.
 const ASSUMED_ROOM: f64 = 1.1;
@@ -45,9 +40,7 @@ pub(super) fn served_load(trouble: &Trouble, fine: f64, timeline: &Timeline<'_>)
     }
     // Once there are more droplets than the successful requests need, each serves less.
     let at_first = loads.iter().copied().take(2).reduce(f64::min)?;
-    quantile(loads, 50)
-        .map(|usual| usual.max(at_first))
-        .filter(|served| *served >= fine * STILL_SERVED)
+    quantile(loads, 50).map(|usual| usual.max(at_first)).filter(|served| *served * NOISE >= fine)
 }
 
 /// Returns true if the droplets have answered every request of a trouble, only late.
@@ -148,14 +141,6 @@ fn have_droplets_failed(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     })
 }
 
-/// Returns by which factor the requests of a trouble's first steps exceeded what was served. Without
-/// errors, the rest has gone into a queue, whose length is the response time.
-fn queue_growth(trouble: &Trouble, timeline: &Timeline<'_>) -> f64 {
-    let times_ms = timeline.steps_of(trouble).iter().take(2).filter_map(Step::p95_ms);
-    let queue_s = times_ms.fold(0.0, f64::max) / 1000.0;
-    1.0 + queue_s / timeline.step_length().as_secs_f64()
-}
-
 /// Returns the load right before a trouble, and before the removal that may have caused it.
 fn load_before(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
     let index = match trouble.removal {
@@ -186,7 +171,7 @@ pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>)
 pub(super) struct Lesson {
     pub load: f64,
     pub certainty: Certainty,
-    /// Otherwise it may be a stall in growing traffic, and only counts if it happens again.
+    /// Otherwise it may be a stall in growing traffic, and only counts if it confirms a limit.
     pub is_clear: bool,
 }
 
@@ -226,19 +211,14 @@ impl Lesson {
         }
         let mut assumed = ending.demanded_load.clamp(fine, fine * ASSUMED_ROOM);
         if is_only_slow(trouble, timeline) {
-            assumed = assumed.max(start_load / queue_growth(trouble, timeline));
+            assumed = assumed.max(start_load / NOISE);
         }
-        let mut load = match served {
+        let load = match served {
             // Droplets that rest serve less than they could.
             Some(served) if have_droplets_failed(trouble, timeline) => served.max(assumed),
             Some(served) => served.max(fine),
             None => assumed,
         };
-        // Such a removal has skipped the loads in between, and its trouble may be too short to
-        // measure in.
-        if trouble.removal.is_some_and(|removal| removal.droplets > 1) {
-            load = load.min(fine * MAX_LEAP);
-        }
         let is_far_above = exceeded_load.is_some_and(|good| start_load > good * CLEARLY_MORE);
         let is_clear = served.is_some() || is_far_above || was_eased;
         let certainty = if served.is_some() { Certainty::Measured } else { Certainty::Assumed };

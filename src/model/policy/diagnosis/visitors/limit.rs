@@ -146,7 +146,6 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
     let known_until =
         stored.as_ref().map_or(timeline.resized_at, |it| it.at.max(timeline.resized_at));
     let mut limit = stored.filter(|it| it.size == *size && it.at >= timeline.resized_at);
-    let mut suspected: Option<LearnedLimit> = None;
 
     for trouble in &timeline.troubles {
         let first = &timeline.steps[trouble.first];
@@ -156,7 +155,6 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
         }
         let earlier_steps = &timeline.steps[..trouble.first];
         limit = limit.filter(|limit| !is_disproved(limit, earlier_steps));
-        suspected = suspected.filter(|limit| !is_disproved(limit, earlier_steps));
         let Some(lesson) = Lesson::find(trouble, limit.as_ref(), timeline) else {
             let load = load_of_failed_removal(trouble, timeline);
             if let Some(load) = load
@@ -170,14 +168,12 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
         let is_similar = |other: &LearnedLimit| {
             other.load.max(lesson.load) <= other.load.min(lesson.load) * SIMILAR
         };
-        let is_repeated = limit.iter().chain(&suspected).any(is_similar);
+        let is_repeated = limit.as_ref().is_some_and(is_similar);
         let is_confirmed = is_repeated || trouble.removal.is_some();
         let certainty = if is_confirmed { Certainty::Confirmed } else { lesson.certainty };
         let new = LearnedLimit::new(first.at, lifetime, lesson.load, certainty, size);
         if lesson.is_clear || is_confirmed {
             limit = Some(new);
-        } else {
-            suspected = Some(new);
         }
     }
     limit.filter(|limit| !is_disproved(limit, &timeline.steps)).map(|limit| renew(limit, timeline))

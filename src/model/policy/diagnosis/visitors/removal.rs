@@ -13,7 +13,7 @@ const MAX_STEP: f64 = 1.25;
 
 /// After a trouble, the application may take less than is known. One removal then raises the present
 /// load by at most this factor, so that a failure shows where the limit is.
-pub(super) const MAX_LEAP: f64 = 1.5;
+const MAX_LEAP: f64 = 1.5;
 
 /// By this time, the droplets that a trouble has brought are gone.
 const RECENT_TROUBLE: Duration = Duration::from_secs(2 * 3600);

@@ -101,12 +101,11 @@ impl VisitorTrial {
 /// Only bad samples since the last release count, because its canary is the likelier cause.
 fn has_lasted(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
     let steps = timeline.steps_of(trouble).iter().rev().take_while(|step| !step.is_in_release);
-    // The health check has a trial of its own.
-    let is_bad = |step: &&Step| step.symptom.is_some_and(|it| it != Symptom::FailingChecks);
+    let bad_steps = steps.filter(|step| step.symptom.is_some()).count();
 
     let misses_target = newest.misses(timeline.target_ms());
     let patience = if misses_target { PATIENCE_STEPS_WITH_TARGET } else { PATIENCE_STEPS };
-    is_bad(&newest) && steps.filter(is_bad).count() >= patience.max(timeline.samples_to_confirm())
+    bad_steps >= patience.max(timeline.samples_to_confirm())
 }
 
 pub(super) fn is_trial(record: &ScalingRecord) -> bool {
@@ -150,12 +149,6 @@ fn may_try(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
     let is_guess = |it: &Addition<'_>| is_trial(it.record) || it.effect() == Effect::None;
     let guesses: Vec<Addition<'_>> = additions.filter(is_guess).collect();
     let Some(last) = guesses.last() else { return true };
-
-    let load = newest.rate / timeline.present_droplets().max(1) as f64;
-    let is_used_up = load * NOISE >= last.before.rate / last.droplets_before;
-    if last.effect() == Effect::Ended && is_used_up {
-        return true;
-    }
 
     let start = timeline.steps[trouble.first].at;
     let useless =

@@ -1,7 +1,5 @@
-//! Finds the times in which visitors suffered: errors or response times far above the usual ones, a
-//! missed target, or a health check that most droplets fail.
-
-use jiff::Timestamp;
+//! Finds the times in which visitors suffered: errors or response times far above the usual ones, or
+//! a missed target.
 
 use super::burst::Bursts;
 use super::step::{Step, telling_p95_ms, whole_droplets};
@@ -42,8 +40,6 @@ const REMOVAL_STEPS: u32 = 3;
 pub enum Symptom {
     Errors,
     SlowResponses,
-    /// Most droplets fail the health check, but the responses are as usual.
-    FailingChecks,
 }
 
 #[derive(Debug, Clone)]
@@ -174,7 +170,6 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
     let max_gap = spec.timing.metrics_step * (MAX_GAP_STEPS + 1);
     let longest = policy.paced(MEMORY);
     let target_ms = policy.targets.get(&Metric::ResponseTime).copied();
-    let checks_fail_since = mass_failure_start(evidence);
 
     let mut troubles: Vec<Trouble> = Vec::new();
     let mut calm = Calm::default();
@@ -196,8 +191,7 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
             bursts.mark(&mut steps[index..], usual);
         }
 
-        let do_checks_fail = checks_fail_since.is_some_and(|since| at >= since);
-        let symptom = find_symptom(&steps[index], calm.usual, target_ms, do_checks_fail);
+        let symptom = find_symptom(&steps[index], calm.usual, target_ms);
         steps[index].symptom = symptom;
 
         match (symptom, troubles.last_mut().filter(|trouble| !trouble.is_over)) {
@@ -208,16 +202,11 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
             (Some(symptom), None) => {
                 troubles.push(begin(&steps[..=index], symptom, calm.usual, evidence));
             }
-            (None, Some(open)) => {
-                let calm_time = elapsed(steps[open.last].at, at);
-                open.is_over = calm_time >= max_gap || is_taken_back(open, &steps[..=index]);
-            }
+            (None, Some(open)) => open.is_over = elapsed(steps[open.last].at, at) >= max_gap,
             (None, None) => {}
         }
-        // A site that always misses its target, or its check, still has usual errors.
-        if !steps[index].is_in_burst
-            && find_symptom(&steps[index], calm.usual, None, false).is_none()
-        {
+        // A site that always misses its target still has usual errors.
+        if !steps[index].is_in_burst && find_symptom(&steps[index], calm.usual, None).is_none() {
             calm.add(steps[index].responses, evidence);
         }
     }
@@ -230,34 +219,14 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
     troubles
 }
 
-/// Returns true if the droplets of a removal are back, and the last two of these steps were good.
-/// Whatever comes next is another trouble, and must not hide what this one has taught.
-fn is_taken_back(trouble: &Trouble, steps: &[Step]) -> bool {
-    let has_all = |step: &Step| step.serving >= trouble.droplets_before;
-    let since = &steps[trouble.last + 1..];
-    trouble.removal.is_some() && since.len() >= 2 && since.last().is_some_and(has_all)
-}
-
-fn find_symptom(
-    step: &Step,
-    usual: Option<Usual>,
-    target_ms: Option<f64>,
-    do_checks_fail: bool,
-) -> Option<Symptom> {
+fn find_symptom(step: &Step, usual: Option<Usual>, target_ms: Option<f64>) -> Option<Symptom> {
     if !step.is_in_burst && usual.is_some_and(|usual| usual.has_errors(&step.responses)) {
         return Some(Symptom::Errors);
     }
     if step.misses(target_ms) || usual.is_some_and(|usual| usual.is_slow(&step.responses)) {
         return Some(Symptom::SlowResponses);
     }
-    do_checks_fail.then_some(Symptom::FailingChecks)
-}
-
-/// Returns since when all the droplets have failed that make up the present mass failure.
-fn mass_failure_start(evidence: Evidence<'_>) -> Option<Timestamp> {
-    let observation = evidence.observation;
-    observation.mass_failure()?;
-    observation.members.iter().filter_map(|member| member.failing_since).max()
+    None
 }
 
 /// Starts a trouble at the last of these steps.
