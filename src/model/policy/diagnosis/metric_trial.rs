@@ -4,17 +4,10 @@
 
 use jiff::Timestamp;
 
-use super::retry::TrialStep;
+use super::retry::{JUDGED_STEPS, TrialStep, has_fallen};
 use super::{Evidence, mean};
 use crate::model::cluster::{LoadSample, Member, Metric, RecordedReason, Role, ScalingRecord};
 use crate::model::policy::stepwise;
-
-/// A clone is judged by this many samples from after it served.
-const JUDGED_SAMPLES: usize = 2;
-
-/// A clone has to remove this part of its share from the response time. Fewer requests make any
-/// droplet a little faster, even if most of the time is spent elsewhere.
-const LEAST_EFFECT: f64 = 0.4;
 
 /// If the requests have grown by this factor, the trial has shown nothing.
 const GROWN_TRAFFIC: f64 = 1.1;
@@ -105,19 +98,17 @@ impl<'a> Trial<'a> {
             .filter(|sample| sample.at > self.clone.droplet.created_at)
             .filter(|sample| sample.serving > serving - 0.01 && sample.values.contains_key(&metric))
             .skip(1)
-            .take(JUDGED_SAMPLES)
+            .take(JUDGED_STEPS)
             .collect();
-        if self.clone.is_pending() || samples.len() < JUDGED_SAMPLES {
+        if self.clone.is_pending() || samples.len() < JUDGED_STEPS {
             return TrialStep::Running { name };
         }
 
         let values: Vec<f64> =
             samples.iter().filter_map(|sample| Some(sample.values.get(&metric)?.value)).collect();
-        let least_fall = match metric {
-            Metric::Memory => stepwise::HELPED,
-            _ => stepwise::HELPED.max(LEAST_EFFECT / serving),
-        };
-        let has_helped = mean(&values) <= self.value_before * (1.0 - least_fall);
+        // Memory does not follow the requests, so any clear fall counts.
+        let share = if metric == Metric::Memory { 0.0 } else { 1.0 / serving };
+        let has_helped = has_fallen(self.value_before, mean(&values), share);
         if has_helped || self.has_traffic_grown(&samples, evidence) {
             return TrialStep::Due;
         }

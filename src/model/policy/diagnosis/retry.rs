@@ -1,4 +1,4 @@
-//! The steps of a trial, and the waits after those that did not help.
+//! What all trials share: their steps, what counts as help, and the waits after those that did not help.
 
 use std::time::Duration;
 
@@ -6,12 +6,25 @@ use jiff::Timestamp;
 
 use super::Evidence;
 use crate::model::cluster::{DropletId, RecordedReason, elapsed};
+use crate::model::policy::stepwise::HELPED;
 
 pub const FIRST_WAIT: Duration = Duration::from_secs(15 * 60);
 const WAITS: [Duration; 3] = [FIRST_WAIT, Duration::from_secs(30 * 60), Duration::from_secs(3600)];
 
 /// Failed trials that are further apart belong to different troubles.
 const MAX_GAP: Duration = Duration::from_secs(2 * 3600);
+
+/// An addition is judged by this many samples.
+pub const JUDGED_STEPS: usize = 2;
+
+/// New droplets have to bring this part of what they would if they were all that is missing. Fewer
+/// requests make any droplet a little better, even if the cause is elsewhere.
+pub const LEAST_EFFECT: f64 = 0.4;
+
+/// Returns true if a value has fallen enough, with new droplets that get this share of the requests.
+pub fn has_fallen(before: f64, after: f64, share: f64) -> bool {
+    after <= before * (1.0 - HELPED.max(LEAST_EFFECT * share))
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TrialStep {

@@ -333,3 +333,9 @@ fn an_old_limit_is_only_probed_off_peak() {
     let after = |rate| Story::new(6).with_stored(&limit).fine(60, rate).fine(20, 216.0).desired();
     assert_eq!([after(100.0), after(255.0)], [6, 5]);
 }
+
+#[test]
+fn a_short_stall_right_after_a_removal_teaches_nothing() {
+    let story = Story::new(4).fine(30, 160.0).scales_to(3).stalled(1, 160.0, 0.4);
+    assert_eq!(story.scales_to(4).fine(12, 160.0).limit(), None);
+}

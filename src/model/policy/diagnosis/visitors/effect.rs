@@ -7,13 +7,7 @@ use super::bottleneck::is_taken_back;
 use super::step::{CLEARLY_MORE, NOISE, Step, differ, whole_droplets};
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use crate::model::cluster::{Member, ScalingRecord};
-
-/// An addition is judged by this many samples.
-const JUDGED_STEPS: usize = 2;
-
-/// New droplets have to bring this part of what they would if they were all that is missing. Fewer
-/// requests make any droplet a little better, even if the cause is elsewhere.
-const LEAST_EFFECT: f64 = 0.4;
+use crate::model::policy::diagnosis::retry::{JUDGED_STEPS, LEAST_EFFECT, has_fallen};
 
 /// A smaller change of the share of errors is noise.
 const ERROR_NOISE: f64 = 0.002;
@@ -186,10 +180,8 @@ impl<'a> Addition<'a> {
     }
 
     fn is_faster(&self, after: &Step) -> bool {
-        let (Some(before_ms), Some(after_ms)) = (self.before.p95_ms(), after.p95_ms()) else {
-            return false;
-        };
-        after_ms * NOISE <= before_ms && after_ms <= before_ms * (1.0 - LEAST_EFFECT * self.share())
+        let times_ms = self.before.p95_ms().zip(after.p95_ms());
+        times_ms.is_some_and(|(before_ms, after_ms)| has_fallen(before_ms, after_ms, self.share()))
     }
 }
 
