@@ -48,9 +48,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let handle = worker::start(cloud, Setup { range: Duration::ZERO, ..setup });
     let recorder =
         Arc::new(Recorder::new(folder.path(), "api", "bench", RecordingLimits::new(7, 200)));
-    tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
     let recording = ClusterSettings { records: true, ..ClusterSettings::default() };
     let settings = SharedSettings::new([("web".to_owned(), recording)]);
+    tokio::spawn(record_state(Arc::clone(&recorder), settings.clone(), handle.state.clone()));
     record_live(Arc::clone(&recorder), handle.state.clone(), Arc::new(world), clock, settings);
     for day in 1..=7 {
         for _ in 0..24 * 60 {

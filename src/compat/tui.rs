@@ -11,6 +11,7 @@ use crate::app::commands::palette;
 use crate::config::keymap::KeyContext;
 use crate::config::keymap::released::KeyAction;
 use crate::control::worker::AppState;
+use crate::io::hook::SharedSettings;
 use crate::model::cluster::Droplet;
 use crate::tui::task::Task as New;
 use crate::tui::{
@@ -106,6 +107,6 @@ pub fn run(
     thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
     let (_, reviews) = watch::channel(Arc::default());
     let (_, config) = watch::channel(None);
-    let settings = TerminalSettings { options, appearance: None };
+    let settings = TerminalSettings { options, appearance: None, clusters: SharedSettings::none() };
     show(state, reviews, config, sender, settings, None, palette::parse).map(|closed| closed.exit)
 }

@@ -24,6 +24,7 @@ use super::{App, Appearance, Options, export};
 use crate::config::Config;
 use crate::control::recording::Recorder;
 use crate::control::worker::{AppState, Command, Reviews};
+use crate::io::hook::SharedSettings;
 use crate::io::logs::LogBatch;
 use crate::io::ssh::retry_logins;
 use crate::model::cluster::Droplet;
@@ -61,6 +62,8 @@ pub(crate) struct TerminalSettings {
     pub options: watch::Receiver<Options>,
     /// Adapts the theme of the options to the terminal's background. Without it, the theme stays.
     pub appearance: Option<Appearance>,
+    /// The settings with which the control loop decides.
+    pub clusters: SharedSettings,
 }
 
 /// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on
@@ -71,7 +74,7 @@ pub(crate) fn show(
     reviews: watch::Receiver<Reviews>,
     config: watch::Receiver<Option<Arc<Config>>>,
     commands: mpsc::Sender<Command>,
-    TerminalSettings { options, appearance }: TerminalSettings,
+    TerminalSettings { options, appearance, clusters }: TerminalSettings,
     recorder: Option<Arc<Recorder>>,
     parse_command: CommandParser,
 ) -> Result<Closed, TuiError> {
@@ -91,6 +94,7 @@ pub(crate) fn show(
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
     let mut event_loop = EventLoop { appearance, replay, ..event_loop };
+    event_loop.app.set_cluster_settings(clusters);
     let exit = runtime.block_on(event_loop.run(&mut input, control, reviews, config))?;
     Ok(event_loop.close(exit, &mut input))
 }

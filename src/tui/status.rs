@@ -116,7 +116,7 @@ impl Status {
 
     fn of_running_cluster(context: &Context, members: &[Member]) -> Self {
         let cluster = context.cluster;
-        let problems = cluster.problems(context.certificate_problems());
+        let problems = context.problems();
         let unhealthy = members
             .iter()
             .filter(|member| member.health == Health::Unhealthy && member.is_in_rotation())
@@ -246,10 +246,10 @@ pub fn problems(context: &Context) -> Vec<(Level, String)> {
     // An operation or a lost connection takes the headline from the decision.
     let is_in_headline = cluster.connection == ConnectionState::Live && !cluster.is_operating();
     let cause = match &cluster.decision {
-        Some(decision) if is_in_headline => cluster.why(decision),
+        Some(decision) if is_in_headline => cluster.why(decision, context.cluster_settings),
         _ => String::new(),
     };
 
-    let problems = cluster.problems(context.certificate_problems());
+    let problems = context.problems();
     problems.iter().map(|problem| (problem.level(), problem.text_below(&cause))).collect()
 }

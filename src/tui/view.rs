@@ -25,10 +25,11 @@ use crate::config::keymap::{KeyAction, KeyContext, released};
 use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::control::worker::{Review, Reviews};
+use crate::io::hook::SharedSettings;
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
-use crate::model::findings::CertificateProblem;
 use crate::model::findings::Level;
+use crate::model::findings::{CertificateProblem, ProblemList};
 
 /// A page or an overlay.
 pub trait View {
@@ -163,6 +164,7 @@ pub struct Context<'a> {
     pub targets: &'a RefCell<Targets>,
     pub(crate) parse_command: CommandParser,
     pub(crate) reviews: &'a Reviews,
+    pub(crate) cluster_settings: &'a SharedSettings,
     /// The last scale-down that was confirmed here, by the index of the cluster.
     pub(crate) own_removals: &'a BTreeMap<usize, Nonce>,
     /// The configuration as it was last read. The demo has none.
@@ -181,7 +183,11 @@ impl<'a> Context<'a> {
         self.reviews.get(&self.cluster.spec.name)
     }
 
-    pub(crate) fn certificate_problems(&self) -> &'a [CertificateProblem] {
+    pub(crate) fn problems(&self) -> ProblemList<'a> {
+        self.cluster.problems(self.certificate_problems(), self.cluster_settings)
+    }
+
+    fn certificate_problems(&self) -> &'a [CertificateProblem] {
         self.review().map_or(&[], |review| &review.certificates)
     }
 

@@ -583,6 +583,17 @@ fn a_program_that_uses_the_library_can_load_the_configuration_of_a_service_that_
 }
 
 #[test]
+fn a_program_that_uses_the_library_never_scales_on_errors_against_the_setting() {
+    let load = |value: bool| {
+        let settings = format!("target.cpu = 60\nclone.drain = 'true'\nscale_on_errors = {value}");
+        parse_str(&crate::jobs::configuration(&settings), "config.toml")
+    };
+    load(true).unwrap();
+    let errors = load(false).unwrap_err().to_string();
+    assert!(errors.contains("`scale_on_errors = false`, which only the dropscale"), "{errors}");
+}
+
+#[test]
 fn a_program_that_uses_the_library_never_gets_a_configuration_without_its_hooks() {
     let cluster = crate::jobs::configuration(
         "target.cpu = 60\nclone.drain = { ssh = 'systemctl stop worker' }",

@@ -130,6 +130,14 @@ impl Api {
         });
     }
 
+    /// Gives the base droplet a learned limit of 45 requests a second, and returns its tag.
+    pub fn store_limit(&self) -> String {
+        let now = jiff::Timestamp::now().as_second();
+        let tag = format!("dropscale-full:web:{}:{}:45:adds:s-1vcpu-2gb", now - 30, now + 3600);
+        self.tag("base", &tag);
+        tag
+    }
+
     /// Returns a droplet's tags with this prefix.
     pub fn tags(&self, name: &str, prefix: &str) -> Vec<String> {
         let id = self.id(name);

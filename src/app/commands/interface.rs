@@ -481,7 +481,11 @@ pub fn show(
     recorder: Option<Arc<Recorder>>,
 ) -> Result<Exit, Failure> {
     if let Some(recorder) = &recorder {
-        runtime.spawn(record_state(Arc::clone(recorder), handle.state.clone()));
+        runtime.spawn(record_state(
+            Arc::clone(recorder),
+            handle.settings.clone(),
+            handle.state.clone(),
+        ));
     }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
@@ -490,7 +494,11 @@ pub fn show(
         reviews,
         config,
         handle.commands.clone(),
-        TerminalSettings { options, appearance: Some(appearance) },
+        TerminalSettings {
+            options,
+            appearance: Some(appearance),
+            clusters: handle.settings.clone(),
+        },
         recorder,
         super::palette::parse,
     );

@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::control::worker::{
     AppState, ClusterState, ConnectionState, Evaluation, EventKind, Reviews,
 };
+use crate::io::hook::SharedSettings;
 use crate::model::findings::CertificateProblem;
 
 pub const NOT_READ: &str = "the cluster was not read yet. Try again in a few seconds";
@@ -25,6 +26,7 @@ pub async fn print(
     config: Arc<Config>,
     mut states: watch::Receiver<Arc<AppState>>,
     reviews: watch::Receiver<Reviews>,
+    settings: SharedSettings,
     console: Console,
 ) {
     let mut printed_refresh = None;
@@ -38,7 +40,10 @@ pub async fn print(
         let connection = states.borrow().clusters[0].connection.clone();
         let result = match connection {
             ConnectionState::Failing { error, .. } => Err(error),
-            _ => auto(&config, &mut states, &certificate_problems(&config, &reviews)).await,
+            _ => {
+                auto(&config, &mut states, &certificate_problems(&config, &reviews), &settings)
+                    .await
+            }
         };
         let mut document = result.unwrap_or_else(|error| json!({ "error": error }));
         document["cluster"] = config.cluster().spec.name.as_str().into();
@@ -71,10 +76,11 @@ pub fn status(
     config: &Config,
     state: &AppState,
     certificates: &[CertificateProblem],
+    settings: &SharedSettings,
 ) -> Result<Value, String> {
     let cluster = &state.clusters[0];
     Ok(json::status(StatusValues {
-        evaluation: &evaluation(cluster)?,
+        evaluation: &evaluation(cluster, settings)?,
         history: &cluster.history.droplets,
         spec: &cluster.spec,
         policy: &config.cluster().policy,
@@ -91,10 +97,11 @@ pub async fn auto(
     config: &Config,
     states: &mut watch::Receiver<Arc<AppState>>,
     certificates: &[CertificateProblem],
+    settings: &SharedSettings,
 ) -> Result<Value, String> {
     let state = Arc::clone(&states.borrow());
-    let document = status(config, &state, certificates)?;
-    let evaluation = evaluation(&state.clusters[0])?;
+    let document = status(config, &state, certificates, settings)?;
+    let evaluation = evaluation(&state.clusters[0], settings)?;
 
     let result = if is_scaling(&state.clusters[0]) {
         let ended =
@@ -109,8 +116,8 @@ pub async fn auto(
     Ok(result.document(&document, evaluation.decision.action))
 }
 
-fn evaluation(cluster: &ClusterState) -> Result<Evaluation, String> {
-    cluster.evaluation().ok_or_else(|| NOT_READ.to_owned())
+fn evaluation(cluster: &ClusterState, settings: &SharedSettings) -> Result<Evaluation, String> {
+    cluster.evaluation(settings).ok_or_else(|| NOT_READ.to_owned())
 }
 
 /// Returns true from the start of an operation until its end. `is_operating` is only true after its

@@ -16,7 +16,9 @@ pub struct NotificationFeed {
 impl NotificationFeed {
     /// Unlike the default, this also learns of the metrics that a control loop is missing.
     pub fn of(handle: &Handle) -> Self {
-        Self { alerts: Alerts::default(), metrics_outages: handle.metrics_outages.clone() }
+        let mut alerts = Alerts::default();
+        alerts.set_settings(handle.settings.clone());
+        Self { alerts, metrics_outages: handle.metrics_outages.clone() }
     }
 
     /// Returns what a webhook would get now. Call it every few seconds.

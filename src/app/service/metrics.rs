@@ -9,6 +9,7 @@ use super::clusters::Running;
 use crate::control::scaling::OperationKind;
 use crate::control::worker::{AppState, ClusterState, ConnectionState};
 use crate::io::cloud::Usage;
+use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::findings::CertificateProblem;
 use crate::model::policy::Refusal;
@@ -158,6 +159,7 @@ const PROBLEMS: Family<usize> = family(
 struct CurrentCluster<'a> {
     state: &'a ClusterState,
     certificates: Vec<CertificateProblem>,
+    settings: SharedSettings,
 }
 
 fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
@@ -231,7 +233,8 @@ pub fn page(clusters: &[Arc<Running>], now: Timestamp) -> String {
     for (running, &cluster) in clusters.iter().zip(&all) {
         if running.is_current(cluster, now) {
             let certificates = running.certificate_problems();
-            current.push(CurrentCluster { state: cluster, certificates });
+            let settings = running.handle.settings.clone();
+            current.push(CurrentCluster { state: cluster, certificates, settings });
         }
     }
     render(states.first().map(|state| &state.usage), &all, &current)
@@ -253,8 +256,8 @@ fn render(usage: Option<&Usage>, all: &[&ClusterState], current: &[CurrentCluste
     }
 
     let mut problems = Vec::new();
-    for CurrentCluster { state, certificates } in current {
-        let count = state.problems(certificates).count();
+    for CurrentCluster { state, certificates, settings } in current {
+        let count = state.problems(certificates, settings).count();
         problems.extend(label_with_cluster((PROBLEMS.samples)(&count), state));
     }
     write_family(&mut page, &PROBLEMS, &problems);
@@ -316,7 +319,7 @@ mod tests {
     use crate::tui::fixtures::Fixture;
 
     fn current(state: &ClusterState) -> CurrentCluster<'_> {
-        CurrentCluster { state, certificates: Vec::new() }
+        CurrentCluster { state, certificates: Vec::new(), settings: SharedSettings::none() }
     }
 
     #[test]
@@ -342,7 +345,11 @@ mod tests {
         let certificate =
             CertificateProblem { level: Level::Warning, what: String::new(), solution: "" };
 
-        let current = CurrentCluster { state: &cluster, certificates: vec![certificate] };
+        let current = CurrentCluster {
+            state: &cluster,
+            certificates: vec![certificate],
+            settings: SharedSettings::none(),
+        };
         let page = render(None, &[&cluster], &[current]);
         assert!(page.contains("\ndropscale_problems{cluster=\"web\"} 4\n"), "{page}");
     }

@@ -334,6 +334,7 @@ impl<'a> Replay<'a> {
         }
 
         let past = Past { droplets: &self.usages, records: &[] };
+        // A replay has neither responses nor a stored limit, so `scale_on_errors` changes nothing.
         let ignores_errors = false;
         let diagnosis = diagnose(&self.observation, &self.spec, &policy, past, ignores_errors);
         let decision = decide_after(&diagnosis, &self.observation, &self.spec, &policy);

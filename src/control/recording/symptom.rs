@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::control::worker::ClusterState;
+use crate::io::hook::SharedSettings;
 use crate::io::live::Anomaly;
 use crate::model::findings::FindingKind;
 use crate::model::policy::{Cause, Decision, Diagnosis, Refusal};
@@ -67,7 +68,7 @@ impl Symptom {
 
 /// Returns the symptoms of the last refresh. Failed health checks are left to the lanes, which
 /// older recordings have, too.
-pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
+pub(super) fn sightings(cluster: &ClusterState, settings: &SharedSettings) -> Vec<Sighting> {
     let mut sightings = Vec::new();
     for finding in cluster.findings.iter() {
         let symptom = match finding.kind {
@@ -80,7 +81,8 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     }
 
     let Some(decision) = &cluster.decision else { return sightings };
-    sightings.extend(cluster.diagnosis().and_then(|diagnosis| diagnosed(&diagnosis, decision)));
+    sightings
+        .extend(cluster.diagnosis(settings).and_then(|diagnosis| diagnosed(&diagnosis, decision)));
     for refusal in &decision.blocked_by {
         let symptom = match refusal {
             Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },

@@ -108,6 +108,7 @@ pub struct Handle {
     pub state: watch::Receiver<Arc<AppState>>,
     pub commands: mpsc::Sender<Command>,
     pub(crate) metrics_outages: MetricsOutages,
+    pub(crate) settings: SharedSettings,
     stop: DropGuard,
 }
 
@@ -186,7 +187,7 @@ pub(crate) fn start_with_cache(
     let shared = Arc::new(Shared {
         cloud,
         hooks,
-        settings,
+        settings: settings.clone(),
         state: publisher,
         metrics_outages: metrics_outages.clone(),
         nonces: setup.nonces,
@@ -207,7 +208,7 @@ pub(crate) fn start_with_cache(
 
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
-    Handle { state, commands, metrics_outages, stop }
+    Handle { state, commands, metrics_outages, settings, stop }
 }
 
 /// Publishes a wait for the API's limits until the clusters have been read. Later, each refresh does.

@@ -15,6 +15,7 @@ use crate::control::scaling::{
     Change, Deployment, Operation, OperationState, Plan, PlanOptions, ReplacementPlan,
 };
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
+use crate::io::hook::SharedSettings;
 use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord,
     Series, Unit,
@@ -213,30 +214,35 @@ impl ClusterState {
     }
 
     /// Returns the reason of a decision, with the droplets that are its cause.
-    pub(crate) fn why(&self, decision: &Decision) -> String {
-        self.explanation(decision).cause
+    pub(crate) fn why(&self, decision: &Decision, settings: &SharedSettings) -> String {
+        self.explanation(decision, settings).cause
     }
 
-    pub(crate) fn explanation(&self, decision: &Decision) -> Explanation {
-        match self.diagnosis() {
+    pub(crate) fn explanation(
+        &self,
+        decision: &Decision,
+        settings: &SharedSettings,
+    ) -> Explanation {
+        match self.diagnosis(settings) {
             Some(diagnosis) => diagnosis.explain(decision, self.observation.as_deref()),
             None => decision.explain(self.observation.as_deref()),
         }
     }
 
-    /// Returns the diagnosis behind the decision. This type has no field for it, but all its inputs.
-    pub(crate) fn diagnosis(&self) -> Option<Diagnosis> {
+    /// Returns the diagnosis behind the decision. This type has no field for it, nor for
+    /// `scale_on_errors`, so the caller passes the settings of the control loop.
+    pub(crate) fn diagnosis(&self, settings: &SharedSettings) -> Option<Diagnosis> {
         let Situation { observation, spec, policy } = self.situation()?;
         let past = Past { droplets: &self.history.droplets, records: &self.log };
-        Some(diagnose(observation, spec, policy, past, false))
+        Some(diagnose(observation, spec, policy, past, settings.of(&spec.name).ignores_errors))
     }
 
     /// Returns the last evaluation, once there is one.
-    pub(crate) fn evaluation(&self) -> Option<Evaluation> {
+    pub(crate) fn evaluation(&self, settings: &SharedSettings) -> Option<Evaluation> {
         Some(Evaluation {
             observation: self.observation.clone()?,
             decision: self.decision.clone()?,
-            diagnosis: Arc::new(self.diagnosis()?),
+            diagnosis: Arc::new(self.diagnosis(settings)?),
             findings: Arc::clone(&self.findings),
             policy: Arc::clone(&self.policy),
         })
@@ -246,9 +252,11 @@ impl ClusterState {
     pub(crate) fn problems<'a>(
         &'a self,
         certificates: &'a [CertificateProblem],
+        settings: &SharedSettings,
     ) -> ProblemList<'a> {
-        let notices =
-            self.evaluation().map(|evaluation| evaluation.listed_notices(&self.spec, self.auto));
+        let notices = self
+            .evaluation(settings)
+            .map(|evaluation| evaluation.listed_notices(&self.spec, self.auto));
         ProblemList::new(&self.findings, certificates, notices.unwrap_or_default())
     }
 

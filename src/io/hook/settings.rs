@@ -22,7 +22,7 @@ pub struct ClusterSettings {
 
 /// The current [`ClusterSettings`] of all clusters. Its copies share them, so a reload reaches
 /// running work, as long as that calls [`Self::of`] at each use.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct SharedSettings(Arc<Mutex<BTreeMap<String, ClusterSettings>>>);
 
 impl SharedSettings {

@@ -37,6 +37,7 @@ use crate::config::Config;
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
+use crate::io::hook::SharedSettings;
 use crate::model::cluster::{DropletId, Nonce, elapsed};
 
 /// What all views see.
@@ -52,6 +53,7 @@ struct AppShared {
     targets: RefCell<Targets>,
     parse_command: CommandParser,
     reviews: Reviews,
+    cluster_settings: SharedSettings,
     own_removals: BTreeMap<usize, Nonce>,
     config: Option<Arc<Config>>,
 }
@@ -80,6 +82,7 @@ impl AppShared {
             targets: RefCell::default(),
             parse_command,
             reviews: Reviews::default(),
+            cluster_settings: SharedSettings::none(),
             own_removals: BTreeMap::new(),
             config: None,
         }
@@ -99,6 +102,7 @@ impl AppShared {
             targets: &self.targets,
             parse_command: self.parse_command,
             reviews: &self.reviews,
+            cluster_settings: &self.cluster_settings,
             own_removals: &self.own_removals,
             config: self.config.as_deref(),
         }
@@ -201,6 +205,10 @@ impl App {
 
     pub(crate) fn set_reviews(&mut self, reviews: Reviews) {
         self.shared.reviews = reviews;
+    }
+
+    pub(crate) fn set_cluster_settings(&mut self, settings: SharedSettings) {
+        self.shared.cluster_settings = settings;
     }
 
     /// Sets the configuration whose lines the interface names.

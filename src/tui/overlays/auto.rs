@@ -408,7 +408,8 @@ fn explain_start(context: &Context) -> Vec<Line<'static>> {
     } else if let Some(decision) = &cluster.decision
         && decision.action != ScalingAction::NoChange
     {
-        let change = decision.sentence(&context.cluster.explanation(decision));
+        let change =
+            decision.sentence(&context.cluster.explanation(decision, context.cluster_settings));
         lines.push(warning(&format!("it starts immediately: {change}"), context));
     }
     lines

@@ -8,6 +8,7 @@ mod errors;
 mod habits;
 mod hosts;
 mod init;
+mod learned_limit;
 mod looking;
 mod output;
 mod progress;

@@ -288,3 +288,25 @@ fn other_machines_need_a_secret() {
     let (code, err) = run(&["--listen", "127.0.0.1:0", "--secret-file", short.to_str().unwrap()]);
     assert!(code == Some(2) && err.contains("at least 16 characters"), "{code:?} {err}");
 }
+
+#[test]
+fn the_status_names_no_limit_that_a_reload_has_made_it_ignore() {
+    let api = Api::new(0, 0.15);
+    api.store_limit();
+    let config = cluster("web", "web")
+        .replace("tag = 'web'", "tag = 'web'\ntarget.cpu = 60\nscale_on_errors = true");
+    let mut service = Service::start(&api, &config, &["--listen", "127.0.0.1:0"]);
+    let address = service.address();
+    let status = || get(&address, "/?op=status", "").1;
+    poll::until("the limit", || status().contains("seems full at 45"));
+
+    let path = service.home.path().join("config.toml");
+    let changed = fs::read_to_string(&path).unwrap().replace("errors = true", "errors = false");
+    fs::write(path, changed).unwrap();
+    service.signal(super::Signal::HUP);
+    service.wait_for("Reloaded the configuration");
+
+    let status = status();
+    assert!(status.contains("dropletMetrics") && !status.contains("seems full"), "{status}");
+    service.stop();
+}

@@ -138,7 +138,11 @@ impl Prologue {
         let settings = recording_settings(&cluster);
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], random_nonces()) };
         let handle = worker::start(Arc::new(cloud), hooks, settings.clone(), setup);
-        tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
+        tokio::spawn(record_state(
+            Arc::clone(&recorder),
+            handle.settings.clone(),
+            handle.state.clone(),
+        ));
         record_live(
             Arc::clone(&recorder),
             handle.state.clone(),

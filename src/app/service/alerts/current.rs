@@ -7,6 +7,7 @@ use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
+use crate::io::hook::SharedSettings;
 use crate::model::cluster::{
     FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
 };
@@ -31,6 +32,7 @@ pub(super) struct CurrentAlert {
 pub(super) struct Known<'a> {
     /// The number of the last release, or 0 if there was none.
     pub release: Option<u32>,
+    pub settings: &'a SharedSettings,
     pub metrics_outage: Option<&'a Problem>,
     pub has_unread_lasted: bool,
 }
@@ -90,7 +92,7 @@ impl CurrentAlerts {
         problems: &ProblemList<'_>,
         known: Known<'_>,
     ) {
-        if let Some(evaluation) = cluster.evaluation() {
+        if let Some(evaluation) = cluster.evaluation(known.settings) {
             self.add_diagnosis(&evaluation);
         }
         for finding in problems.findings() {
@@ -110,7 +112,7 @@ impl CurrentAlerts {
         }
 
         if let Some(decision) = &cluster.decision {
-            self.add_decision(decision, cluster, known.metrics_outage);
+            self.add_decision(decision, cluster, known);
         }
         if known.has_unread_lasted
             && let Some(text) = known.metrics_outage.map(describe_outage)
@@ -247,14 +249,9 @@ impl CurrentAlerts {
         }
     }
 
-    fn add_decision(
-        &mut self,
-        decision: &Decision,
-        cluster: &ClusterState,
-        outage: Option<&Problem>,
-    ) {
+    fn add_decision(&mut self, decision: &Decision, cluster: &ClusterState, known: Known<'_>) {
         if matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing) {
-            let text = match outage.map(describe_outage) {
+            let text = match known.metrics_outage.map(describe_outage) {
                 Some(cause) => format!("{}, because dropscale {cause}", decision.why()),
                 None => decision.why(),
             };
@@ -263,9 +260,10 @@ impl CurrentAlerts {
 
         for refusal in &decision.blocked_by {
             let (event, text) = match refusal {
-                Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
-                    (AlertEvent::AtMaximum, describe_limit(refusal, decision, cluster))
-                }
+                Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => (
+                    AlertEvent::AtMaximum,
+                    describe_limit(refusal, decision, cluster, known.settings),
+                ),
                 Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
                     let text = format!("{refusal}. {SEE_HISTORY}");
                     self.add_notice(NoticeKind::Failure(Work::Addition), text, false);
@@ -361,8 +359,13 @@ fn is_mistake(finding: &Finding) -> bool {
         || matches!(problem, Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. })
 }
 
-fn describe_limit(refusal: &Refusal, decision: &Decision, cluster: &ClusterState) -> String {
-    let why = cluster.why(decision);
+fn describe_limit(
+    refusal: &Refusal,
+    decision: &Decision,
+    cluster: &ClusterState,
+    settings: &SharedSettings,
+) -> String {
+    let why = cluster.why(decision, settings);
     if let Some(observation) = &cluster.observation
         && let Some(leavers) = refusal.describe_leavers(observation)
     {

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
+use crate::io::hook::SharedSettings;
 use crate::model::cluster::{DropletId, Member, Metric, Problem, elapsed, short_list};
 use crate::model::findings::{CertificateProblem, FindingKey, GONE, Level, NoticeKind, RESOLVED};
 use crate::util::text::clean;
@@ -121,6 +122,7 @@ pub struct Alerts {
     /// Since when some problem of an incident has been open.
     incident_since: Option<Timestamp>,
     certificates: Vec<CertificateProblem>,
+    settings: SharedSettings,
     /// The mistakes in the setup that the open `cannot_scale` has named.
     reported_mistakes: HashSet<FindingKey>,
     /// The highest number of a release so far, or 0. `None` until the cluster has been read.
@@ -134,6 +136,10 @@ pub struct Alerts {
 impl Alerts {
     pub fn set_certificates(&mut self, problems: Vec<CertificateProblem>) {
         self.certificates = problems;
+    }
+
+    pub fn set_settings(&mut self, settings: SharedSettings) {
+        self.settings = settings;
     }
 
     pub fn set_metrics_outage(&mut self, outage: Option<Problem>) {
@@ -178,10 +184,11 @@ impl Alerts {
         let has_unread_lasted = self.follow_unread_metrics(now);
         let known = Known {
             release: self.known_release,
+            settings: &self.settings,
             metrics_outage: self.metrics_outage.as_ref(),
             has_unread_lasted,
         };
-        let problems = cluster.problems(&self.certificates);
+        let problems = cluster.problems(&self.certificates, &self.settings);
         let current = CurrentAlerts::find(cluster, &problems, known);
         let current_mistakes = mistakes(&problems);
         self.reopen_for_new_mistake(current_mistakes);

@@ -32,7 +32,7 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
     }
 
     lines.extend(notes(context));
-    let problems = cluster.problems(context.certificate_problems());
+    let problems = context.problems();
     let problems: Vec<String> = problems.iter().map(ListedProblem::what).collect();
     if !problems.is_empty() {
         lines.push(Line::from(vec![Span::styled("! ", theme.warning), problems.join("; ").into()]));

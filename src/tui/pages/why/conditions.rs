@@ -100,7 +100,7 @@ fn obstacle(context: &Context, decision: &Decision, is_up: bool) -> Option<&'sta
         return Some("scaling down is off");
     }
 
-    let diagnosis = context.cluster.diagnosis()?;
+    let diagnosis = context.cluster.diagnosis(context.cluster_settings)?;
     if diagnosis.series_hold.is_some() {
         return Some("not during a series");
     }

@@ -167,7 +167,9 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
         rows.extend(reserve_rows(decision, &highest));
     }
     rows.extend(forecast_row(context, decision));
-    if let Some(floor) = context.cluster.diagnosis().and_then(|it| it.floor(decision)) {
+    if let Some(floor) =
+        context.cluster.diagnosis(context.cluster_settings).and_then(|it| it.floor(decision))
+    {
         rows.push(Row::new("Diagnosis", floor.why.to_owned(), floor.droplets));
     }
     if let Reason::Surge { surge } = decision.reason {
