@@ -10,6 +10,7 @@ mod fault_locking;
 pub mod faults;
 mod first_day;
 mod first_minute;
+mod forget;
 mod found;
 pub mod late;
 mod lease;

@@ -1,9 +1,11 @@
-//! `limits`: shows the limits that apply, or changes them on every machine for a while.
+//! `limits`: shows the limits that apply, or changes them on every machine for a while. It also
+//! shows and erases the limit that autoscaling has learned.
 
 use std::fmt::Write;
+use std::time::Duration;
 
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::find::note_meaning;
 use super::operator::Operator;
@@ -17,8 +19,10 @@ use crate::app::program::{Stream, json};
 use crate::config::When;
 use crate::control::scaling::{Change, Operation};
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{Observation, TemporaryLimits};
+use crate::model::cluster::{LearnedLimit, Observation, TemporaryLimits};
 use crate::model::policy::Limits;
+
+pub(super) const NO_LEARNED_LIMIT: &str = "There is no learned limit";
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct LimitsArgs {
@@ -36,23 +40,46 @@ pub struct LimitsArgs {
     /// End them now
     #[arg(long, conflicts_with_all = ["min", "max", "until"])]
     pub end: bool,
+    /// Erase the limit that autoscaling has learned, on every machine
+    #[arg(long, conflicts_with_all = ["min", "max", "until", "end"])]
+    pub forget: bool,
 }
 
 pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    if args.forget {
+        return forget(session, console).await;
+    }
+    if !args.end && args.until.is_none() {
+        return show(session, console).await;
+    }
+
     let observation = session.observer().read().await?;
-    let limits = if args.end {
+    let limits = if let Some(until) = &args.until {
+        note_meaning(until, console);
+        Some(requested_limits(args, until, &observation, session)?)
+    } else {
         if observation.limits.is_empty() && observation.lost.limits.is_empty() {
             return report("There are no temporary limits", console);
         }
         None
-    } else if let Some(until) = &args.until {
-        note_meaning(until, console);
-        Some(requested_limits(args, until, &observation, session)?)
-    } else {
-        return show(&observation, session, console);
     };
+    apply(Change::Limit(limits), observation, session, console).await
+}
 
-    let change = Change::Limit(limits);
+async fn forget(session: &Session, console: Console) -> Result<Exit, Failure> {
+    let evaluation = session.controller().evaluate().await?;
+    if !evaluation.has_limit_to_forget(session.spec()) {
+        return report(NO_LEARNED_LIMIT, console);
+    }
+    apply(Change::ForgetLimit, (*evaluation.observation).clone(), session, console).await
+}
+
+async fn apply(
+    change: Change,
+    observation: Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     let policy = session.policy().in_force(&observation);
     let mut plan = change.plan(&observation, session.spec(), &policy, CONFIRMED)?;
     add_command_flags(&mut plan, session);
@@ -99,7 +126,54 @@ fn requested_limits(
     })
 }
 
-fn show(observation: &Observation, session: &Session, console: Console) -> Result<Exit, Failure> {
+/// Returns why this machine follows no learned limit, if it does not.
+fn reason_to_ignore(session: &Session) -> Option<&'static str> {
+    if session.settings.of(&session.spec().name).ignores_errors {
+        return Some("`scale_on_errors = false`");
+    }
+    if session.policy().targets.is_empty() {
+        return Some("thresholds instead of a target");
+    }
+    None
+}
+
+/// Reads the cluster and its learned limit, which the samples know before any tag does.
+async fn read_with_limit(
+    session: &Session,
+) -> Result<(Observation, Option<LearnedLimit>), Failure> {
+    if reason_to_ignore(session).is_some() {
+        let observation = session.observer().read().await?;
+        let stored = observation.learned_limit(session.spec(), Duration::MAX);
+        return Ok((observation, stored));
+    }
+    let evaluation = session.controller().evaluate().await?;
+    Ok(((*evaluation.observation).clone(), evaluation.diagnosis.learned_limit().cloned()))
+}
+
+fn describe_learned(limit: &LearnedLimit, session: &Session) -> String {
+    let load = (limit.load * 10.0).round() / 10.0;
+    let since = session.policy().schedule.format(limit.at);
+    let mut text =
+        format!("Learned limit: {load} requests a second for each droplet, since {since}\n");
+    if let Some(reason) = reason_to_ignore(session) {
+        let _ = writeln!(text, "This machine ignores it, because the cluster has {reason}.");
+    }
+    text.push_str("To erase it, run `dropscale limits --forget`.\n");
+    session.command_flags.complete(&text)
+}
+
+fn learned_document(limit: &LearnedLimit, session: &Session) -> Value {
+    json!({
+        "requests": limit.load,
+        "size": limit.size,
+        "at": limit.at,
+        "until": limit.until,
+        "ignored": reason_to_ignore(session).is_some(),
+    })
+}
+
+async fn show(session: &Session, console: Console) -> Result<Exit, Failure> {
+    let (observation, learned) = &read_with_limit(session).await?;
     let configured = session.policy();
     let policy = session.policy().in_force(observation);
     let limits = Limits { min: policy.min, max: policy.max };
@@ -109,12 +183,16 @@ fn show(observation: &Observation, session: &Session, console: Console) -> Resul
     if let Some(next) = next_limits(configured, observation) {
         let _ = writeln!(text, "Next: {next}");
     }
+    if let Some(limit) = learned {
+        text.push_str(&console.style.wrap(&describe_learned(limit, session)));
+    }
 
     let document = json!({
         "min": limits.min,
         "max": limits.max,
         "until": until,
         "nextLimits": json::next_limits(configured, observation),
+        "learnedLimit": learned.as_ref().map(|limit| learned_document(limit, session)),
     });
     console.show(|| document, || text)?;
     Ok(Exit::Done)

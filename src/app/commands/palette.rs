@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 
+use super::limits::NO_LEARNED_LIMIT;
 use super::{CliCommand, DeployArgs, DropletCount, LimitsArgs, LogsArgs, command_line, habits};
 use crate::config::When;
 use crate::config::keymap::{KeyAction, KeyOperation};
@@ -36,7 +37,7 @@ const USABLE: [(&str, &[&str]); 19] = [
     // Not `size`: the interface has only read the sizes that are in use.
     ("deploy", &["snapshot", "extra", "retire_base", "strict", "undo", "renew"]),
     ("rollback", &["from", "extra", "retire_base"]),
-    ("limits", &["min", "max", "until", "end"]),
+    ("limits", &["min", "max", "until", "end", "forget"]),
     ("pause", &["time"]),
     ("resume", &[]),
 ];
@@ -172,7 +173,7 @@ fn page_action(command: &CliCommand) -> Option<KeyAction> {
         C::Ssh(args) if args.name.is_none() => KeyAction::Ssh,
         C::Up(_) => KeyAction::Operate(KeyOperation::Up),
         C::Down(args) if args.name.is_none() => KeyAction::Operate(KeyOperation::Down),
-        C::Limits(args) if args.until.is_none() && !args.end => KeyAction::Limits,
+        C::Limits(args) if args.until.is_none() && !args.end && !args.forget => KeyAction::Limits,
         C::Deploy(args) if *args == DeployArgs::default() => KeyAction::NewRelease,
         C::Deploy(args) if *args == DeployArgs { undo: true, ..DeployArgs::default() } => {
             KeyAction::RollBack
@@ -215,6 +216,7 @@ fn resolve(command: &CliCommand, context: &Context) -> Parsed<Request> {
             _ => return Err(only_in_shell("Rebooting several droplets")),
         },
         C::Deploy(args) => return deploy(args, context, observation),
+        C::Limits(args) if args.forget => forget_limit(context)?,
         C::Limits(args) => Change::Limit(limits(args, context, observation)?),
         C::Pause(args) => pause(&args.time, context)?,
         C::Resume => Change::Pause(None),
@@ -322,6 +324,15 @@ fn limits(
     let min = args.min.map_or(current_min, usize::from);
     let max = args.max.map_or(current_max, usize::from);
     Ok(Some(limits_until(min, max, until, context)?))
+}
+
+fn forget_limit(context: &Context) -> Parsed<Change> {
+    if let Some(evaluation) = context.cluster.evaluation(context.cluster_settings)
+        && evaluation.has_limit_to_forget(&context.cluster.spec)
+    {
+        return Ok(Change::ForgetLimit);
+    }
+    Err(NO_LEARNED_LIMIT.into())
 }
 
 fn pause(time: &When, context: &Context) -> Parsed<Change> {

@@ -393,6 +393,14 @@ impl OperationKind {
         request: |_| None,
     };
 
+    pub(crate) const FORGET_LIMIT: &'static Self = &Self {
+        activity: "Forgetting the learned limit",
+        title: "Forget the learned limit",
+        button: "forget",
+        questions: ["Forget it?"; 2],
+        ..*Self::LIMIT
+    };
+
     pub(crate) const PAUSE: &'static Self = &Self {
         key: "pause",
         name: "Pause",

@@ -86,6 +86,13 @@ impl Evaluation {
         self.diagnosis.explain(&self.decision, Some(&self.observation))
     }
 
+    /// Returns true if the samples teach a limit, or a tag has one that some machine may follow.
+    pub(crate) fn has_limit_to_forget(&self, spec: &ClusterSpec) -> bool {
+        let stored = self.observation.learned_limits(spec);
+        self.diagnosis.learned_limit().is_some()
+            || stored.iter().any(|limit| limit.until > self.observation.at)
+    }
+
     /// Returns the goal of autoscaling after this evaluation.
     pub(crate) fn goal(&self) -> Goal {
         Goal::Autoscale(Arc::clone(&self.decision), self.explanation())

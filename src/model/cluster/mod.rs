@@ -76,7 +76,7 @@ pub(crate) use tags::fields::MAX_TAG_LENGTH;
 #[doc(hidden)]
 pub use tags::kind::tags_markdown;
 pub(crate) use tags::kind::{Remover, Sign, TagKind};
-pub(crate) use tags::learned::{Certainty, LearnedLimit};
+pub(crate) use tags::learned::{Certainty, LearnedLimit, LimitReset};
 pub use tags::legacy;
 pub use tags::limits::TemporaryLimits;
 pub use tags::lock::Lock;

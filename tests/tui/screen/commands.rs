@@ -74,6 +74,7 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
         ("down web00", "There is no droplet \"web00\""),
         ("deploy web-snapshoot", "There is no snapshot"),
         ("limits --max 5", "--until <TIME>"),
+        ("limits --forget", "There is no learned limit"),
         ("pause 99d", "invalid value '99d'"),
         ("deploy --renw", "a similar argument exists: '--renew'"),
         ("deploy --help", "--retire-base"),

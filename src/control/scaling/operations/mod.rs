@@ -6,6 +6,7 @@ mod attach;
 pub(super) mod deploy;
 pub(super) mod detach;
 mod down;
+mod forget;
 mod limit;
 mod more_clones;
 mod pause;
@@ -63,6 +64,8 @@ pub enum Change {
     Roll(RollingTask),
     /// Sets limits for a while, or ends them.
     Limit(Option<TemporaryLimits>),
+    /// Erases the limit that autoscaling has learned.
+    ForgetLimit,
     /// Pauses autoscaling, or ends the pause.
     Pause(Option<Pause>),
 }
@@ -108,6 +111,7 @@ impl Change {
             Self::Replace => OperationKind::REPLACE,
             Self::Roll(_) => OperationKind::ROLL,
             Self::Limit(_) => OperationKind::LIMIT,
+            Self::ForgetLimit => OperationKind::FORGET_LIMIT,
             Self::Pause(Some(_)) => OperationKind::PAUSE,
             Self::Pause(None) => OperationKind::RESUME,
         }
@@ -156,6 +160,7 @@ impl Change {
             Self::Replace => replace::plan(context),
             Self::Roll(task) => roll::plan(task, context),
             Self::Limit(limits) => limit::plan(*limits, context),
+            Self::ForgetLimit => forget::plan(context),
             Self::Pause(pause) => pause::plan(*pause, context),
         }
     }
@@ -246,7 +251,9 @@ impl Operation {
             backoff: BackoffScope::Scaling,
         };
         match self.change {
-            Change::Up(_) | Change::Pause(_) => RunOptions { reads: Reads::Droplets, ..usual },
+            Change::Up(_) | Change::Pause(_) | Change::ForgetLimit => {
+                RunOptions { reads: Reads::Droplets, ..usual }
+            }
             Change::Recover | Change::RemoveIdle => {
                 RunOptions { reads: Reads::HealthIfPossible, ..usual }
             }
@@ -281,6 +288,7 @@ impl Run {
             Change::Replace => self.make_release_step().await,
             Change::Roll(ref task) => self.roll(task).await,
             Change::Limit(limits) => self.limit(limits).await,
+            Change::ForgetLimit => self.forget_limit().await,
             Change::Pause(pause) => self.pause(pause).await,
         }
     }

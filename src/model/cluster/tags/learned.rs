@@ -78,7 +78,70 @@ impl LearnedLimit {
     }
 }
 
+/// The time of a `limits --forget`. Deleting the limit's tag is not enough: the same samples would
+/// teach it again, and another machine may be about to write it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LimitReset {
+    pub at: Timestamp,
+}
+
+impl LimitReset {
+    /// Outlasts a limit that has just been renewed.
+    const LIFETIME: Duration = Duration::from_secs(9 * 86_400);
+
+    /// A reset that is dated further ahead would prevent lessons until then, so it does not count.
+    const CLOCK_TOLERANCE: Duration = Duration::from_secs(300);
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        Some(Self { at: parse_unix_seconds(fields)? })
+    }
+
+    pub fn tag(self, prefix: &str) -> String {
+        format!("dropscale-forgot:{prefix}:{}", self.at.as_second())
+    }
+
+    pub(super) fn until(self) -> Timestamp {
+        self.at.checked_add(Self::LIFETIME).unwrap_or(self.at)
+    }
+
+    fn applies(self, now: Timestamp) -> bool {
+        now < self.until() && elapsed(now, self.at) <= Self::CLOCK_TOLERANCE
+    }
+}
+
 impl Observation {
+    fn limit_resets(&self, spec: &ClusterSpec) -> Vec<LimitReset> {
+        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        let resets = tags.filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
+            TagValue::LimitReset(reset) => Some(reset),
+            _ => None,
+        });
+        resets.collect()
+    }
+
+    /// Returns the time up to which troubles teach no limit.
+    pub(crate) fn forgotten_until(&self, spec: &ClusterSpec) -> Timestamp {
+        let resets = self.limit_resets(spec).into_iter().filter(|reset| reset.applies(self.at));
+        resets.map(|reset| reset.at).max().unwrap_or(Timestamp::MIN)
+    }
+
+    /// Returns the tags of forgotten limits, and of the resets that no longer count.
+    pub(crate) fn obsolete_limit_tags(&self, spec: &ClusterSpec) -> Vec<String> {
+        let forgotten_until = self.forgotten_until(spec);
+        let mut tags = Vec::new();
+        for limit in self.learned_limits(spec) {
+            if limit.at <= forgotten_until {
+                tags.push(limit.tag(&spec.clone_prefix));
+            }
+        }
+        for reset in self.limit_resets(spec) {
+            if reset.at != forgotten_until {
+                tags.push(reset.tag(&spec.clone_prefix));
+            }
+        }
+        tags
+    }
+
     /// Returns the limits on the base droplet, including those that have ended.
     pub(crate) fn learned_limits(&self, spec: &ClusterSpec) -> Vec<LearnedLimit> {
         let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
@@ -89,15 +152,18 @@ impl Observation {
         limits.collect()
     }
 
-    /// Returns the newest limit that has not ended. One that is dated in the future, or lasts for
-    /// longer than any can, does not count.
+    /// Returns the newest limit that has neither ended nor been forgotten. One that is dated in
+    /// the future, or lasts for longer than any can, does not count.
     pub(crate) fn learned_limit(
         &self,
         spec: &ClusterSpec,
         lifetime: Duration,
     ) -> Option<LearnedLimit> {
+        let forgotten_until = self.forgotten_until(spec);
         let applies = |limit: &LearnedLimit| {
-            (limit.at..limit.until).contains(&self.at) && elapsed(self.at, limit.until) <= lifetime
+            limit.at > forgotten_until
+                && (limit.at..limit.until).contains(&self.at)
+                && elapsed(self.at, limit.until) <= lifetime
         };
         let limits = self.learned_limits(spec).into_iter().filter(applies);
         limits.max_by_key(|limit| (limit.at, limit.certainty, limit.until))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::failure;
 use super::fields::parse_unix_seconds;
 use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
-use super::learned::LearnedLimit;
+use super::learned::{LearnedLimit, LimitReset};
 use super::milestone::Milestone;
 use super::preparation;
 use super::tag::TagValue;
@@ -452,7 +452,19 @@ const AUTOSCALING: &[TagKind] = &[
         carrier: Carrier::Base,
         meaning: "The [learned limit](autoscaling-rules.md#the-learned-limit), in requests a \
                   second for each droplet",
-        end: "at `<until>` unless it is renewed, or when droplets serve more",
+        end: "at `<until>` unless it is renewed, when droplets serve more, or with \
+              `limits --forget`",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-forgot:",
+        scope: TagScope::Prefix,
+        fields: "<time>",
+        read: |fields| LimitReset::from_fields(fields).map(TagValue::LimitReset),
+        carrier: Carrier::Base,
+        meaning: "`limits --forget` has erased the learned limit. Only later samples teach one",
+        end: "after 9 days, or with a newer one",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

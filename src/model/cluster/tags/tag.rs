@@ -6,9 +6,9 @@ use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
-    Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, Lock, Marker,
-    MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SeriesHold,
-    SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
+    Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
+    Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
+    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -53,6 +53,7 @@ pub(crate) enum TagValue<'a> {
     Pause(Pause),
     SeriesHold(SeriesHold),
     LearnedLimit(LearnedLimit),
+    LimitReset(LimitReset),
     Limits(TemporaryLimits),
     Backoff(Backoff),
     Failure(Box<FailureRecord>),
@@ -153,6 +154,7 @@ impl TagValue<'_> {
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),
+            Self::LimitReset(reset) => Some(TagTime::Until(reset.until())),
             Self::Failure(record) => Some(TagTime::Until(record.until)),
             Self::ApprovedDeletion { started_at: at, .. }
             | Self::SnapshotRequest(SnapshotRequest { at, .. }) => {

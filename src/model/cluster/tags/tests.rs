@@ -150,6 +150,7 @@ fn examples(prefix: &str) -> Vec<String> {
             "s-1vcpu-2gb",
         )
         .tag(prefix),
+        LimitReset { at }.tag(prefix),
         TemporaryLimits { at, until: at, min: 2, max: 0 }.tag(prefix),
         backoff.tag(prefix),
         format!("dropscale-failed:{prefix}:finish:5:65:185:2:refused:delete:7-9:422:It_is_locked"),
@@ -190,6 +191,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Pause(pause) => pause.tag(prefix),
             TagValue::SeriesHold(hold) => hold.tag(prefix),
             TagValue::LearnedLimit(limit) => limit.tag(prefix),
+            TagValue::LimitReset(reset) => reset.tag(prefix),
             TagValue::Limits(limits) => limits.tag(prefix),
             TagValue::Backoff(backoff) => backoff.tag(prefix),
             TagValue::Failure(record) => record.tag(prefix),

@@ -143,8 +143,8 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
     let size = observation.size_for_limit(spec)?;
 
     let stored = observation.learned_limit(spec, policy.paced(LIFETIME + WEEK));
-    let known_until =
-        stored.as_ref().map_or(timeline.resized_at, |it| it.at.max(timeline.resized_at));
+    let fresh_start = timeline.resized_at.max(observation.forgotten_until(spec));
+    let known_until = stored.as_ref().map_or(fresh_start, |it| it.at.max(fresh_start));
     let mut limit = stored.filter(|it| it.size == *size && it.at >= timeline.resized_at);
 
     for trouble in &timeline.troubles {

@@ -1,0 +1,51 @@
+//! Erases the learned limit on every machine. Like learning it, this needs no lock.
+
+use crate::control::scaling::plan::PlanContext;
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
+use crate::control::scaling::run::Run;
+use crate::control::scaling::{Change, Phase, Plan};
+use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::model::cluster::LimitReset;
+use crate::model::policy::Refusal;
+
+const FORGOTTEN: ResultText = ResultText::new(["is forgotten"; 2]);
+
+pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, .. } = *context;
+    observation.require_known_tags()?;
+    let base = observation.require_base(spec)?;
+
+    let prefix = &spec.clone_prefix;
+    let reset = LimitReset { at: observation.at };
+    let mut requests = Vec::from(ApiRequest::add_tag(&reset.tag(prefix), base.droplet.id));
+    for limit in observation.learned_limits(spec) {
+        requests.push(ApiRequest::delete_tag(&limit.tag(prefix)));
+    }
+
+    let text = format!(
+        "Forget the learned limit of cluster {} on every machine. Autoscaling may then remove \
+         droplets, and only learns a new limit from later samples.",
+        spec.name
+    );
+    Ok(Plan { requests, ..context.plan_one(Change::ForgetLimit, base, text, Vec::new()) })
+}
+
+impl Run {
+    /// Writes the time to the base droplet, and deletes the tags of learned limits.
+    pub async fn forget_limit(&self) -> Result<Vec<DropletResult>, OperationError> {
+        let work = self.start();
+        work.enter(Phase::Cleanup);
+        let observation = work.read_cluster().await?;
+        self.plan(&observation, self.plan_options())?;
+
+        let prefix = &self.spec.clone_prefix;
+        let base = observation.require_base(&self.spec).map_err(Refusal::from)?;
+        work.tag(&LimitReset { at: observation.at }.tag(prefix), base.droplet.id).await?;
+        for limit in observation.learned_limits(&self.spec) {
+            let tag = limit.tag(prefix);
+            work.change(|| self.cloud.delete_tag(&tag)).await?;
+        }
+
+        Ok(vec![work.end(Ok(Done::new("the learned limit", FORGOTTEN)))])
+    }
+}
