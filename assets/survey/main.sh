@@ -42,7 +42,7 @@ main() {
     echo "user $(id -u)"
     dispatcher
     processes
-    for section in listeners units containers network scheduled_jobs sites bans requests databases files; do
+    for section in listeners units containers network scheduled_jobs sites bans requests databases connections files; do
         $section | whole_lines &
     done
     wait

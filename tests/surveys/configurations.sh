@@ -16,6 +16,14 @@ configure() {
     read_configuration "$1" "$PWD/main"
 }
 
+# Takes the state, the local address and the peer of each socket.
+sockets() {
+    {
+        printf '1: any %s scope global\n' 'inet 10.116.0.2/20' 'inet 172.17.0.2/16' 'inet6 ::1/128'
+        printf '%s 0 0 %s %s\n' "$@"
+    } | awk "$CONNECTIONS_AWK"
+}
+
 nginx() {
     configure nginx "events {} http { $1
 }"
@@ -427,3 +435,23 @@ pm2 app:/srv/2/app.js:online hello:/srv/hello.js:stopped
 printf '%s' '[{"env":{"name":"SECRET"},"args":["}","a\"b\\"],"name":"shop","pm_exec_path":"/srv/2/app.js",' \
     '"pm_cwd":"/srv"},{"name":"job","pm_exec_path":"/srv/job.js","autorestart":false}]' > dump.pm2
 compare_saved_list
+
+## Connections to databases on other hosts
+sockets ESTAB 10.116.0.2:40001 10.116.0.9:5432 \
+    ESTAB '[::ffff:10.116.0.2]:40002' '[::ffff:10.116.0.9]:5432' \
+    ESTAB 172.17.0.2:40003 10.116.0.10:25060 \
+    ESTAB '[fd00::2]:40004' '[fd00::9]:3306'
+# Finds: found 2 connections to PostgreSQL at 10.116.0.9:5432, so the maximum of 10 droplets would open about 20
+# Finds: found 1 connection to a managed database at 10.116.0.10:25060, so the maximum of 10 droplets would open about 10
+# Finds: found 1 connection to MySQL at [fd00::9]:3306, so the maximum of 10 droplets would open about 10
+
+## Connections to shared pools, and a closed one
+sockets ESTAB 10.116.0.2:40001 10.116.0.9:6432 ESTAB 10.116.0.2:40002 10.116.0.9:25061 \
+    TIME-WAIT 10.116.0.2:40003 10.116.0.9:5432
+
+## Connections to databases on the droplet and in its container
+sockets ESTAB 127.0.0.1:40001 127.0.1.1:5432 ESTAB '[::1]:40002' '[::1]:5432' \
+    ESTAB 10.116.0.2:40003 10.116.0.2:3306 ESTAB 172.17.0.1:40004 172.17.0.2:5432
+
+## Incoming connections
+sockets ESTAB 10.116.0.2:5432 10.116.0.9:40001 ESTAB 10.116.0.2:80 203.0.113.7:25060 LISTEN '*:80' '*:*'

@@ -258,6 +258,9 @@ async fn log_in_and_report(
         diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
         found.push(diagnosis);
     }
+    if let Some(of_base) = surveys.first_mut() {
+        of_base.estimate_connections(highest_maximum(session));
+    }
     for survey in &mut surveys {
         survey.report.complete_remedies(|remedy| session.command_flags.complete(remedy));
     }
@@ -280,6 +283,12 @@ async fn log_in_and_report(
         }
     }
     Ok(exit_code(&found))
+}
+
+/// Returns the most droplets that the configuration allows at any time of its schedule.
+fn highest_maximum(session: &Session) -> usize {
+    let policy = session.policy();
+    policy.schedule.entries.iter().filter_map(|entry| entry.max).fold(policy.max, usize::max)
 }
 
 /// The parts of the examination, in one line that goes away with the report.

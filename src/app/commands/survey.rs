@@ -14,7 +14,7 @@ const LABEL_WIDTH: usize = 14;
 /// The columns before a row's text: the margin, the symbol and the label.
 const INDENT: usize = 4 + LABEL_WIDTH;
 
-/// Lists the findings, then the topics that passed, and then what was not checked.
+/// Lists the findings and notes, then the topics that passed, and then what was not checked.
 pub fn checklist(report: &Report, style: Style) -> String {
     let mut list = Checklist { text: String::new(), style };
 
@@ -23,6 +23,11 @@ pub fn checklist(report: &Report, style: Style) -> String {
         let findings: Vec<&Finding> =
             report.findings.iter().filter(|finding| finding.topic == topic).collect();
         list.add_findings(topic, &findings);
+    }
+    for note in &report.notes {
+        list.add_row("!", Ink::Warning, note.topic.label(), &note.evidence);
+        list.add_detail(&note.consequence);
+        list.add_detail(&note.linked_remedy());
     }
     for (topic, seen) in &report.passed {
         list.add_row("✓", Ink::Good, topic.label(), seen);
@@ -83,35 +88,46 @@ impl Checklist {
     }
 }
 
-/// Prints a line to standard error for each finding and each gap.
+/// Prints a line to standard error for each finding, note and gap.
 pub fn print_lines(survey: &Survey, console: Console) {
     let name = &survey.droplet.name;
     for finding in &survey.report.findings {
-        let text = format!(
-            "{name}: {}. {} {}",
-            finding.evidence,
-            finding.consequence,
-            finding.linked_remedy()
-        );
-        console.warn(&safe(&text, console.style));
+        console.warn(&safe(&describe(finding, name), console.style));
     }
+    print_notes(survey, console);
     for gap in &survey.report.gaps {
         console
             .note(&safe(&format!("note: {}. {}", gap.describe(name), gap.remedy), console.style));
     }
 }
 
-pub fn document(survey: &Survey) -> Value {
-    let mut findings = Vec::new();
-    for finding in &survey.report.findings {
+pub fn print_notes(survey: &Survey, console: Console) {
+    for note in &survey.report.notes {
+        let text = format!("note: {}", describe(note, &survey.droplet.name));
+        console.note(&safe(&text, console.style));
+    }
+}
+
+fn describe(finding: &Finding, droplet: &str) -> String {
+    format!("{droplet}: {}. {} {}", finding.evidence, finding.consequence, finding.linked_remedy())
+}
+
+fn with_links(findings: &[Finding]) -> Vec<Value> {
+    let mut documents = Vec::new();
+    for finding in findings {
         let mut document = json!(finding);
         document["link"] = finding.topic.link().into();
-        findings.push(document);
+        documents.push(document);
     }
+    documents
+}
+
+pub fn document(survey: &Survey) -> Value {
     json!({
         "droplet": survey.droplet.name,
-        "findings": findings,
+        "findings": with_links(&survey.report.findings),
         "not_checked": survey.report.gaps,
         "passed": survey.report.passed,
+        "notes": with_links(&survey.report.notes),
     })
 }

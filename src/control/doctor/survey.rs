@@ -9,7 +9,7 @@ use crate::io::ssh::SshError;
 use crate::model::cluster::{Droplet, LoadBalancer};
 use crate::model::findings::Level;
 use crate::model::survey::{
-    Facts, Forwarding, Report, Topic, judge_base, judge_changes, judge_clone,
+    Facts, Forwarding, Report, Topic, connection_notes, judge_base, judge_changes, judge_clone,
 };
 
 /// Older files on a base droplet are no sign of data.
@@ -115,6 +115,13 @@ impl Survey {
         Self { droplet: droplet.clone(), report, facts: Some(output.facts) }
     }
 
+    /// Notes how many database connections this many copies of the droplet would open.
+    pub fn estimate_connections(&mut self, max_droplets: usize) {
+        if let Some(facts) = &self.facts {
+            self.report.notes = connection_notes(facts, max_droplets);
+        }
+    }
+
     pub fn without_login(droplet: &Droplet, remedy: &str) -> Self {
         Self::skipped(droplet, "local data, redirects and jobs need a login", remedy)
     }
@@ -132,7 +139,7 @@ impl Survey {
         let about = super::Topic::BaseDroplet;
 
         let mut notes = Vec::new();
-        for finding in &self.report.findings {
+        for finding in self.report.findings.iter().chain(&self.report.notes) {
             let problem = format!("{name}: {}", finding.evidence);
             notes.push(Diagnosis::new(
                 Level::Info,

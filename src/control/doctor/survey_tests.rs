@@ -6,7 +6,7 @@ use std::{env, fs};
 
 use super::survey_script::definitions;
 use crate::model::cluster::{Droplet, HealthCheck};
-use crate::model::survey::{Endpoint, Facts, Forwarding, judge_base};
+use crate::model::survey::{Endpoint, Facts, Forwarding, connection_notes, judge_base};
 
 fn read(path: &str) -> String {
     fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
@@ -41,7 +41,8 @@ fn evidence(output: &str) -> Vec<String> {
     let lines = format!("{}health-is-front-page\n{output}", read("tests/surveys/stateless.txt"));
     let facts = Facts::parse(lines.lines());
     let report = judge_base(&facts, &Droplet::example(1, "web-1"), Some(&forwarding));
-    report.findings.into_iter().map(|finding| finding.evidence).collect()
+    let notes = connection_notes(&facts, 10);
+    report.findings.into_iter().chain(notes).map(|finding| finding.evidence).collect()
 }
 
 #[test]

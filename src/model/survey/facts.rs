@@ -1,7 +1,7 @@
 //! Parses the output of the script in `assets/survey`. Lines that make no sense are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
 pub type Pid = u32;
@@ -247,6 +247,8 @@ pub struct Facts {
     pub(super) processes: BTreeMap<Pid, Process>,
     pub(super) listeners: Vec<Listener>,
     pub(super) containers: Vec<Container>,
+    /// How many connections are open to each database server on another host.
+    pub(super) database_connections: BTreeMap<SocketAddr, usize>,
 
     pub(super) units: BTreeMap<String, Unit>,
     pub(super) enabled_services: BTreeSet<String>,
@@ -338,6 +340,10 @@ impl Facts {
                     process.is_server = true;
                 }
                 self.listeners.push(listener);
+            }
+            "connections" => {
+                let server = SocketAddr::new(fields.value()?, fields.value()?);
+                self.database_connections.insert(server, fields.value()?);
             }
             "container" => self.containers.push(fields.container()?),
 

@@ -2,9 +2,10 @@
 //!
 //! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network`, `once` and
 //! `changes` judge it, `sites` finds the web server's site for a request, and `report` holds the
-//! results. A finding is a guess, so it never prevents anything.
+//! results. A finding is a guess, so it never prevents anything. `connections` only adds notes.
 
 mod changes;
+mod connections;
 mod data;
 mod facts;
 mod http;
@@ -19,6 +20,7 @@ mod tests;
 mod visitors;
 
 pub(crate) use changes::judge_changes;
+pub(crate) use connections::connection_notes;
 pub(crate) use facts::Facts;
 pub(crate) use names::www_twin;
 pub(crate) use report::{Finding, REMEDIES_PAGE, Report, Topic};

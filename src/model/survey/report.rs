@@ -26,6 +26,7 @@ pub enum Topic {
     Snapshot,
     Firewalls,
     Databases,
+    Connections,
 }
 
 impl Topic {
@@ -42,6 +43,7 @@ impl Topic {
             Self::Snapshot => "Snapshot",
             Self::Firewalls => "Firewalls",
             Self::Databases => "Databases",
+            Self::Connections => "Connections",
         }
     }
 
@@ -58,6 +60,7 @@ impl Topic {
             Self::RunsOnce => "runs-once",
             Self::Snapshot => "take-a-new-snapshot",
             Self::Firewalls | Self::Databases => "firewalls-and-databases",
+            Self::Connections => "database-connections",
         };
         format!("{REMEDIES_PAGE}#{heading}")
     }
@@ -108,6 +111,8 @@ impl Gap {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Report {
     pub findings: Vec<Finding>,
+    /// What people should know, although the droplet may be ready to be cloned.
+    pub notes: Vec<Finding>,
     pub gaps: Vec<Gap>,
     /// What was seen in the topics that have neither a finding nor a gap.
     pub passed: BTreeMap<Topic, String>,

@@ -233,3 +233,30 @@ fn the_flag_chooses_the_user_and_a_refused_login_is_not_repeated() {
     let (_, _, err) = fleet.run(&["init", "--ssh", "--ssh-user", &Fleet::user(), "--dry-run"]);
     assert!(err.contains("PostgreSQL runs here"), "{err}");
 }
+
+const CONNECTED: &str = "user 0\nconnections 10.116.0.9 5432 5";
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn init_notes_the_database_connections_of_the_chosen_maximum() {
+    let fleet = unprepared_droplet();
+    answer(&fleet, "web-1", CONNECTED);
+    let (code, out, err) = fleet.run(&["init", "--ssh", "--max", "6", "--dry-run", "-o", "json"]);
+    assert!(code == 0 && err.contains("the maximum of 6 droplets would open about 30"), "{err}");
+
+    let survey = &serde_json::from_str::<Value>(&out).unwrap()["survey"];
+    assert_eq!(survey["notes"][0]["link"], "docs/preparing.md#database-connections");
+    assert_eq!(survey["findings"], serde_json::json!([]));
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_doctor_notes_database_connections_once_and_keeps_its_exit_code() {
+    let fleet = Fleet::start(1);
+    answer(&fleet, "base", CONNECTED);
+    answer(&fleet, "web001", CONNECTED);
+    let (code_without_login, ..) = fleet.run(&["doctor"]);
+    let (code, out, _) = fleet.run(&["doctor", "--ssh"]);
+    assert_eq!(code, code_without_login, "{out}");
+    assert_eq!(out.matches("found 5 connections to PostgreSQL").count(), 1, "{out}");
+}

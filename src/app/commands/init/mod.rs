@@ -205,9 +205,12 @@ pub async fn run(
     let now = init.client.clock().now();
     let flags = ClusterFlags::as_given(global);
     init.choices.review_snapshot(&mut proposal, &inventory, now, &flags, console)?;
-    let survey = Box::pin(init.survey(&proposal, &https)).await?;
+    let mut survey = Box::pin(init.survey(&proposal, &https)).await?;
 
     let (cluster, clone_key) = init.choose_settings(&proposal, &inventory).await?;
+    survey.estimate_connections(cluster.max);
+    super::survey::print_notes(&survey, console);
+
     let plan = init.plan(proposal, https, survey, clone_key, &cluster).await?;
     if global.dry_run {
         return plan.show_requests(console);
