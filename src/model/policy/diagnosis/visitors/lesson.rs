@@ -141,6 +141,14 @@ fn have_droplets_failed(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     })
 }
 
+/// Returns by which factor the requests of a trouble's first steps exceeded what was served. Without
+/// errors, the rest has gone into a queue, whose length is the response time.
+fn queue_growth(trouble: &Trouble, timeline: &Timeline<'_>) -> f64 {
+    let times_ms = timeline.steps_of(trouble).iter().take(2).filter_map(Step::p95_ms);
+    let queue_s = times_ms.fold(0.0, f64::max) / 1000.0;
+    1.0 + queue_s / timeline.step_length().as_secs_f64()
+}
+
 /// Returns the load right before a trouble, and before the removal that may have caused it.
 fn load_before(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
     let index = match trouble.removal {
@@ -211,7 +219,7 @@ impl Lesson {
         }
         let mut assumed = ending.demanded_load.clamp(fine, fine * ASSUMED_ROOM);
         if is_only_slow(trouble, timeline) {
-            assumed = assumed.max(start_load / NOISE);
+            assumed = assumed.max(start_load / queue_growth(trouble, timeline));
         }
         let load = match served {
             // Droplets that rest serve less than they could.
