@@ -32,7 +32,7 @@ impl Score {
 }
 
 /// Names a day after the trouble that shapes it most.
-pub fn kind_of(day: &Day) -> &'static str {
+fn kind_of(day: &Day) -> &'static str {
     let ranked = day.troubles.iter().map(|trouble| match trouble.kind {
         Kind::Connections(_) => (0, "a limit of connections"),
         Kind::Throughput { .. } => (1, "a full database"),

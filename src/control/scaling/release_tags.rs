@@ -171,7 +171,7 @@ pub async fn record_end(
     let duration = elapsed(record.at, work.run.cloud.clock().now());
     let minutes = duration.as_secs().div_ceil(60).try_into().ok();
     let returns_base = rollout.observation.expects_base_back(record);
-    let ended = ReleaseRecord { minutes, returns_base, ..record.clone() };
+    let ended = ReleaseRecord { returns_base, minutes, ..record.clone() };
 
     work.tag(&ended.tag(prefix), base).await?;
     work.run.attempt(work.run.cloud.delete_tag(&record.tag(prefix))).await;

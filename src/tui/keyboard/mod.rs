@@ -123,7 +123,7 @@ impl Keyboard {
         let mut changes = LastChanges::default();
         match self.held.take() {
             Some(held) if held.is_deliberate() && !is_text => {
-                changes.deliberate = held.into_tasks()
+                changes.deliberate = held.into_tasks();
             }
             Some(held) => changes.doubtful = held.into_tasks(),
             None => {}

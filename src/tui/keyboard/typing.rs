@@ -11,6 +11,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The keys since the last pause.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Typing {
     last: Option<Press>,
     /// Whether the last key was a single space after other keys. Two spaces only freeze the display

@@ -72,6 +72,7 @@ enum ClusterJob {
     TookSnapshot(String, Result<Image, String>),
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "independent states")]
 pub(super) struct ClusterTask<'a> {
     shared: Arc<Shared>,
     index: usize,

@@ -154,7 +154,7 @@ impl Diagnosis {
             ScalingAction::NoChange => explanation.keeps = Some(decision.current),
             ScalingAction::Up => explanation.recorded = self.recorded_addition(basis),
             ScalingAction::Down if basis == Basis::Bottleneck => {
-                explanation.recorded = RecordedReason::addition_taken_back()
+                explanation.recorded = RecordedReason::addition_taken_back();
             }
             ScalingAction::Down => explanation.recorded = RecordedReason::did_not_help(),
         }
