@@ -5,7 +5,7 @@
 use super::effect::{Addition, Effect};
 use super::limit::{PLANNED_SHARE, cpu_per_request};
 use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, Step, whole_droplets};
-use super::trouble::{Symptom, Trouble};
+use super::trouble::{ERROR_FACTOR, Symptom, Trouble};
 use super::{MEMORY, Timeline};
 use crate::model::cluster::{Certainty, LearnedLimit, elapsed, last, quantile};
 use crate::model::policy::levels::FULL_PERCENT;
@@ -133,6 +133,16 @@ impl Ending {
     }
 }
 
+/// Returns true if a trouble may only be several of the site's usual bursts in a row.
+fn resembles_bursts(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let bursts = timeline.steps[..trouble.first].iter().filter(|step| step.is_in_burst);
+    let Some(largest_share) = bursts.map(Step::error_share).reduce(f64::max) else { return false };
+    timeline.steps_of(trouble).iter().all(|step| {
+        step.error_share() <= largest_share * ERROR_FACTOR
+            && !trouble.is_slow(step, timeline.target_ms())
+    })
+}
+
 fn have_droplets_failed(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let at_start = trouble.droplets_at_start().unwrap_or(0.0);
     timeline.steps_of(trouble).iter().any(|step| {
@@ -190,7 +200,7 @@ impl Lesson {
         timeline: &Timeline<'_>,
     ) -> Option<Self> {
         let ending = Ending::find(trouble, timeline)?;
-        if !ending.looks_like_overload(trouble, timeline) {
+        if !ending.looks_like_overload(trouble, timeline) || resembles_bursts(trouble, timeline) {
             return None;
         }
 

@@ -184,10 +184,13 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
             open.is_over = elapsed(steps[open.last].at, at) > max_gap;
         }
 
-        let follows_good_step =
-            steps[..index].last().is_some_and(|it| it.symptom.is_none() && !it.is_in_burst);
-        if follows_good_step && let Some(usual) = calm.usual {
-            bursts.note_good(&steps[index - 1]);
+        let follows_errors = steps[..index]
+            .last()
+            .is_none_or(|it| it.symptom == Some(Symptom::Errors) || it.is_in_burst);
+        if !follows_errors && let Some(usual) = calm.usual {
+            if steps[index - 1].symptom.is_none() {
+                bursts.note_good(&steps[index - 1]);
+            }
             bursts.mark(&mut steps[index..], usual);
         }
 
