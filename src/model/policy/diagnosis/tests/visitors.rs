@@ -33,7 +33,7 @@ fn a_stall_keeps_all_droplets_although_the_requests_fall() {
 #[test]
 fn the_hold_ends_after_six_hours() {
     let story = Story::new(6).fine(30, 330.0).stalled(4, 330.0, 0.4).scales_to(7);
-    assert_eq!(story.clone().stalled(170, 330.0, 0.4).desired(), 7);
+    assert_eq!(story.clone().stalled(170, 330.0, 0.4).desired(), 8, "the next trial is due");
     assert!(story.stalled(190, 330.0, 0.4).desired() < 7);
 }
 
@@ -73,8 +73,14 @@ fn max_and_max_step_bind_an_addition_for_visitors() {
 }
 
 #[test]
-fn bots_get_four_times_the_droplets_at_most() {
+fn bots_get_one_step_if_the_site_serves_as_much_as_before() {
     let flood = |story: Story| story.overloaded(3, 5000.0, 1.0 - 135.0 / 5000.0);
+    assert_eq!(flood(flood(known_good()).scales_to(6)).desired(), 6);
+}
+
+#[test]
+fn bots_that_overrun_the_site_get_four_times_the_droplets_at_most() {
+    let flood = |story: Story| story.overloaded(3, 5000.0, 1.0 - 110.0 / 5000.0);
     let story = flood(flood(flood(known_good()).scales_to(6)).scales_to(12));
     assert_eq!(flood(story).desired(), 12);
 }
