@@ -104,6 +104,9 @@ impl Diagnosis {
         let (outcome, effect) = match trial {
             VisitorTrial::Due { .. } => ("so one clone is tried", "More follow only if it helps."),
             VisitorTrial::Running => ("and a clone is on trial", "More follow only if it helps."),
+            VisitorTrial::Unclear { .. } => {
+                ("but the last droplets may have helped", "Autoscaling tries more to find out.")
+            }
             VisitorTrial::Helped { .. } => {
                 ("but the last droplets helped", "Autoscaling adds more while they help.")
             }

@@ -25,6 +25,8 @@ pub enum VisitorTrial {
     Due { droplets: usize },
     /// New droplets have not shown their effect yet.
     Running,
+    /// Fewer requests fail, but that may not be due to the last droplets.
+    Unclear { droplets: usize },
     /// More droplets do help, but there are still too few.
     Helped { droplets: usize },
     /// Droplets fail their check in turns, so that a few more cannot show an effect.
@@ -43,8 +45,10 @@ impl VisitorTrial {
 
         let present = timeline.present_droplets();
         let most = timeline.most_droplets().min(present * 2);
-        if let Self::Due { droplets } | Self::Helped { droplets } | Self::Overrun { droplets } =
-            &mut trial
+        if let Self::Due { droplets }
+        | Self::Unclear { droplets }
+        | Self::Helped { droplets }
+        | Self::Overrun { droplets } = &mut trial
         {
             if most <= present {
                 return Some(Self::Useless { has_any_helped: false });
@@ -57,9 +61,10 @@ impl VisitorTrial {
     /// Returns the droplets that it asks for now.
     pub fn droplets(self) -> Option<usize> {
         match self {
-            Self::Due { droplets } | Self::Helped { droplets } | Self::Overrun { droplets } => {
-                Some(droplets)
-            }
+            Self::Due { droplets }
+            | Self::Unclear { droplets }
+            | Self::Helped { droplets }
+            | Self::Overrun { droplets } => Some(droplets),
             Self::Running | Self::Useless { .. } => None,
         }
     }
@@ -85,7 +90,7 @@ impl VisitorTrial {
                     return Self::Running;
                 }
                 Effect::Unknown => return Self::Running,
-                Effect::Unclear => return Self::Due { droplets: present + 1 },
+                Effect::Unclear => return Self::Unclear { droplets: present + doubled_step },
                 // The trouble was gone with the new droplets, and has returned without a rest.
                 Effect::Ended | Effect::None => {}
             }
@@ -172,6 +177,12 @@ fn has_moved(then: &Step, now: &Step, factor: f64) -> bool {
     if then.is_failing() != now.is_failing() {
         return true;
     }
+    // One cause has ended, and the remaining errors may have another.
+    let have_errors_halved = now.is_failing() && now.error_share() * 2.0 < then.error_share();
+    if have_errors_halved && now.rate * NOISE >= then.rate {
+        return true;
+    }
+
     let has_share_moved = differ(then.served_share(), now.served_share(), NOISE);
     differ(then.successes, now.successes, factor) && (has_share_moved || !now.is_failing())
 }
