@@ -143,8 +143,9 @@ fn a_useless_trial_does_not_keep_droplets_from_the_next_overload() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn capacity_that_falls_again_as_the_trial_clone_joins_gets_more_droplets() {
+    // The service needs 28 minutes, and a timer two more.
     assert_fails_at_most(
-        28,
+        30,
         &roomy(6, 75.0, 70).with(limit_since(4, 0.66)).with(limit_since(14, 0.35)),
     );
 }
