@@ -17,7 +17,7 @@ pub fn few_connections() -> Day {
     ))
 }
 
-/// The requests rise from 350 to 500 a second, of which the database serves 400.
+/// Traffic rises from 350 to 500 requests a second, but the database can only serve 400.
 pub fn full_database(rise_minutes: u32, timeout_s: u32) -> Day {
     let limit = Kind::Throughput { rate: 400.0, timeout_s };
     Day { min: 7, ..day(7, 52.0, 180) }.with(Trouble::always(limit)).with_ramp(

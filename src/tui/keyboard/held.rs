@@ -54,7 +54,7 @@ impl Held {
         self.has_ended_line |= press.is_enter();
     }
 
-    /// Returns true for a deliberate confirmation that has begun no word so far.
+    /// Returns true if the key has answered a question, and is not the start of a word.
     pub fn is_deliberate(&self) -> bool {
         self.lead == Lead::Question && self.last.is_none()
     }

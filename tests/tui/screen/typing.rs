@@ -313,7 +313,7 @@ fn during_a_release_only_a_lone_word_rolls_it_back() {
     }
 }
 
-/// A dialog that the user has looked at, and one that a command has opened a moment ago.
+/// Returns two open dialogs: the user has paused at the first, and opened the second from the palette.
 fn deliberate_dialogs() -> [Session; 2] {
     let mut of_command = open("", false);
     of_command.send(":pause 2h\r", 100);

@@ -1,6 +1,6 @@
 //! Keeps the load below the limit at which the application is full. The limit follows from the
-//! stored one and the lessons since, until good samples disprove it. A limit that ended by itself
-//! would be found again in the next rush hour, so it is renewed, and probed off-peak.
+//! stored one and from later lessons, and holds until good samples disprove it. If it simply expired,
+//! requests would fail in the next rush hour. So it is renewed, and probed off-peak.
 
 use std::time::Duration;
 
