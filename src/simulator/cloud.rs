@@ -340,18 +340,14 @@ impl Cloud for SimulatedCloud {
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
         self.call("GET", "/v2/load_balancers".to_owned(), |world| {
-            Ok(world
-                .balancers()
-                .iter()
-                .map(|balancer| to_load_balancer(balancer, world.now_ms()))
-                .collect())
+            Ok(world.balancers().iter().map(|balancer| to_load_balancer(balancer, world)).collect())
         })
         .await
     }
 
     async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
         self.call("GET", format!("/v2/load_balancers/{id}"), |world| {
-            world.balancer(&id.0).map(|balancer| to_load_balancer(balancer, world.now_ms()))
+            world.balancer(&id.0).map(|balancer| to_load_balancer(balancer, world))
         })
         .await
     }
@@ -359,7 +355,7 @@ impl Cloud for SimulatedCloud {
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
         self.call("POST", "/v2/load_balancers".to_owned(), |world| {
             let id = world.create_balancer(new)?;
-            world.balancer(&id).map(|balancer| to_load_balancer(balancer, world.now_ms()))
+            world.balancer(&id).map(|balancer| to_load_balancer(balancer, world))
         })
         .await
     }

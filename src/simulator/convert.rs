@@ -76,8 +76,8 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
     }
 }
 
-pub fn to_load_balancer(balancer: &Balancer, now_ms: i64) -> LoadBalancer {
-    let (status, ip) = balancer.status(now_ms);
+pub fn to_load_balancer(balancer: &Balancer, world: &World) -> LoadBalancer {
+    let (status, ip) = world.status_of(balancer);
     LoadBalancer {
         id: LoadBalancerId(balancer.id.clone()),
         name: balancer.name.clone(),

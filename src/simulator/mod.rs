@@ -4,7 +4,7 @@
 //! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload`,
 //! `clients`, `trouble`, `application` and `machine` produce its load, `telemetry` records its
 //! metrics, and `logs` and `live` derive logs and programs from them. `first_minute` has the
-//! droplets' SSH servers.
+//! droplets' SSH servers, and `reports` other forms that the load balancer's metrics may have.
 //! [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares no code with
 //! the real client, so that each checks the other.
 
@@ -25,6 +25,7 @@ mod live;
 mod logs;
 mod machine;
 mod recording;
+mod reports;
 mod request_kind;
 mod scenario;
 mod scenario_file;

@@ -8,6 +8,7 @@ use jiff::fmt::serde::unsigned_duration::{optional, required};
 use serde::Deserialize;
 
 use super::FaultConfig;
+use super::reports::ReportsConfig;
 use super::workload::WorkloadConfig;
 use super::world::Flaw;
 
@@ -209,6 +210,17 @@ pub struct BalancerConfig {
     /// How long a new one takes to get its address.
     #[serde(deserialize_with = "required::deserialize")]
     pub starts_in: Duration,
+    /// How long it takes to notice that a droplet has got or lost its tag.
+    #[serde(deserialize_with = "required::deserialize")]
+    pub(super) follows_tag_after: Duration,
+    /// When its status is `errored` and it forwards nothing, counted from the start of the scenario.
+    #[serde(deserialize_with = "optional::deserialize")]
+    pub(super) errored_from: Option<Duration>,
+    #[serde(deserialize_with = "optional::deserialize")]
+    pub(super) errored_until: Option<Duration>,
+    /// The name of another load balancer, which lists the first droplets by id.
+    pub(super) second: Option<String>,
+    pub(super) reports: ReportsConfig,
 }
 
 impl Default for BalancerConfig {
@@ -222,6 +234,11 @@ impl Default for BalancerConfig {
             health_port: 80,
             vpc: None,
             starts_in: Duration::from_secs(60),
+            follows_tag_after: Duration::ZERO,
+            errored_from: None,
+            errored_until: None,
+            second: None,
+            reports: ReportsConfig::default(),
         }
     }
 }

@@ -32,7 +32,10 @@ pub struct DropletSample {
 #[derive(Debug)]
 pub struct BalancerSample {
     pub traffic: Traffic,
-    pub health: Vec<(u64, bool)>,
+    /// Whether requests that fail get a response.
+    pub answers_failures: bool,
+    /// In percent, by droplet.
+    pub health: Vec<(u64, f64)>,
 }
 
 /// The samples of one resource in order of time.
@@ -260,21 +263,23 @@ fn balancer_values(sample: &BalancerSample, series: LoadBalancerSeries) -> Vec<(
         S::HealthChecks => health_by_droplet(&sample.health),
         S::RequestsPerSecond if has_requests => vec![(None, traffic.requests_per_second)],
         S::ResponseTimeP95 if has_responses => vec![(None, traffic.p95_s)],
-        S::Responses if has_requests => responses_by_status(traffic),
+        S::Responses if has_requests => responses_by_status(sample),
         // Without requests there is neither a rate nor a response time.
         S::RequestsPerSecond | S::ResponseTimeP95 | S::Responses => Vec::new(),
     }
 }
 
-fn health_by_droplet(health: &[(u64, bool)]) -> Vec<(Label, f64)> {
+fn health_by_droplet(health: &[(u64, f64)]) -> Vec<(Label, f64)> {
     let label = |id| Some(("server", format!("node-{id}")));
-    health.iter().map(|&(id, healthy)| (label(id), if healthy { 100.0 } else { 0.0 })).collect()
+    health.iter().map(|&(id, percent)| (label(id), percent)).collect()
 }
 
-fn responses_by_status(traffic: &Traffic) -> Vec<(Label, f64)> {
+fn responses_by_status(sample: &BalancerSample) -> Vec<(Label, f64)> {
+    let traffic = &sample.traffic;
     let successes = traffic.responses_per_second;
     let client_errors = traffic.client_errors_per_second;
-    let server_errors = (traffic.requests_per_second - successes - client_errors).max(0.0);
+    let failures = (traffic.requests_per_second - successes - client_errors).max(0.0);
+    let server_errors = if sample.answers_failures { failures } else { 0.0 };
 
     let label = |class: &str| Some(("code", class.to_owned()));
     let mut rates = vec![(label("2xx"), successes), (label("5xx"), server_errors)];
@@ -308,7 +313,11 @@ mod tests {
             telemetry.record_balancer(
                 at,
                 "lb",
-                BalancerSample { traffic: Traffic::default(), health: vec![(1, true)] },
+                BalancerSample {
+                    traffic: Traffic::default(),
+                    answers_failures: true,
+                    health: vec![(1, 100.0)],
+                },
             );
         }
         telemetry
@@ -405,7 +414,11 @@ mod tests {
                 p95_s: 0.2,
                 ..Traffic::default()
             };
-            telemetry.record_balancer(at, "lb", BalancerSample { traffic, health: Vec::new() });
+            telemetry.record_balancer(
+                at,
+                "lb",
+                BalancerSample { traffic, answers_failures: true, health: Vec::new() },
+            );
         }
         let range = Range { start: 0, end: 600, arrived_until: 600 };
         assert_eq!(

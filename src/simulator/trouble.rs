@@ -82,6 +82,12 @@ pub enum TroubleKind {
     Bursts { failing: f64, chance: f64 },
     /// The application is down, and fails its health check.
     Crash {},
+    /// Like a crash, but the application is up for the share `up` of each period.
+    Flapping {
+        up: f64,
+        #[serde(deserialize_with = "required::deserialize")]
+        period: Duration,
+    },
     /// Like a crash, but only on the droplets that exist at its start.
     Exit {},
     /// The application has `count` workers, which are all busy once the requests use the share
@@ -208,6 +214,10 @@ impl Conditions {
                 }
             }
             TroubleKind::Crash {} => self.is_down = true,
+            TroubleKind::Flapping { up, period } => {
+                let periods = subject.now_s / period.as_secs_f64().max(1.0);
+                self.is_down |= periods.rem_euclid(1.0) >= up;
+            }
             TroubleKind::Exit {} => {
                 if !subject.is_newer_than(trouble) {
                     self.is_down = true;
@@ -312,6 +322,7 @@ impl Trouble {
                 check_range("cpu", cpu, 0.0, 1.0)
             }
             TroubleKind::Slow { factor } => check_range("factor", factor, 0.0, 100.0),
+            TroubleKind::Flapping { up, .. } => check_range("up", up, 0.0, 1.0),
             TroubleKind::Noise { share } => check_range("share", share, 0.0, 1.0),
             TroubleKind::Hang { programs } => check_range("programs", programs, 0.0, 100_000.0),
             TroubleKind::Database { failing, work, .. } => {

@@ -273,7 +273,7 @@ pub fn pool_member(droplet: u64) -> Value {
 }
 
 pub fn balancer(balancer: &Balancer, world: &World) -> Value {
-    let (status, ip) = balancer.status(world.now_ms());
+    let (status, ip) = world.status_of(balancer);
     let members: Vec<u64> = balancer.members.keys().copied().collect();
     let (kind, protocol) =
         if balancer.is_network { ("REGIONAL_NETWORK", "tcp") } else { ("REGIONAL", "http") };

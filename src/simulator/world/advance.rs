@@ -48,6 +48,9 @@ impl World {
         self.update_conditions();
         self.finish_images();
         self.update_members();
+        if let Some(balancer) = self.balancers.last() {
+            self.check_log.record(balancer, to_ms, &self.scenario.load_balancer.reports);
+        }
         let since_load_update_ms = to_ms - self.load_ms;
         if since_load_update_ms >= MIN_LOAD_STEP_MS || is_sample_due {
             self.distribute_requests(since_load_update_ms as f64 / 1000.0);
@@ -125,18 +128,12 @@ impl World {
 
     /// Selects the members of load balancers with a tag, and checks the health of all members.
     pub(super) fn update_members(&mut self) {
+        self.follow_tags();
+
         let now = self.now_ms;
         let healthy_after = ms(self.scenario.load_balancer.healthy_after);
         let droplets = &self.droplets;
         for balancer in &mut self.balancers {
-            if let Some(tag) = &balancer.tag {
-                let tagged = droplets
-                    .values()
-                    .filter(|droplet| droplet.is_on() && droplet.tags.contains(tag))
-                    .map(|droplet| droplet.id);
-                balancer.set_members(tagged.collect::<Vec<_>>());
-            }
-
             let is_right_port = balancer.health_port == SERVER_PORT;
             let answers_in_time = |droplet: &Droplet| {
                 droplet.is_ready(now) && !droplet.machine.application.is_resting()
@@ -152,7 +149,8 @@ impl World {
         let since_start = (self.now_ms - self.scenario_start_ms) as f64 / 1000.0;
         let habits = habits_at(since_start, &self.scenario.workload.troubles);
         let wanted = self.workload.requests_per_second(since_start) * self.load_factor;
-        let of_visitors = wanted * self.clients.request_factor(habits);
+        let arriving = if self.is_balancer_errored() { 0.0 } else { wanted };
+        let of_visitors = arriving * self.clients.request_factor(habits);
         let total = of_visitors + habits.bot_work_per_second;
 
         let serving = self.serving_droplets();
@@ -214,9 +212,13 @@ impl World {
         // Only the cluster's load balancer, which is the last one, has traffic.
         if let Some(balancer) = self.balancers.last() {
             let traffic = measured.unwrap_or(balancer.traffic);
-            let health =
-                balancer.members.iter().map(|(id, member)| (*id, member.healthy)).collect();
-            self.telemetry.record_balancer(at, &balancer.id, BalancerSample { traffic, health });
+            let reports = &self.scenario.load_balancer.reports;
+            let sample = BalancerSample {
+                traffic,
+                answers_failures: reports.answers_failures(&traffic),
+                health: self.check_log.report(balancer, self.now_ms, reports),
+            };
+            self.telemetry.record_balancer(at, &balancer.id, sample);
         }
     }
 

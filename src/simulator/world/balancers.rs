@@ -16,6 +16,46 @@ impl World {
         self.balancers.iter().find(|balancer| balancer.id == id).ok_or_else(ApiError::not_found)
     }
 
+    /// Returns the API's `status` of a load balancer, and its address.
+    pub(crate) fn status_of(&self, balancer: &Balancer) -> (&'static str, &'static str) {
+        let (status, ip) = balancer.status(self.now_ms);
+        let is_of_cluster = self.balancers.last().is_some_and(|last| last.id == balancer.id);
+        if is_of_cluster && self.is_balancer_errored() { ("errored", ip) } else { (status, ip) }
+    }
+
+    pub(super) fn is_balancer_errored(&self) -> bool {
+        let config = &self.scenario.load_balancer;
+        let has_come = |time| self.now_ms - self.scenario_start_ms >= ms(time);
+        config.errored_from.is_some_and(has_come) && !config.errored_until.is_some_and(has_come)
+    }
+
+    /// Selects the members of the load balancers that have a tag.
+    pub(super) fn follow_tags(&mut self) {
+        let now_ms = self.now_ms;
+        let has_started = now_ms > self.simulation_start_ms;
+        let delay_ms =
+            if has_started { ms(self.scenario.load_balancer.follows_tag_after) } else { 0 };
+
+        let unfollowed = std::mem::take(&mut self.unfollowed_since_ms);
+        for balancer in &mut self.balancers {
+            let Some(tag) = &balancer.tag else { continue };
+            let mut members = Vec::new();
+            for droplet in self.droplets.values().filter(|droplet| droplet.is_on()) {
+                let was_member = balancer.members.contains_key(&droplet.id);
+                let mut is_member = droplet.tags.contains(tag);
+                let since_ms = unfollowed.get(&droplet.id).copied().unwrap_or(now_ms);
+                if is_member != was_member && now_ms - since_ms < delay_ms {
+                    self.unfollowed_since_ms.insert(droplet.id, since_ms);
+                    is_member = was_member;
+                }
+                if is_member {
+                    members.push(droplet.id);
+                }
+            }
+            balancer.set_members(members);
+        }
+    }
+
     /// Creates a load balancer with a tag, and returns its id.
     pub fn create_balancer(&mut self, new: &NewLoadBalancer) -> Result<String, ApiError> {
         if new.region != self.scenario.region {

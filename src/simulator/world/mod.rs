@@ -115,6 +115,9 @@ pub struct World {
     installed: BTreeMap<u64, Flaw>,
     /// The cluster's load balancer is the last one.
     balancers: Vec<Balancer>,
+    check_log: super::reports::CheckLog,
+    /// Since when the load balancer has not followed the tag of each of these droplets.
+    unfollowed_since_ms: BTreeMap<u64, i64>,
     tls: certificates::Tls,
     actions: Vec<Action>,
     /// The earlier states that late reads show, oldest first.

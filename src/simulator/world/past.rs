@@ -65,7 +65,7 @@ impl World {
         self.telemetry.droplet(
             id,
             series,
-            self.visible_range(start, end),
+            self.visible_range(start, end, None),
             &self.generate_past_droplet_samples(id, start, end),
         )
     }
@@ -86,20 +86,17 @@ impl World {
         if self.lasting.is_empty_metric(RequestKind::BalancerMetric(series)) {
             return Vec::new();
         }
-        self.telemetry.balancer(
-            id,
-            series,
-            self.visible_range(start, end),
-            &self.generate_past_balancer_samples(id, series, start, end),
-        )
+        let reports = &self.scenario.load_balancer.reports;
+        let range = self.visible_range(start, end, reports.lag(series));
+        let past = self.generate_past_balancer_samples(id, series, range);
+        let mut all = self.telemetry.balancer(id, series, range, &past);
+        reports.reshape(series, &mut all);
+        all
     }
 
-    fn visible_range(&self, start: i64, end: i64) -> Range {
-        Range {
-            start,
-            end,
-            arrived_until: (self.now_ms - ms(self.scenario.metrics.lag)).div_euclid(1000),
-        }
+    fn visible_range(&self, start: i64, end: i64, own_lag: Option<Duration>) -> Range {
+        let lag = own_lag.unwrap_or(self.scenario.metrics.lag);
+        Range { start, end, arrived_until: (self.now_ms - ms(lag)).div_euclid(1000) }
     }
 
     /// Returns the uptime of the initial droplets at the start of the simulation.
@@ -165,7 +162,8 @@ impl World {
         if !self.existed_at_start(droplet) {
             return Vec::new();
         }
-        let times = self.past_sample_times(start_s.max(droplet.created_at_ms / 1000), end_s);
+        let start_s = start_s.max(droplet.created_at_ms / 1000);
+        let times = self.past_sample_times(self.visible_range(start_s, end_s, None));
         let Some(first) = times.first() else { return Vec::new() };
 
         let mut machine = self.steady_state_machine(droplet);
@@ -194,8 +192,7 @@ impl World {
         &self,
         id: &str,
         series: LoadBalancerSeries,
-        start_s: i64,
-        end_s: i64,
+        range: Range,
     ) -> Vec<(i64, BalancerSample)> {
         let cluster_balancer = self
             .balancers
@@ -205,7 +202,7 @@ impl World {
         if !is_cluster_balancer {
             return Vec::new();
         }
-        let times = self.past_sample_times(start_s, end_s);
+        let times = self.past_sample_times(range);
         let Some(first) = times.first() else { return Vec::new() };
 
         // Running the machines takes most of the time, and only their responses need that.
@@ -236,17 +233,17 @@ impl World {
 
         BalancerSample {
             traffic: Traffic::new(self.requests_per_second(time), responses),
-            health: ids.map(|id| (id, true)).collect(),
+            answers_failures: true,
+            health: ids.map(|id| (id, 100.0)).collect(),
         }
     }
 
     /// Returns the times of the samples before the simulation, at the same interval as the recorded
     /// ones.
-    fn past_sample_times(&self, start: i64, end: i64) -> Vec<i64> {
+    fn past_sample_times(&self, Range { start, end, arrived_until }: Range) -> Vec<i64> {
         let earliest =
             self.simulation_start_s().saturating_sub(ms(self.scenario.metrics.past) / 1000);
-        let last =
-            end.min(self.simulation_start_s()).min(self.visible_range(start, end).arrived_until);
+        let last = end.min(self.simulation_start_s()).min(arrived_until);
         let step = self.telemetry.step(start, end);
         // Rounded up to a multiple of the step.
         let first =

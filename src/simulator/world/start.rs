@@ -11,6 +11,7 @@ use crate::simulator::balancer::{Balancer, Traffic};
 use crate::simulator::clients::Clients;
 use crate::simulator::droplet::{Blueprint, State};
 use crate::simulator::limits::Limits;
+use crate::simulator::reports::CheckLog;
 use crate::simulator::scenario::{BalancerConfig, DropletsConfig, SnapshotConfig};
 use crate::simulator::telemetry::Telemetry;
 use crate::simulator::workload::Workload;
@@ -63,6 +64,8 @@ impl World {
             unfinished_images: Vec::new(),
             installed: BTreeMap::new(),
             balancers: Vec::new(),
+            check_log: CheckLog::default(),
+            unfollowed_since_ms: BTreeMap::new(),
             tls: Tls::default(),
             actions: Vec::new(),
             replicas: VecDeque::new(),
@@ -257,6 +260,13 @@ impl World {
     }
 
     fn add_cluster_balancer(&mut self, config: &BalancerConfig, members: Vec<u64>) {
+        if let Some(name) = &config.second {
+            self.add_balancer(name, None);
+            if let Some(second) = self.balancers.last_mut() {
+                second.set_members(members.clone());
+            }
+        }
+
         self.add_balancer(&config.name, config.tag.clone());
         if let Some(balancer) = self.balancers.last_mut() {
             balancer.is_network = config.network;
