@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use futures::future;
+use jiff::Timestamp;
 
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
@@ -72,6 +73,12 @@ impl Fetched {
         }
     }
 
+    /// Returns the time of the newest sample.
+    pub fn newest(&self) -> Option<Timestamp> {
+        let all = self.droplet.iter().flat_map(|(_, series)| series).chain(&self.balancer);
+        all.filter_map(|series| series.samples.last()).map(|sample| sample.at).max()
+    }
+
     /// Returns the series of the load balancer.
     pub fn balancer(&self) -> &[LabelledSeries] {
         &self.balancer
@@ -121,6 +128,14 @@ impl Job {
             Self::Droplet { span, .. }
             | Self::LoadBalancer { span, .. }
             | Self::Health { span, .. } => *span,
+        }
+    }
+
+    pub fn window_mut(&mut self) -> &mut Window {
+        match self {
+            Self::Droplet { window, .. }
+            | Self::LoadBalancer { window, .. }
+            | Self::Health { window, .. } => window,
         }
     }
 

@@ -131,7 +131,8 @@ impl ClusterObserver {
     async fn fetch(&mut self, jobs: Vec<Job>, observation: &Observation) -> Result<(), CloudError> {
         let now = observation.at;
         let mut requested = Vec::new();
-        for job in self.failing.select(jobs, now) {
+        for mut job in self.failing.select(jobs, now) {
+            self.schedule.reach_back(&mut job, &self.spec.timing);
             match self.cached_response(&job, now) {
                 Some((series, fetched_at)) => self.store(&job, &series, observation, fetched_at),
                 None => requested.push(job),
@@ -230,7 +231,7 @@ impl ClusterObserver {
     }
 
     fn store(&mut self, job: &Job, series: &Fetched, observation: &Observation, now: Timestamp) {
-        self.schedule.done(job, now);
+        self.schedule.done(job, now, series.newest());
 
         let samples = &mut self.samples;
         match job {
@@ -322,7 +323,8 @@ impl ClusterObserver {
     /// it is now, so they are left out.
     fn fill_in_readings(&self, observation: &mut Observation) {
         let window = self.spec.timing.metrics_window;
-        let recent = before(observation.at, window * 2);
+        let recent =
+            before(observation.at, (window * 2).max(self.spec.timing.longest_sample_delay()));
         let after_scaling = recent.max(observation.last_scaled_at().unwrap_or_default());
 
         for member in &mut observation.members {

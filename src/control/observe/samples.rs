@@ -62,6 +62,11 @@ impl Samples {
     }
 
     pub(super) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
+        if metric == Metric::Requests
+            && let Some(newest) = samples.last()
+        {
+            self.correct_idle_times(*newest);
+        }
         if metric == Metric::ResponseTime {
             self.response_times.merge(samples.iter().copied());
             if let Some(oldest) = last(self.response_times.samples(), KEPT_RESPONSES).first() {
@@ -113,6 +118,17 @@ impl Samples {
             let is_missing = self.balancer.values().all(|series| series.at(at).is_none());
             if at <= until && healthy > 0 && is_missing && self.had_traffic_faded(at) {
                 self.add_zeros(at);
+            }
+        }
+    }
+
+    /// Takes back the zeros right after a busy sample, which has only been late.
+    fn correct_idle_times(&mut self, requests: Sample) {
+        let Some(known) = self.balancer(Metric::Requests) else { return };
+        let is_newest = known.after(requests.at).iter().all(|later| later.value <= 0.0);
+        if is_newest && requests.value >= FADED_REQUESTS_PER_SECOND {
+            for (_, series) in self.balancer.iter_mut().filter(|(it, _)| **it != Metric::Errors) {
+                series.retain(|sample| sample.at <= requests.at || sample.value > 0.0);
             }
         }
     }

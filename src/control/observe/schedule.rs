@@ -52,7 +52,7 @@ const MAX_DISKS: usize = 50;
 
 /// A window overlaps with the last one, because rates need the sample before, and samples can be
 /// late.
-pub(super) const OVERLAP_STEPS: u32 = 3;
+const OVERLAP_STEPS: u32 = 3;
 
 const EVERY_STEP: u32 = 1;
 
@@ -68,6 +68,14 @@ enum FetchKey {
 }
 
 impl FetchKey {
+    fn of(job: &Job) -> Option<Self> {
+        Some(match job {
+            Job::Droplet { id, metrics, span, .. } => Self::Droplet(*id, *metrics.first()?, *span),
+            Job::LoadBalancer { metric, span, .. } => Self::LoadBalancer(*metric, *span),
+            Job::Health { span, .. } => Self::Health(*span),
+        })
+    }
+
     /// Metrics of the same series are fetched together, under the first of them.
     fn recent(id: DropletId, metric: Metric) -> Self {
         let first = Metric::ALL.into_iter().find(|other| other.source() == metric.source());
@@ -107,6 +115,8 @@ struct Budget {
 #[derive(Debug, Default)]
 pub struct FetchSchedule {
     fetched_at: BTreeMap<FetchKey, Timestamp>,
+    /// The time of the newest sample in the last response, unless that was empty.
+    newest: BTreeMap<FetchKey, Option<Timestamp>>,
     /// The droplets that were serving when the health checks were fetched.
     checked: Vec<DropletId>,
     /// The period whose requests were known at the start.
@@ -150,20 +160,28 @@ impl FetchSchedule {
         self.fetched_at.contains_key(&FetchKey::Health(Span::Recent))
     }
 
-    /// Records that a job succeeded.
-    pub fn done(&mut self, job: &Job, now: Timestamp) {
-        let key = match job {
-            Job::Droplet { id, metrics, span, .. } => match metrics.first() {
-                Some(metric) => FetchKey::Droplet(*id, *metric, *span),
-                None => return,
-            },
-            Job::LoadBalancer { metric, span, .. } => FetchKey::LoadBalancer(*metric, *span),
-            Job::Health { serving, span, .. } => {
-                self.checked.clone_from(serving);
-                FetchKey::Health(*span)
-            }
-        };
-        self.fetched_at.insert(key, now);
+    /// Records that a job succeeded, and the time of the newest sample in its response.
+    pub fn done(&mut self, job: &Job, now: Timestamp, newest: Option<Timestamp>) {
+        let Some(key) = FetchKey::of(job) else { return };
+        if let Job::Health { serving, .. } = job {
+            self.checked.clone_from(serving);
+        }
+        self.fetched_at.insert(key.clone(), now);
+        self.newest.insert(key, newest);
+    }
+
+    /// Starts a job's window before the newest sample that we have, however late its source is.
+    pub fn reach_back(&self, job: &mut Job, timing: &Timing) {
+        let Some(newest) = FetchKey::of(job).and_then(|key| self.newest.get(&key)) else { return };
+        if job.span() != Span::Recent {
+            return;
+        }
+
+        let window = job.window_mut();
+        let age = elapsed(newest.unwrap_or_default(), window.end);
+        let due = Due { now: window.end, range: Duration::ZERO, timing };
+        let wanted = due.last((age + timing.metrics_step).min(decision_range(timing)));
+        window.start = window.start.min(wanted.start);
     }
 
     /// Returns the time up to which the number of requests is complete. Later samples may still
@@ -288,6 +306,7 @@ impl FetchSchedule {
             FetchKey::Droplet(id, ..) => ids.contains(id),
             FetchKey::LoadBalancer(..) | FetchKey::Health(_) => true,
         });
+        self.newest.retain(|key, _| self.fetched_at.contains_key(key));
     }
 
     /// Returns the jobs for the metrics of droplets that are only displayed, apart from disks.
@@ -732,6 +751,10 @@ impl Due<'_> {
             Some(at) => elapsed(at, self.now) + self.timing.metrics_step * OVERLAP_STEPS,
             None => self.range.max(decision_range(self.timing)),
         };
+        self.last(length)
+    }
+
+    fn last(&self, length: Duration) -> Window {
         let start_s = self.before(length.min(self.fine_range())).as_second();
 
         // The API may count its steps from the start of the window, so that must be a multiple of

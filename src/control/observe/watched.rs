@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::health::Checked;
 use super::job::{self, Fetched, Job, Span};
 use super::memory::MemoryTotals;
-use super::schedule::{DISK_STEPS, OVERLAP_STEPS, before};
+use super::schedule::{DISK_STEPS, before};
 use super::{Allowance, Gap, Samples, convert};
 use crate::io::cloud::{CloudError, DynCloud, Usage, Window};
 use crate::model::cluster::{
@@ -224,7 +224,8 @@ impl WatchedMetrics {
             return (has_succeeded || is_due).then_some(full_start);
         }
 
-        let continued_start = before(known.end, step * OVERLAP_STEPS).max(full_start);
+        let continued_start =
+            before(known.end, self.timing.longest_sample_delay() + step).max(full_start);
         is_due.then_some(continued_start)
     }
 

@@ -29,7 +29,7 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     let mut tags = Vec::new();
 
     for marker in &observation.markers {
-        if is_marker_expired(*marker, now, spec, policy) {
+        if is_marker_expired(*marker, observation, spec, policy) {
             tags.push(marker.tag(prefix));
         }
     }
@@ -125,9 +125,17 @@ fn abandoned_last_checks(observation: &Observation) -> Vec<String> {
 
 /// Markers are kept for the cooldown, and as long as samples from before the scaling must be left
 /// out of the averages.
-fn is_marker_expired(marker: Marker, now: Timestamp, spec: &ClusterSpec, policy: &Policy) -> bool {
-    marker.is_in_future(now)
-        || elapsed(marker.at, now) > policy.scaling_interval.max(spec.timing.metrics_window)
+fn is_marker_expired(
+    marker: Marker,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> bool {
+    if marker.is_in_future(observation.at) {
+        return true;
+    }
+    elapsed(marker.at, observation.at) > policy.scaling_interval.max(spec.timing.metrics_window)
+        && !observation.awaits_samples_after(marker.at, &spec.timing)
 }
 
 /// Returns true if the account has unused tags that may belong to a running operation.

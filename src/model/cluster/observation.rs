@@ -472,9 +472,20 @@ impl Observation {
     /// The responses of the last three samples, as far as they are recent.
     pub(crate) fn recent_responses(&self, timing: &Timing) -> Option<&[super::Responses]> {
         let last = super::last(self.responses.as_deref()?, 3);
-        let max_age = timing.metrics_step * 5;
-        let first_recent = last.partition_point(|step| elapsed(step.at, self.at) > max_age);
+        let Some(newest) = last.last() else { return Some(&[]) };
+        if elapsed(newest.at, self.at) > timing.longest_sample_delay() {
+            return Some(&[]);
+        }
+
+        let max_distance = timing.metrics_step * 4;
+        let first_recent = last.partition_point(|step| elapsed(step.at, newest.at) > max_distance);
         Some(&last[first_recent..])
+    }
+
+    /// Returns true if the droplets report, but their samples from after this time are still to come.
+    pub(crate) fn awaits_samples_after(&self, at: Timestamp, timing: &Timing) -> bool {
+        let newest = self.members.iter().filter_map(|member| member.last_sample).max();
+        newest.is_some_and(|it| it <= at && elapsed(it, self.at) <= timing.longest_sample_delay())
     }
 
     /// The price of a new clone, if it is known.

@@ -207,10 +207,18 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// Ten minutes, and one step until the next request.
+    pub(crate) const LONGEST_DELAY_STEPS: u32 = 6;
+
     /// The longest time until a droplet is known to pass the health check. The newest result can be
     /// almost two steps old.
     pub fn health_known(&self) -> Duration {
         self.health + self.metrics_step * 2
+    }
+
+    /// The highest age of a source's newest sample that only means that the source is late.
+    pub(crate) fn longest_sample_delay(&self) -> Duration {
+        self.metrics_step * Self::LONGEST_DELAY_STEPS
     }
 
     /// The longest time for which a short reboot looks like a failing health check. It can spoil two

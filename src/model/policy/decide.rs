@@ -454,8 +454,14 @@ fn samples_expected_by(
     let future_end =
         |start: Timestamp, wait: Duration| start.checked_add(wait).ok().filter(|end| *end > now);
     // Samples from before the last scaling are not used, so all droplets lack data for a moment.
-    let after_scaling =
-        observation.last_scaled_at().and_then(|at| future_end(at, timing.metrics_window));
+    let scaled_at = observation.last_scaled_at();
+    let mut after_scaling = scaled_at.and_then(|at| future_end(at, timing.metrics_window));
+    if after_scaling.is_none()
+        && let Some(at) = scaled_at
+        && observation.awaits_samples_after(at, timing)
+    {
+        after_scaling = future_end(at, timing.longest_sample_delay());
+    }
     if members.is_empty() {
         return after_scaling;
     }

@@ -88,6 +88,10 @@ impl Series {
         self.samples.drain(..keep);
     }
 
+    pub(crate) fn retain(&mut self, keep: impl FnMut(&Sample) -> bool) {
+        self.samples.retain(keep);
+    }
+
     /// Returns the value at this time.
     pub fn at(&self, at: Timestamp) -> Option<f64> {
         self.samples.binary_search_by_key(&at, |s| s.at).ok().map(|i| self.samples[i].value)

@@ -43,9 +43,6 @@ const MEMORY: Duration = Duration::from_secs(6 * 3600);
 /// help holds the next one back for this long.
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// The newest responses may be this many steps old.
-const FRESH_STEPS: u32 = 3;
-
 /// Additions stop at this multiple of the droplets before a bad spell, unless more requests succeed.
 const MAX_GROWTH: f64 = 4.0;
 
@@ -223,13 +220,15 @@ impl<'a> Timeline<'a> {
 
     /// Returns the newest step, unless it is too old to act on.
     fn newest(&self) -> Option<&Step> {
-        self.steps.last().filter(|step| self.age(step) <= self.step_length() * FRESH_STEPS)
+        let max_age = self.evidence.spec.timing.longest_sample_delay();
+        self.steps.last().filter(|step| self.age(step) <= max_age)
     }
 
     /// Returns the last trouble, unless so much time has passed that the next would be another one.
     fn present_trouble(&self) -> Option<&Trouble> {
         let trouble = self.troubles.last().filter(|trouble| !trouble.is_over)?;
-        let longest_silence = self.step_length() * (MAX_GAP_STEPS + 1 + FRESH_STEPS);
+        let longest_silence =
+            self.step_length() * MAX_GAP_STEPS + self.evidence.spec.timing.longest_sample_delay();
         (self.age(&self.steps[trouble.last]) <= longest_silence).then_some(trouble)
     }
 
