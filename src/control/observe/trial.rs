@@ -19,9 +19,6 @@ use crate::model::release::{JUDGED_STEPS, Rollout};
 /// The baseline has this many steps.
 const STEPS_BEFORE: u32 = 180;
 
-/// A sample has arrived after this many steps.
-const LATEST_SAMPLE_STEPS: u32 = 3;
-
 /// The errors and response times of a version are summed up over this many steps.
 const SUMMED_STEPS: usize = 3;
 
@@ -265,7 +262,7 @@ impl CanaryReader {
         // the wait is longer while it is missing, but still ends.
         let has_last_sample =
             baseline.steps.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
-        let wait = if has_last_sample { step } else { step * LATEST_SAMPLE_STEPS };
+        let wait = if has_last_sample { step } else { rollout.spec.timing.longest_sample_delay() };
         elapsed(started_at, rollout.observation.at) > wait
     }
 }

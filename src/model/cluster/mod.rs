@@ -41,7 +41,7 @@ pub use metrics::outliers::{Oddity, Outliers, Symptom};
 pub(crate) use metrics::own_metric::ServerAccess;
 pub use metrics::own_metric::{MetricOrigin, OwnKind, OwnMetric};
 pub use metrics::responses::Responses;
-pub(crate) use metrics::responses::{FEW_ERRORS, last, quantile};
+pub(crate) use metrics::responses::{FEW_ERRORS, FEW_RESPONSES, last, quantile};
 pub use metrics::series::{LabelledSeries, Sample, Series};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, Observation};

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::Rollout;
 use super::baseline::Baseline;
 use super::overload::LONGEST_OVERLOAD_STEPS;
-use super::verdict::{RESPONSE_LAG, passed_checks};
+use super::verdict::{passed_checks, response_lag};
 use crate::model::cluster::{FEW_ERRORS, Health, Member, Responses, elapsed, last};
 
 /// A failed check may belong to any of this many samples of responses.
@@ -35,7 +35,7 @@ impl Rollout<'_> {
         // The responses of that moment may still be on their way. Meanwhile, it gets no requests.
         let newest_at = recent.last().map(|sample| sample.at);
         if newest_at.is_some() && newest_at < clone.failing_since {
-            return failing_time < self.duration_of_steps(RESPONSE_LAG + 1);
+            return failing_time < self.duration_of_steps(response_lag(trial) + 1);
         }
 
         // While most droplets fail their check, requests fail without waiting.

@@ -4,8 +4,8 @@ use super::Rollout;
 use super::baseline::Baseline;
 use super::overload::SortedSamples;
 use crate::model::cluster::{
-    Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role, Trial,
-    Unchecked, Verdict, elapsed, last,
+    FEW_RESPONSES, Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role,
+    Timing, Trial, Unchecked, Verdict, elapsed, last,
 };
 
 /// A new droplet must pass this many health checks in a row.
@@ -21,8 +21,8 @@ const WORSE: f64 = 1.25;
 const COMPARED: [(Metric, f64); 3] =
     [(Metric::Cpu, 10.0), (Metric::Load, 0.2), (Metric::Memory, 10.0)];
 
-/// Responses can arrive this many samples later than health checks.
-pub(super) const RESPONSE_LAG: usize = 2;
+/// On a quiet site, responses are awaited for this many samples longer than health checks.
+const QUIET_RESPONSE_LAG: usize = 2;
 
 /// This long after its boot, a droplet has failed if only the health of others is reported.
 const LONGEST_TRIAL_S: u64 = 3600;
@@ -234,7 +234,7 @@ impl Rollout<'_> {
         let has_traffic = !trial.before.is_empty() || !samples.is_empty();
         let is_early = successors
             .iter()
-            .any(|clone| passed_checks(clone, self.observation) < needed + RESPONSE_LAG);
+            .any(|clone| passed_checks(clone, self.observation) < needed + response_lag(trial));
         samples.len() < needed && has_traffic && is_early
     }
 
@@ -247,7 +247,7 @@ impl Rollout<'_> {
     /// Returns true if an overload has left the canary with too few samples that count. A later
     /// batch goes on without them, because its version has passed once.
     fn awaits_end_of_overload(&self, samples: &SortedSamples, trial: &Trial) -> bool {
-        let longest_silence = self.duration_of_steps(CHECKS + RESPONSE_LAG);
+        let longest_silence = self.duration_of_steps(CHECKS + response_lag(trial));
         let is_recent =
             |sample: &Responses| elapsed(sample.at, self.observation.at) < longest_silence;
         self.is_trial()
@@ -316,6 +316,17 @@ impl Rollout<'_> {
         } else {
             None
         }
+    }
+}
+
+/// Returns how many samples later than the health checks the responses may arrive. On a busy site, a
+/// missing sample can only be late.
+pub(super) fn response_lag(trial: &Trial) -> usize {
+    let newest = trial.since.last().or(trial.between.last()).or(trial.before.last());
+    if newest.is_some_and(|sample| sample.all >= FEW_RESPONSES) {
+        Timing::LONGEST_DELAY_STEPS as usize
+    } else {
+        QUIET_RESPONSE_LAG
     }
 }
 

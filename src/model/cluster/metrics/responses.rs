@@ -9,6 +9,8 @@ use crate::model::cluster::LabelledSeries;
 
 /// Fewer server errors are no problem, whatever their share.
 pub(crate) const FEW_ERRORS: f64 = 10.0;
+/// With fewer responses in a step, their times and their number are chance.
+pub(crate) const FEW_RESPONSES: f64 = 60.0;
 
 /// The responses in one step of the API.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::Evidence;
 use super::trouble::Symptom;
-use crate::model::cluster::{Observation, Responses};
+use crate::model::cluster::{FEW_RESPONSES, Observation, Responses};
 use crate::util::sort::Sort;
 
 /// How many steps of responses and health checks are read: six hours of trouble, and the six hours
@@ -28,9 +28,6 @@ const KNOWN_GOOD_RANK: usize = 3;
 
 /// A cluster with more errors has never worked, however usual they are.
 pub(super) const MAX_GOOD_ERROR_SHARE: f64 = 0.2;
-
-/// The response time of fewer responses is chance.
-const FEW_RESPONSES: f64 = 60.0;
 
 #[derive(Debug, Clone)]
 pub(super) struct Step {
