@@ -16,7 +16,7 @@ use super::Policy;
 use super::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
 use super::target::round_up;
 use crate::model::cluster::{
-    Estimate, LoadSample, Metric, Observation, Series, elapsed, format_duration, plural,
+    Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed, format_duration, plural,
 };
 
 /// How far back the forecast looks.
@@ -462,6 +462,20 @@ impl PastRequests {
         self.rates.get(index).copied().filter(|rate| !rate.is_nan())
     }
 
+    /// Returns true if the requests of a step may only be later than the droplets' samples.
+    fn is_awaited(&self, step: i64) -> bool {
+        let end = self.rates.len();
+        (end..end + Timing::LONGEST_DELAY_STEPS as usize - 1).contains(&count(step - self.first))
+    }
+
+    /// Until the requests of a step arrive, its work stands in for them.
+    fn rate_of(&self, level: &WorkLevel, per_request: f64) -> Option<f64> {
+        if self.is_awaited(level.step) && per_request > 0.0 {
+            return Some(level.value / per_request);
+        }
+        self.rate(level.step)
+    }
+
     /// Returns the mean of the hour that ends with a step.
     fn hourly_mean(&self, step: i64) -> f64 {
         let index =
@@ -489,7 +503,7 @@ impl PastRequests {
         window: &RangeInclusive<i64>,
         covered: f64,
     ) -> Expectation {
-        let Some(rate_now) = self.rate(level.step) else {
+        let Some(rate_now) = self.rate_of(level, per_request) else {
             return Expectation { work: level.value, trust: 0.0 };
         };
         let mut cases = self.cases(level.step, rate_now, per_request, window);
@@ -537,7 +551,8 @@ impl PastRequests {
         let is_new = |created_at: Timestamp| elapsed(created_at, observation.at) < SETTLED_AFTER;
         let mut members =
             observation.members.iter().filter(|member| Some(member.droplet.id) != observation.base);
-        self.rate(last.step).is_some() && !members.any(|member| is_new(member.droplet.created_at))
+        (self.rate(last.step).is_some() || self.is_awaited(last.step))
+            && !members.any(|member| is_new(member.droplet.created_at))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Decides whether to scale: an [`Observation`](crate::model::cluster::Observation) and a
 //! [`Policy`] give a [`Decision`]. Pure functions without I/O or clock.
 
+mod common_step;
 mod decide;
 mod decision;
 mod diagnosis;

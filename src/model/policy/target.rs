@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use super::levels::FULL_PERCENT;
 use super::stepwise::NO_SAY;
-use super::{CLEARLY_MORE, ForecastMode, Need, Policy, forecast, stepwise};
+use super::{CLEARLY_MORE, ForecastMode, Need, Policy, common_step, forecast, stepwise};
 use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, Scope, elapsed};
 use crate::util::sort::Sort;
 
@@ -124,6 +124,10 @@ fn fresh_need(
         .is_some_and(|last| is_guess(last, metric) && !have_requests_jumped(observation, last.at));
     if current == 1 && need.is_shared() && may_be_own_load {
         need.droplets = need.droplets.min(current);
+    }
+
+    if let Some(kept) = common_step::droplets_to_keep(&need, observation, policy) {
+        need.recent = need.recent.max(kept.min(current));
     }
 
     let is_fresh = elapsed(need.at, observation.at) <= policy.stale_after;

@@ -59,8 +59,10 @@ impl Steady {
 
     fn find(observation: &Observation, metric: Metric, samples: usize) -> Option<Self> {
         let total = |sample: &LoadSample| Some(sample.values.get(&metric)?.value * sample.serving);
+        // Other metrics may have newer samples.
+        let newest = observation.history.iter().rposition(|sample| total(sample).is_some())?;
         let totals: Vec<f64> =
-            last(&observation.history, samples).iter().filter_map(total).collect();
+            last(&observation.history[..=newest], samples).iter().filter_map(total).collect();
         if totals.len() < samples {
             return None;
         }
