@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use super::Samples;
 use crate::io::cloud::Window;
 use crate::model::cluster::{
-    Estimate, LoadSample, Member, Metric, Observation, Role, Sample, Scope, Series, elapsed,
-    quantile,
+    Estimate, LoadSample, Member, Metric, Observation, Role, Sample, ScalingRecord, Scope, Series,
+    Timing, elapsed, quantile,
 };
 use crate::model::policy::cap_load_averages;
 use crate::model::policy::target::is_saturated;
@@ -21,6 +21,7 @@ use crate::model::policy::target::is_saturated;
 pub fn calculate(
     observation: &Observation,
     samples: &Samples,
+    records: &[ScalingRecord],
     metrics: &[Metric],
     step: Duration,
     window: Window,
@@ -32,6 +33,7 @@ pub fn calculate(
     let past = Past {
         observation,
         samples,
+        records: if observation.load_balancer.is_some() { records } else { &[] },
         members: members.collect(),
         healthy_counts: samples.checks.count_healthy(),
         step,
@@ -76,6 +78,8 @@ struct CheckedMember<'a> {
 struct Past<'a> {
     observation: &'a Observation,
     samples: &'a Samples,
+    /// The newest last. Queue workers leave long after their record, so they have none here.
+    records: &'a [ScalingRecord],
     members: Vec<CheckedMember<'a>>,
     /// The number of healthy droplets at each time, including those that were deleted since.
     healthy_counts: BTreeMap<Timestamp, usize>,
@@ -91,10 +95,13 @@ impl Past<'_> {
         earlier: &[LoadSample],
     ) -> Option<LoadSample> {
         let start = at.checked_sub(step).ok()?;
-        // Without health checks, the number of droplets before the last scaling is unknown.
+        // Without health checks or a record, the number of droplets before a scaling is unknown.
         let precedes_scaling =
             self.observation.last_scaled_at().is_some_and(|scaled_at| at < scaled_at);
-        if precedes_scaling && !self.healthy_counts.contains_key(&at) {
+        if precedes_scaling
+            && !self.healthy_counts.contains_key(&at)
+            && self.records_after(at).is_empty()
+        {
             return None;
         }
 
@@ -326,9 +333,37 @@ impl Past<'_> {
         self.samples.droplet(member.droplet.id, metric)?.at(at)
     }
 
+    /// Returns the number of serving droplets. Only the scaling records know those that were deleted,
+    /// if their health is missing or lingers.
     fn count(&self, at: Timestamp) -> usize {
-        let count_members = || self.members.iter().filter(|member| self.served(member, at)).count();
-        self.healthy_counts.get(&at).copied().unwrap_or_else(count_members)
+        if let Some(&reported) = self.healthy_counts.get(&at) {
+            return self.most_after_removal(at).map_or(reported, |most| reported.min(most));
+        }
+
+        let present = self.members.iter().filter(|member| self.served(member, at)).count();
+        let later = self.records_after(at);
+        let Some(next) = later.first() else { return present };
+        let removed: usize = later.iter().map(|record| record.from.saturating_sub(record.to)).sum();
+        next.from.clamp(present, present + removed)
+    }
+
+    /// Returns the records that have had no effect by this time. Droplets leave a moment after theirs.
+    fn records_after(&self, at: Timestamp) -> &[ScalingRecord] {
+        let first = self.records.partition_point(|record| elapsed(record.at, at) > self.step / 4);
+        &self.records[first..]
+    }
+
+    /// Returns how many droplets can have served, if some were removed shortly before this time.
+    fn most_after_removal(&self, at: Timestamp) -> Option<usize> {
+        let earlier = &self.records[..self.records.len() - self.records_after(at).len()];
+        let removal = earlier.last().filter(|record| record.to < record.from)?;
+        if elapsed(removal.at, at) > self.step * Timing::LONGEST_DELAY_STEPS {
+            return None;
+        }
+
+        // The removal may have failed, and a release has more droplets than its records count.
+        let staying = self.members.iter().filter(|it| it.member.attached && self.served(it, at));
+        Some(staying.count().max(removal.to))
     }
 
     /// Returns true if a droplet was serving at a time. If there are no health checks from that

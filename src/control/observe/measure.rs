@@ -372,8 +372,14 @@ impl ClusterObserver {
             // Later samples may not have reached an observer that runs already.
             end: before(observation.at, step / 2),
         };
-        let recent =
-            load::calculate(observation, &self.samples, &self.selection.essential, step, window);
+        let recent = load::calculate(
+            observation,
+            &self.samples,
+            self.records(),
+            &self.selection.essential,
+            step,
+            window,
+        );
         let counts_requests = observation.load_balancer.as_ref().is_some_and(|it| it.forwards_http);
         if recent.is_empty() || !counts_requests {
             return recent;

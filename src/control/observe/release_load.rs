@@ -155,7 +155,7 @@ async fn read(
         samples.add_droplet(droplet.id, Metric::Cpu, usage, now);
     }
 
-    let history = load::calculate(&chosen, &samples, &[Metric::Cpu], step, window);
+    let history = load::calculate(&chosen, &samples, &[], &[Metric::Cpu], step, window);
     Ok(CpuUsage { read_at: now, history, readings })
 }
 
