@@ -7,14 +7,16 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::Grade;
+use super::schedule::{FINE_STEPS, before};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    Droplet, DropletId, Health, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Observation,
-    Sample, Series, elapsed,
+    Droplet, DropletId, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries, Observation,
+    Sample, Series, Timing, elapsed,
 };
 
-/// Older results are ignored.
-const MAX_AGE_STEPS: u32 = 3;
+/// A droplet whose last result is further behind those of the others is no longer checked.
+const MAX_STEPS_BEHIND: u32 = 2;
 
 /// How long an error that may pass is waited for, where giving up would end a release or a rolling
 /// command.
@@ -30,11 +32,19 @@ pub struct Checked {
     pub failing_since: Option<Timestamp>,
 }
 
+#[derive(Debug, Clone, Copy)]
+pub struct Graded {
+    pub at: Timestamp,
+    pub grade: Grade,
+}
+
 /// Results of health checks, including those of droplets that are deleted by now.
 #[derive(Debug, Clone, Default)]
 pub struct HealthChecks {
-    /// By the label's value: 1 when all checks of the droplet passed, otherwise 0.
+    /// The reported values, by the label's value.
     results: BTreeMap<String, Series>,
+    /// Whether their scale ends at 100, and not at 1.
+    is_percent: bool,
 }
 
 impl HealthChecks {
@@ -59,6 +69,7 @@ impl HealthChecks {
         }
 
         for (name, result) in results {
+            self.is_percent |= result.values().any(|value| *value > 1.0);
             let samples = result.into_iter().map(|(at, value)| Sample { at, value });
             self.results.entry(name.clone()).or_default().merge(samples);
         }
@@ -81,8 +92,31 @@ impl HealthChecks {
         }
     }
 
-    pub fn results(&self, droplet: &Droplet) -> Option<&Series> {
-        names(droplet).find_map(|name| self.results.get(&name))
+    /// Returns the results of a droplet, the oldest first.
+    pub fn grades(&self, droplet: &Droplet) -> Vec<Graded> {
+        self.grades_after(droplet, Timestamp::MIN)
+    }
+
+    /// Like [`Self::grades`], as if the droplet had no results until this time.
+    pub fn grades_after(&self, droplet: &Droplet, since: Timestamp) -> Vec<Graded> {
+        let values = names(droplet).find_map(|name| self.results.get(&name));
+        values.map_or_else(Vec::new, |values| self.grade_each(values.after(since)))
+    }
+
+    fn grade_each(&self, values: &[Sample]) -> Vec<Graded> {
+        let full = if self.is_percent { 100.0 } else { 1.0 };
+        let mut grades = Vec::with_capacity(values.len());
+        for (index, sample) in values.iter().enumerate() {
+            grades.push(Graded { at: sample.at, grade: Grade::of(&values[..=index], full) });
+        }
+        grades
+    }
+
+    /// Returns the time of the newest result, unless it is too old to be only late.
+    pub fn reported_until(&self, now: Timestamp, step: Duration) -> Option<Timestamp> {
+        let newest =
+            self.results.values().filter_map(Series::last).map(|result| result.at).max()?;
+        (elapsed(newest, now) <= step * Timing::LONGEST_DELAY_STEPS).then_some(newest)
     }
 
     /// Returns the newest result for each droplet. Those without a recent result are missing.
@@ -92,20 +126,21 @@ impl HealthChecks {
         now: Timestamp,
         step: Duration,
     ) -> BTreeMap<DropletId, Checked> {
+        let Some(reported_until) = self.reported_until(now, step) else { return BTreeMap::new() };
         let first_results = self.results.values().filter_map(|results| results.samples().first());
         let known_since = first_results.map(|result| result.at).min();
 
         let mut latest = BTreeMap::new();
         for droplet in droplets {
-            let Some(results) = self.results(droplet) else { continue };
+            let results = self.grades(droplet);
             let Some(newest) = results.last() else { continue };
-            if elapsed(newest.at, now) > step * MAX_AGE_STEPS {
+            if elapsed(newest.at, reported_until) > step * MAX_STEPS_BEHIND {
                 continue;
             }
 
-            let failures = results.samples().iter().rev().take_while(|result| result.value <= 0.0);
+            let failures = results.iter().rev().take_while(|result| !result.grade.is_healthy());
             let mut failing_since = failures.last().map(|earliest| earliest.at);
-            let has_never_passed = results.samples().iter().all(|result| result.value <= 0.0)
+            let has_never_passed = results.iter().all(|result| result.grade == Grade::Down)
                 && known_since.is_some_and(|since| since <= droplet.created_at);
             if has_never_passed {
                 failing_since = Some(droplet.created_at);
@@ -119,9 +154,9 @@ impl HealthChecks {
     /// Returns the number of healthy droplets at each time.
     pub fn count_healthy(&self) -> BTreeMap<Timestamp, usize> {
         let mut counts = BTreeMap::new();
-        for sample in self.results.values().flat_map(Series::samples) {
-            let count = counts.entry(sample.at).or_default();
-            if sample.value > 0.0 {
+        for result in self.results.values().flat_map(|it| self.grade_each(it.samples())) {
+            let count = counts.entry(result.at).or_default();
+            if result.grade.is_healthy() {
                 *count += 1;
             }
         }
@@ -157,35 +192,31 @@ fn names(droplet: &Droplet) -> impl Iterator<Item = String> {
 /// longer than results stay recent. Droplets without a recent result are missing.
 pub async fn fetch(
     cloud: &dyn DynCloud,
-    id: &LoadBalancerId,
+    balancer: &LoadBalancer,
     droplets: &[&Droplet],
-    step: Duration,
+    timing: &Timing,
 ) -> Result<BTreeMap<DropletId, Checked>, CloudError> {
     let called_at = cloud.clock().now();
-    Ok(latest(&request(cloud, id, step).await?, droplets, called_at, step))
+    let checks = request(cloud, balancer, droplets, timing).await?;
+    Ok(checks.latest(droplets, called_at, timing.metrics_step))
 }
 
-/// Fetches the recent results of all droplets.
+/// Fetches the results of all droplets, as far back as an operation waits for one. `known` are
+/// droplets that the response is expected to name.
 pub async fn request(
     cloud: &dyn DynCloud,
-    id: &LoadBalancerId,
-    step: Duration,
-) -> Result<Vec<LabelledSeries>, CloudError> {
+    balancer: &LoadBalancer,
+    known: &[&Droplet],
+    timing: &Timing,
+) -> Result<HealthChecks, CloudError> {
     let now = cloud.clock().now();
-    let window = Window { start: now.checked_sub(step * MAX_AGE_STEPS).unwrap_or(now), end: now };
-    cloud.load_balancer_series(id, LoadBalancerSeries::HealthChecks, window).await
-}
+    let length = timing.longest_confirmation().min(timing.metrics_step * FINE_STEPS);
+    let window = Window { start: before(now, length), end: now };
+    let read = |series| cloud.load_balancer_series(&balancer.id, series, window);
 
-/// Finds the health of these droplets in a response.
-pub fn latest(
-    response: &[LabelledSeries],
-    droplets: &[&Droplet],
-    now: Timestamp,
-    step: Duration,
-) -> BTreeMap<DropletId, Checked> {
     let mut checks = HealthChecks::default();
-    checks.add(response, droplets);
-    checks.latest(droplets, now, step)
+    checks.add(&read(LoadBalancerSeries::HealthChecks).await?, known);
+    Ok(checks)
 }
 
 #[cfg(test)]

@@ -8,10 +8,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::Samples;
+use super::health::Graded;
 use crate::io::cloud::Window;
 use crate::model::cluster::{
-    Estimate, LoadSample, Member, Metric, Observation, Role, Sample, ScalingRecord, Scope, Series,
-    Timing, elapsed, quantile,
+    Estimate, LoadSample, Member, Metric, Observation, Role, Sample, ScalingRecord, Scope, Timing,
+    elapsed, quantile,
 };
 use crate::model::policy::cap_load_averages;
 use crate::model::policy::target::is_saturated;
@@ -29,7 +30,7 @@ pub fn calculate(
     let members = observation
         .members
         .iter()
-        .map(|member| CheckedMember { member, results: samples.checks.results(&member.droplet) });
+        .map(|member| CheckedMember { member, results: samples.checks.grades(&member.droplet) });
     let past = Past {
         observation,
         samples,
@@ -72,7 +73,7 @@ const WARM_UP_STEPS: u32 = 4;
 /// A droplet with the results of its health check.
 struct CheckedMember<'a> {
     member: &'a Member,
-    results: Option<&'a Series>,
+    results: Vec<Graded>,
 }
 
 struct Past<'a> {
@@ -370,7 +371,8 @@ impl Past<'_> {
     /// time, a droplet that serves now is assumed to have served since it could be ready.
     fn served(&self, checked: &CheckedMember<'_>, at: Timestamp) -> bool {
         if self.healthy_counts.contains_key(&at) {
-            checked.results.and_then(|results| results.at(at)).is_some_and(|result| result > 0.0)
+            let index = checked.results.binary_search_by_key(&at, |result| result.at);
+            index.is_ok_and(|index| checked.results[index].grade.is_healthy())
         } else {
             let member = checked.member;
             let serves = member.serves() || self.observation.serves_while_stuck(member);

@@ -172,8 +172,7 @@ impl ClusterObserver {
         if let Some(balancer) = &observation.load_balancer {
             let droplets: Vec<&Droplet> =
                 observation.members.iter().map(|member| &member.droplet).collect();
-            let step = self.spec.timing.metrics_step;
-            match health::fetch(&*self.cloud, &balancer.id, &droplets, step).await {
+            match health::fetch(&*self.cloud, balancer, &droplets, &self.spec.timing).await {
                 Ok(health) => self.health = health,
                 Err(error) if error.is_transient() => return Err(error),
                 Err(error) if observation.releasing.is_some() => {

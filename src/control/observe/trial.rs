@@ -6,12 +6,13 @@ use std::time::Duration;
 use futures::{TryFutureExt, future};
 use jiff::Timestamp;
 
+use super::Grade;
 use super::health::{self, HealthChecks, OUTAGE_PATIENCE};
 use super::release_load::{ReleaseLoadReader, read_cpu};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LabelledSeries, LoadBalancerSeries, Member,
-    Observation, Problem, Responses, Role, Sample, Series, Trial, elapsed, last,
+    Observation, Problem, Responses, Role, Trial, elapsed, last,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{JUDGED_STEPS, Rollout};
@@ -305,7 +306,7 @@ fn summarize(
     let droplets = observation.members.iter().map(|member| &member.droplet);
     Trial {
         passed_checks: droplets
-            .map(|droplet| (droplet.id, passed_checks(health, droplet).len()))
+            .map(|droplet| (droplet.id, passed_checks(health, droplet)))
             .collect(),
         joined_at: canaries().filter_map(|canary| passing_since(health, canary)).max(),
         errors_before: old_sum.as_ref().map(Responses::error_share),
@@ -319,20 +320,18 @@ fn summarize(
     }
 }
 
-/// Returns the results of a droplet since its last failure.
-fn passed_checks<'a>(health: &'a HealthChecks, droplet: &Droplet) -> &'a [Sample] {
-    let results = health.results(droplet).map(Series::samples).unwrap_or_default();
-    let passed = results.iter().rev().take_while(|result| result.value > 0.0).count();
-    last(results, passed)
+/// Counts the last results of a droplet that speak for it. One missed check starts no new count.
+fn passed_checks(health: &HealthChecks, droplet: &Droplet) -> usize {
+    health.grades(droplet).iter().rev().take_while(|it| it.grade >= Grade::NearlyFull).count()
 }
 
 fn first_pass(health: &HealthChecks, droplet: &Droplet) -> Option<Timestamp> {
-    let results = health.results(droplet)?.samples();
-    results.iter().find(|result| result.value > 0.0).map(|result| result.at)
+    health.grades(droplet).iter().find(|result| result.grade.is_healthy()).map(|result| result.at)
 }
 
 fn passing_since(health: &HealthChecks, droplet: &Droplet) -> Option<Timestamp> {
-    passed_checks(health, droplet).first().map(|result| result.at)
+    let newest_first = health.grades(droplet).into_iter().rev();
+    newest_first.take_while(|result| result.grade.is_healthy()).last().map(|result| result.at)
 }
 
 /// Without a load balancer, a new droplet has passed one check for each step since its preparation:
@@ -397,9 +396,7 @@ async fn read_rollback(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Tr
     if let Some(balancer) = &observation.load_balancer
         && observation.replacements().any(|clone| clone.health == Health::Unknown)
     {
-        health::request(cloud, &balancer.id, spec.timing.metrics_step)
-            .await
-            .map_err(Unread::health)?;
+        health::request(cloud, balancer, &[], &spec.timing).await.map_err(Unread::health)?;
     }
     Ok(Trial { good_cpu: read_good_cpu(cloud, rollout).await, ..Trial::default() })
 }

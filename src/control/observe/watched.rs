@@ -308,7 +308,7 @@ impl WatchedMetrics {
         }
 
         // Results count for longer here, because they may be read as rarely as other metrics.
-        let step = self.timing.metrics_step * 3;
+        let step = self.timing.metrics_step * 3 / 2;
         for balancer in &resources.balancers {
             let Some(samples) = self.balancers.get(&balancer.id) else { continue };
             let droplets: Vec<&Droplet> =

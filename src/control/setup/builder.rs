@@ -240,8 +240,7 @@ impl<'a> ClusterBuilder<'a> {
         balancer: &LoadBalancer,
         droplet: &Droplet,
     ) -> Result<Option<Health>, CloudError> {
-        let step = Timing::default().metrics_step;
-        let checks = health::fetch(self.cloud, &balancer.id, &[droplet], step).await?;
+        let checks = health::fetch(self.cloud, balancer, &[droplet], &Timing::default()).await?;
         Ok(checks.get(&droplet.id).map(|checked| checked.health))
     }
 

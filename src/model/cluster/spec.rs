@@ -216,6 +216,11 @@ impl Timing {
         self.health + self.metrics_step * 2
     }
 
+    /// The longest wait for the load balancer to confirm a droplet, if it or its results are slow.
+    pub(crate) fn longest_confirmation(&self) -> Duration {
+        self.health + self.longest_sample_delay()
+    }
+
     /// The highest age of a source's newest sample that only means that the source is late.
     pub(crate) fn longest_sample_delay(&self) -> Duration {
         self.metrics_step * Self::LONGEST_DELAY_STEPS

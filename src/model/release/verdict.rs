@@ -24,7 +24,7 @@ const COMPARED: [(Metric, f64); 3] =
 /// On a quiet site, responses are awaited for this many samples longer than health checks.
 const QUIET_RESPONSE_LAG: usize = 2;
 
-/// This long after its boot, a droplet has failed if only the health of others is reported.
+/// This long after its boot, a droplet has failed if its health is still unknown or unsteady.
 const LONGEST_TRIAL_S: u64 = 3600;
 
 /// Describes in what the new droplets are clearly worse than the others. That alone does not reject
@@ -160,7 +160,9 @@ impl Rollout<'_> {
         let name = || clone.droplet.name.clone();
         let failure = if !clone.is_in_rotation() {
             ReleaseFailure::Stopped { name: name() }
-        } else if clone.health == Health::Unhealthy && !self.is_overrun(clone) {
+        } else if (clone.health == Health::Unhealthy || self.stays_unsteady(clone))
+            && !self.is_overrun(clone)
+        {
             ReleaseFailure::Unhealthy { name: name() }
         } else if self.is_health_overdue(clone) {
             ReleaseFailure::HealthUnknown { name: name() }
@@ -175,15 +177,26 @@ impl Rollout<'_> {
         }
     }
 
+    fn is_trial_over(&self, clone: &Member) -> bool {
+        let observation = self.observation;
+        let age = elapsed(observation.booted_at(clone), observation.at);
+        age.saturating_sub(observation.preparation_time()).as_secs() > LONGEST_TRIAL_S
+    }
+
+    /// Returns true if a droplet still misses too many checks to be proven, and no overload explains it.
+    fn stays_unsteady(&self, clone: &Member) -> bool {
+        clone.health == Health::Healthy
+            && passed_checks(clone, self.observation) == 0
+            && self.is_trial_over(clone)
+            && self.sorted_samples().overloaded.is_empty()
+    }
+
     /// Returns true if a droplet's health should have been reported by now, and never was.
     fn is_health_overdue(&self, clone: &Member) -> bool {
         let observation = self.observation;
-        let age = elapsed(observation.booted_at(clone), observation.at);
-        let is_late =
-            age.saturating_sub(observation.preparation_time()).as_secs() > LONGEST_TRIAL_S;
         let was_reported = self.spec.has_load_balancer() && passed_checks(clone, observation) > 0;
         clone.health == Health::Unknown
-            && is_late
+            && self.is_trial_over(clone)
             && !was_reported
             && self.require_metrics().is_ok()
     }

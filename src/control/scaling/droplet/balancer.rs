@@ -1,47 +1,26 @@
 //! The form of joining and leaving with a load balancer: attach and wait for its health check,
 //! detach and let connections end.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
-
-use jiff::Timestamp;
-use tokio::time::Instant;
 
 use super::TaggedClone;
 use super::check::{IfUnrunnable, run_check};
+use super::health::{HealthResults, wait_for_health};
 use super::leave::{DetachedClones, FormerPlace, Removal};
-use super::proof::wait_for_proof;
-use crate::control::observe::health::{Checked, OUTAGE_PATIENCE};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, batch};
-use crate::io::cloud::{CloudError, DynCloud};
+use crate::control::scaling::run::DropletWork;
+use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Droplet, DropletId, FailureClass, Health, LoadBalancer, LoadBalancerId, Member, Membership,
-    Observation, Timing, elapsed, format_duration, parse_replaces,
+    Droplet, DropletId, FailureClass, LoadBalancer, LoadBalancerId, Member, Membership,
+    Observation, elapsed, format_duration, parse_replaces,
 };
 use crate::model::policy::{NotRemovable, Refusal};
 use crate::model::release::WaitingBase;
 
-/// After this many responses without any health, the load balancer is assumed not to report it.
-const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
-
 /// The operation gives up after detaching a clone this often, because something attaches it
 /// repeatedly.
 const MAX_REATTACHED: u32 = 3;
-
-/// The results of the health check that count.
-#[derive(Debug, Clone, Copy)]
-pub enum HealthResults {
-    Any,
-    /// Like `Any`, but an outage of the results must not stop growth, and only leaves them unknown.
-    AnyOrNone,
-    /// Something was done to the droplet, so earlier ones say nothing. This also waits through an
-    /// outage, since no later operation knows the time.
-    FromNow,
-    /// Like `FromNow`, but the same is done to other droplets next, so unknown health is a failure.
-    Proof,
-}
 
 pub async fn join(
     work: &DropletWork<'_>,
@@ -284,174 +263,6 @@ async fn wait_until_listed(
     let text =
         format!("{} did not list the droplet within {}", balancer.name, format_duration(timeout));
     Err(OperationError::failed(FailureClass::Attach, text))
-}
-
-/// Waits until the clone is healthy. Fails if it is unhealthy at the deadline. Unknown health only
-/// causes a remark, unless `results` asks for proof.
-pub async fn wait_for_health(
-    work: &DropletWork<'_>,
-    balancer: &LoadBalancer,
-    droplet: &Droplet,
-    observation: &Observation,
-    results: HealthResults,
-) -> Result<Option<String>, OperationError> {
-    let timing = &work.run.spec.timing;
-    let started_at = work.run.cloud.clock().now();
-    let deadline = Instant::now() + timing.health_known();
-    let mut reading = poll_health(work, balancer, droplet, observation, results, deadline).await?;
-
-    if matches!(results, HealthResults::Proof) && reading.is_unknown() {
-        let health =
-            Box::pin(wait_for_proof(work, balancer, droplet, started_at, deadline)).await?;
-        reading = HealthReading::Read(health);
-    }
-
-    match reading {
-        HealthReading::Read(Health::Healthy) => Ok(None),
-        HealthReading::Read(Health::Unhealthy) => {
-            let wait = format_duration(timing.health_known());
-            let text =
-                format!("{} was not healthy {wait} after joining {}", droplet.name, balancer.name);
-            Err(OperationError::failed(FailureClass::Health, text))
-        }
-        HealthReading::Read(Health::Unknown) => {
-            Ok(Some("the load balancer has not reported its health yet".to_owned()))
-        }
-        // The token may not be allowed to read metrics. The droplet is still attached.
-        HealthReading::Unreadable(error) => {
-            Ok(Some(format!("its health could not be read: {error}")))
-        }
-    }
-}
-
-/// The health of a droplet, or the lasting error that hides it.
-enum HealthReading {
-    Read(Health),
-    Unreadable(CloudError),
-}
-
-impl HealthReading {
-    fn is_unknown(&self) -> bool {
-        matches!(self, Self::Read(Health::Unknown) | Self::Unreadable(_))
-    }
-}
-
-/// Reads the health checks until the droplet is healthy, or until waiting is of no use.
-async fn poll_health(
-    work: &DropletWork<'_>,
-    balancer: &LoadBalancer,
-    droplet: &Droplet,
-    observation: &Observation,
-    results: HealthResults,
-    deadline: Instant,
-) -> Result<HealthReading, OperationError> {
-    let results_after = match results {
-        HealthResults::Any | HealthResults::AnyOrNone => None,
-        HealthResults::FromNow | HealthResults::Proof => Some(work.run.cloud.clock().now()),
-    };
-    let outage_limit = match results {
-        HealthResults::AnyOrNone => Some(work.run.spec.timing.attach),
-        HealthResults::Any | HealthResults::FromNow | HealthResults::Proof => None,
-    };
-
-    let others: Vec<&Droplet> = observation
-        .serving()
-        .map(|member| &member.droplet)
-        .filter(|other| other.id != droplet.id)
-        .collect();
-    // If even the other serving droplets have no results, none will come. A release never gives up
-    // early, because it needs a result.
-    let may_give_up = !others.is_empty() && observation.releasing.is_none();
-    let droplets = [others, vec![droplet]].concat();
-
-    let interval = health_interval(&work.run.spec.timing);
-    let mut timeout = work.run.spec.timing.health_known();
-    if results_after.is_some() {
-        // A later operation would not know which results count, so this one outlasts an outage.
-        timeout += OUTAGE_PATIENCE;
-    }
-
-    let request = || async {
-        let is_after_deadline = Instant::now() >= deadline;
-        let checks = batch::read_health(work, balancer, &droplets, interval).await?;
-        Ok(HealthResponse { checks, is_after_deadline })
-    };
-    let mut wait = HealthWait {
-        id: droplet.id,
-        results_after,
-        may_give_up,
-        empty_responses: 0,
-        outage_limit,
-        failing_since: None,
-    };
-    let reading =
-        work.poll_every(interval, timeout, request, |response| wait.accept(response)).await?;
-    Ok(reading.unwrap_or(HealthReading::Read(Health::Unknown)))
-}
-
-/// The time between two reads of the health checks.
-pub(super) fn health_interval(timing: &Timing) -> Duration {
-    timing.step_poll.max(timing.metrics_step / 8)
-}
-
-struct HealthResponse {
-    checks: BTreeMap<DropletId, Checked>,
-    /// True if the request has started at the deadline or later.
-    is_after_deadline: bool,
-}
-
-/// Decides which response ends the wait for the health of a droplet.
-struct HealthWait {
-    id: DropletId,
-    /// If set, only later results count.
-    results_after: Option<Timestamp>,
-    may_give_up: bool,
-    /// How many responses in a row had no result for any droplet.
-    empty_responses: u32,
-    /// If set, requests that fail for this long leave the health unknown.
-    outage_limit: Option<Duration>,
-    failing_since: Option<Instant>,
-}
-
-impl HealthWait {
-    fn accept(
-        &mut self,
-        response: Result<HealthResponse, CloudError>,
-    ) -> Result<Option<HealthReading>, CloudError> {
-        match response {
-            Ok(response) => {
-                self.failing_since = None;
-                Ok(self.final_health(&response).map(HealthReading::Read))
-            }
-            Err(error) if error.is_transient() && !self.has_outage_lasted() => Err(error),
-            // A lasting error ends the wait, but does not fail the operation.
-            Err(error) => Ok(Some(HealthReading::Unreadable(error))),
-        }
-    }
-
-    fn has_outage_lasted(&mut self) -> bool {
-        let failing_since = *self.failing_since.get_or_insert_with(Instant::now);
-        self.outage_limit.is_some_and(|limit| failing_since.elapsed() >= limit)
-    }
-
-    /// Returns `None` if the wait goes on.
-    fn final_health(&mut self, response: &HealthResponse) -> Option<Health> {
-        if response.checks.is_empty() {
-            self.empty_responses += 1;
-        } else {
-            self.empty_responses = 0;
-        }
-        let gives_up = self.may_give_up && self.empty_responses >= MAX_RESPONSES_WITHOUT_HEALTH;
-
-        let health = match response.checks.get(&self.id) {
-            Some(checked) if self.results_after.is_none_or(|since| checked.at > since) => {
-                checked.health
-            }
-            _ => Health::Unknown,
-        };
-        let is_final = health == Health::Healthy || response.is_after_deadline || gives_up;
-        is_final.then_some(health)
-    }
 }
 
 /// How long the requests of a droplet may take after it has left the load balancer.

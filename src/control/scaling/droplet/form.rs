@@ -1,8 +1,8 @@
 //! The two forms in which droplets join and leave a cluster. Steps choose between them only by this
 //! type.
 
-use super::balancer::HealthResults;
 use super::check::{IfUnrunnable, run_check};
+use super::health::{HealthResults, wait_for_health};
 use super::leave::{FormerPlace, Removal};
 use super::{TaggedClone, balancer, jobs, outside};
 use crate::control::scaling::Phase;
@@ -93,7 +93,7 @@ impl Form {
             Self::Balancer => {
                 let balancer =
                     observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
-                balancer::wait_for_health(work, balancer, droplet, observation, results).await
+                wait_for_health(work, balancer, droplet, observation, results).await
             }
             Self::Jobs if work.run.spec.clone.check.is_empty() => {
                 Ok(Some("without `clone.check`, its health is unknown".to_owned()))

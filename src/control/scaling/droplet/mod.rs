@@ -7,6 +7,7 @@
 //! | `leave`, `minimum`, `deletion` | a removal, which ends as gone or finishing, and its checks |
 //! | `ownership` | the checks that a clone is still ours to add or remove |
 //! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
+//! | `health` | the wait for the load balancer's health check |
 //! | `prepare`, `check`, `first_login` | `clone.prepare`, `clone.check`, and what they wait for |
 //! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
 
@@ -17,6 +18,7 @@ mod deletion;
 mod final_logs;
 mod first_login;
 mod form;
+pub mod health;
 pub mod jobs;
 pub mod join;
 pub mod leave;
@@ -25,7 +27,6 @@ pub mod outside;
 mod ownership;
 pub mod power;
 mod prepare;
-mod proof;
 pub mod rebooting;
 
 pub use form::Form;

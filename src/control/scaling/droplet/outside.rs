@@ -1,7 +1,8 @@
 //! Takes a droplet out of the load balancer without removing it, and puts it back. Scaling down
 //! first removes clones that get no requests, so a clone that stays outside is protected.
 
-use super::balancer::{self, HealthResults};
+use super::balancer;
+use super::health::{HealthResults, wait_for_health};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::DropletWork;
@@ -115,7 +116,7 @@ pub async fn put_back(
     }
 
     work.enter(Phase::Health);
-    let remark = balancer::wait_for_health(work, balancer, droplet, observation, results).await?;
+    let remark = wait_for_health(work, balancer, droplet, observation, results).await?;
     Ok(Done::new(&droplet.name, ATTACHED).and(remark))
 }
 

@@ -5,7 +5,7 @@
 //! by which `4f3f7fc` puts it back. A queue worker must not have it: that version could never
 //! remove it, and would stop scaling.
 
-use super::balancer::HealthResults;
+use super::health::HealthResults;
 use super::{Form, power};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{

@@ -1,7 +1,7 @@
 //! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it
 //! stays there: the load balancer sends it no requests until it passes its health check.
 
-use crate::control::scaling::droplet::balancer::HealthResults;
+use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::outside;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};

@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 
 use futures::FutureExt;
 
-use super::droplet::balancer::HealthResults;
+use super::droplet::health::HealthResults;
 use super::plan::PlanContext;
 use super::result::{DropletResult, OperationError};
 use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};

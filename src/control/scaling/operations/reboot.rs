@@ -7,7 +7,7 @@
 //! same steps from the end of the action onwards. If it cannot power the droplet on, it removes the
 //! tags and reports the droplet so that scaling can continue.
 
-use crate::control::scaling::droplet::balancer::HealthResults;
+use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::rebooting::{self, Comeback};
 use crate::control::scaling::droplet::{Form, outside, power};
 use crate::control::scaling::plan::PlanContext;

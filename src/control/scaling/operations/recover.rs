@@ -15,7 +15,7 @@ use futures::{FutureExt, future};
 
 use super::down::{Departure, marked_removal_requests};
 use super::replace::is_broken;
-use crate::control::scaling::droplet::balancer::HealthResults;
+use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::join::Readiness;
 use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, creation, join, outside, rebooting};

@@ -8,7 +8,7 @@ use futures::future;
 use super::down::removal_requests;
 use super::up::{Addition, addition_requests, droplet_from, unused_names};
 use crate::control::observe::has_sticky_sessions;
-use crate::control::scaling::droplet::balancer::HealthResults;
+use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, outside};
 use crate::control::scaling::old_snapshots::delete_old_snapshots;

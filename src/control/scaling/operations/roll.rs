@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::future::{self, BoxFuture};
 
-use crate::control::scaling::droplet::balancer::HealthResults;
+use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::outside::{self, STAYED_OUT};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};

@@ -1,7 +1,7 @@
 //! Keeps the work on many clones within the request limits: one request serves all of them, and a
 //! release leaves room for scaling.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt, future};
@@ -9,12 +9,10 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep};
 
 use super::{DropletWork, Pace, Run, lock};
-use crate::control::observe::health::{self, Checked};
+use crate::control::observe::health::{self, HealthChecks};
 use crate::control::scaling::Phase;
 use crate::io::cloud::{CloudError, DynCloud, Usage};
-use crate::model::cluster::{
-    Droplet, DropletId, LabelledSeries, LoadBalancer, Observation, ReleaseState,
-};
+use crate::model::cluster::{Droplet, LoadBalancer, Observation, ReleaseState};
 
 /// An operation on more clones is a batch.
 const FEW_CLONES: usize = 3;
@@ -87,34 +85,26 @@ fn current_phase(work: &DropletWork<'_>) -> Option<Phase> {
 /// A response with health checks that the clones of a batch share.
 pub struct SharedHealth {
     requested_at: Instant,
-    response: Vec<LabelledSeries>,
+    checks: Arc<HealthChecks>,
 }
 
-/// Returns the health of these droplets. The clones of a batch share a response that is younger
+/// Returns the results of the health checks. The clones of a batch share a response that is younger
 /// than `max_age`.
 pub async fn read_health(
     work: &DropletWork<'_>,
     balancer: &LoadBalancer,
-    droplets: &[&Droplet],
+    known: &[&Droplet],
     max_age: Duration,
-) -> Result<BTreeMap<DropletId, Checked>, CloudError> {
-    let cloud = &*work.run.cloud;
-    let step = work.run.spec.timing.metrics_step;
+) -> Result<Arc<HealthChecks>, CloudError> {
+    let request = health::request(&*work.run.cloud, balancer, known, &work.run.spec.timing);
     if !work.run.is_in_batch() {
-        return health::fetch(cloud, &balancer.id, droplets, step).await;
+        return Ok(Arc::new(request.await?));
     }
 
     let mut cache = work.run.health_checks.lock().await;
     let shared = match cache.take() {
         Some(cached) if cached.requested_at.elapsed() < max_age => cached,
-        _ => SharedHealth {
-            requested_at: Instant::now(),
-            response: health::request(cloud, &balancer.id, step).await?,
-        },
+        _ => SharedHealth { requested_at: Instant::now(), checks: Arc::new(request.await?) },
     };
-
-    let server_time = cloud.clock().now() - shared.requested_at.elapsed();
-    let checks = health::latest(&shared.response, droplets, server_time, step);
-    *cache = Some(shared);
-    Ok(checks)
+    Ok(Arc::clone(&cache.insert(shared).checks))
 }

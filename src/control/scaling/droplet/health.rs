@@ -1,0 +1,225 @@
+//! Waits for the load balancer's health check. A droplet passes as soon as a sample says so, but only
+//! fails on a sample from after its allowance, which is `timing.health`.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use super::check::{IfUnrunnable, run_check};
+use crate::control::observe::Grade;
+use crate::control::observe::health::{HealthChecks, OUTAGE_PATIENCE};
+use crate::control::scaling::result::OperationError;
+use crate::control::scaling::run::{DropletWork, batch};
+use crate::io::cloud::{CloudError, DynCloud};
+use crate::model::cluster::{Droplet, FailureClass, LoadBalancer, Observation, format_duration};
+
+/// After this many responses without any health, the load balancer is assumed not to report it.
+const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
+/// The load balancer checks a droplet at least this often in each step of the metrics.
+const CHECKS_PER_STEP: u32 = 8;
+
+/// The results of the health check that count.
+#[derive(Debug, Clone, Copy)]
+pub enum HealthResults {
+    Any,
+    /// Like `Any`, but an outage of the results must not stop growth, and only leaves them unknown.
+    AnyOrNone,
+    /// Something was done to the droplet, so earlier ones say nothing. This also waits through an
+    /// outage, since no later operation knows the time.
+    FromNow,
+    /// Like `FromNow`, but the same is done to other droplets next, so unknown health is a failure.
+    Proof,
+}
+
+/// What the results say about a droplet so far.
+pub(super) enum HealthReading {
+    Passed,
+    Failed,
+    /// No result of any droplet is from after the start of the wait.
+    Late,
+    /// Later results will tell.
+    Undecided,
+    /// Only other droplets have results.
+    Absent,
+    /// No droplet has a recent result.
+    Unreported,
+    Unreadable(CloudError),
+}
+
+impl HealthReading {
+    pub fn is_open(&self) -> bool {
+        matches!(self, Self::Late | Self::Undecided)
+    }
+}
+
+/// Waits until a droplet is healthy. Unknown health only causes a remark, unless `results` asks for
+/// proof.
+pub async fn wait_for_health(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    droplet: &Droplet,
+    observation: &Observation,
+    results: HealthResults,
+) -> Result<Option<String>, OperationError> {
+    let timing = &work.run.spec.timing;
+    let since = work.run.cloud.clock().now();
+    let wait = HealthWait { work, balancer, droplet, observation, results, since };
+
+    let mut reading = wait.poll(timing.health_known(), |_| false).await?;
+    if reading.is_open() {
+        work.note("waiting for later results of the load balancer");
+        let rest = timing.longest_confirmation().saturating_sub(timing.health_known());
+        reading = wait.poll(rest, |reading| !reading.is_open()).await?;
+    }
+    wait.conclude(reading, timing.health_known()).await
+}
+
+pub(super) struct HealthWait<'a> {
+    pub work: &'a DropletWork<'a>,
+    pub balancer: &'a LoadBalancer,
+    pub droplet: &'a Droplet,
+    pub observation: &'a Observation,
+    pub results: HealthResults,
+    /// The start of the droplet's allowance.
+    pub since: Timestamp,
+}
+
+impl HealthWait<'_> {
+    /// Reads the health checks until the droplet has passed, waiting is of no use, a reading
+    /// `is_enough`, or the time is over.
+    pub async fn poll(
+        &self,
+        time: Duration,
+        is_enough: impl Fn(&HealthReading) -> bool,
+    ) -> Result<HealthReading, OperationError> {
+        let timing = &self.work.run.spec.timing;
+        let interval = timing.step_poll.max(timing.metrics_step / CHECKS_PER_STEP);
+        let members = self.observation.members.iter().map(|member| &member.droplet);
+        let known: Vec<&Droplet> = members.chain([self.droplet]).collect();
+
+        let deadline = Instant::now() + time;
+        let request = || async {
+            // The request may be held back for longer than results stay recent.
+            let requested_at = self.work.run.cloud.clock().now();
+            let is_last = Instant::now() >= deadline;
+            let checks = batch::read_health(self.work, self.balancer, &known, interval).await?;
+            Ok((self.interpret(&checks, requested_at), is_last))
+        };
+
+        let mut empty_responses = 0;
+        let mut failing_since = None;
+        let accept = |response| match response {
+            Ok((reading, is_last)) => {
+                failing_since = None;
+                let is_empty = matches!(reading, HealthReading::Unreported);
+                empty_responses = if is_empty { empty_responses + 1 } else { 0 };
+                let gives_up =
+                    empty_responses >= MAX_RESPONSES_WITHOUT_HEALTH && self.may_give_up();
+                let has_passed = matches!(reading, HealthReading::Passed);
+                Ok((has_passed || gives_up || is_last || is_enough(&reading)).then_some(reading))
+            }
+            Err(error) => self.accept_error(error, *failing_since.get_or_insert_with(Instant::now)),
+        };
+
+        // A later operation would not know which results count, so this one outlasts an outage.
+        let timeout = if self.needs_new_results() { time + OUTAGE_PATIENCE } else { time };
+        let reading = Box::pin(self.work.poll_every(interval, timeout, request, accept)).await?;
+        Ok(reading.unwrap_or(HealthReading::Absent))
+    }
+
+    /// A lasting error ends the wait, but does not fail the operation.
+    fn accept_error(
+        &self,
+        error: CloudError,
+        failing_since: Instant,
+    ) -> Result<Option<HealthReading>, CloudError> {
+        let has_outage_lasted = matches!(self.results, HealthResults::AnyOrNone)
+            && failing_since.elapsed() >= self.work.run.spec.timing.attach;
+        if error.is_transient() && !has_outage_lasted {
+            return Err(error);
+        }
+        Ok(Some(HealthReading::Unreadable(error)))
+    }
+
+    fn needs_new_results(&self) -> bool {
+        matches!(self.results, HealthResults::FromNow | HealthResults::Proof)
+    }
+
+    /// If even the other serving droplets have no results, none will come. A release needs one anyway,
+    /// and so does a series without `clone.check`.
+    fn may_give_up(&self) -> bool {
+        let needs_proof = matches!(self.results, HealthResults::Proof)
+            && self.work.run.spec.clone.check.is_empty();
+        let has_others =
+            self.observation.serving().any(|other| other.droplet.id != self.droplet.id);
+        has_others && !needs_proof && self.observation.releasing.is_none()
+    }
+
+    fn interpret(&self, checks: &HealthChecks, now: Timestamp) -> HealthReading {
+        let timing = &self.work.run.spec.timing;
+        let step = timing.metrics_step;
+        let reported_until = checks.reported_until(now, step);
+        let allowance_end = self.since + timing.health;
+
+        // A value that is a share of several checks stays full until the first new one.
+        let (counted_since, needed) = if self.needs_new_results() {
+            (self.since + step / CHECKS_PER_STEP, Grade::Proven)
+        } else {
+            (reported_until.unwrap_or(now) - step * 2, Grade::Failing)
+        };
+
+        match (checks.grades_after(self.droplet, counted_since).last(), reported_until) {
+            (Some(newest), _) if newest.grade >= needed => HealthReading::Passed,
+            (Some(newest), _) if newest.at >= allowance_end && !newest.grade.is_healthy() => {
+                HealthReading::Failed
+            }
+            (_, None) => HealthReading::Unreported,
+            (_, Some(until)) if until < self.since => HealthReading::Late,
+            (None, Some(until)) if until >= allowance_end => HealthReading::Absent,
+            _ => HealthReading::Undecided,
+        }
+    }
+
+    /// Turns the last reading into a failure, a remark or a plain success.
+    pub async fn conclude(
+        &self,
+        reading: HealthReading,
+        waited: Duration,
+    ) -> Result<Option<String>, OperationError> {
+        let Self { work, balancer, droplet, .. } = *self;
+        let remark = match &reading {
+            HealthReading::Passed => return Ok(None),
+            HealthReading::Failed => {
+                let time = format_duration(waited);
+                let text = format!(
+                    "{} was not healthy {time} after joining {}",
+                    droplet.name, balancer.name
+                );
+                return Err(OperationError::failed(FailureClass::Health, text));
+            }
+            HealthReading::Undecided => {
+                "the load balancer has not confirmed its health yet".to_owned()
+            }
+            HealthReading::Late | HealthReading::Absent | HealthReading::Unreported => {
+                "the load balancer has not reported its health yet".to_owned()
+            }
+            HealthReading::Unreadable(error) => format!("its health could not be read: {error}"),
+        };
+        if !matches!(self.results, HealthResults::Proof) {
+            return Ok(Some(remark));
+        }
+        if !work.run.spec.clone.check.is_empty() {
+            run_check(work, droplet, IfUnrunnable::Fail).await?;
+            return Ok(None);
+        }
+
+        let text = format!("{} may not work: {remark}", droplet.name);
+        let failure = OperationError::failed(FailureClass::Health, text)
+            .and("With `clone.check`, dropscale can test it directly");
+        match reading {
+            HealthReading::Unreadable(error) => Err(failure.with_cause_of(&error.into())),
+            _ => Err(failure),
+        }
+    }
+}
