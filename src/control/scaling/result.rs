@@ -59,6 +59,15 @@ impl OperationError {
         Self::Failed { class, text: text.into(), cause: None }
     }
 
+    /// A failure because the time of `timing.<setting>` is over.
+    pub(super) fn timed_out(class: FailureClass, text: String, setting: &str) -> Self {
+        let advice = format!(
+            "If that only takes longer, raise `timing.{setting}`, and measure it with `dropscale \
+             doctor --rehearse`"
+        );
+        Self::failed(class, Message::new(text).and(advice))
+    }
+
     pub(super) fn has_class(&self, wanted: FailureClass) -> bool {
         matches!(self, Self::Failed { class, .. } if *class == wanted)
     }

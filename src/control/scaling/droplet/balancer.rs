@@ -262,7 +262,7 @@ async fn wait_until_listed(
 
     let text =
         format!("{} did not list the droplet within {}", balancer.name, format_duration(timeout));
-    Err(OperationError::failed(FailureClass::Attach, text))
+    Err(OperationError::timed_out(FailureClass::Attach, text, "attach"))
 }
 
 /// How long the requests of a droplet may take after it has left the load balancer.
@@ -292,7 +292,7 @@ pub async fn detach(
     if !has_left {
         let text =
             format!("{} still lists the droplet after {}", balancer.name, format_duration(timeout));
-        return Err(OperationError::failed(FailureClass::Attach, text));
+        return Err(OperationError::timed_out(FailureClass::Attach, text, "attach"));
     }
     Ok(())
 }

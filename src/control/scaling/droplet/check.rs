@@ -86,7 +86,7 @@ async fn repeat(
                 let name = &droplet.name;
                 let time = format_duration(spec.timing.health);
                 let text = format!("{name} did not pass {program} within {time} ({error})");
-                return Err(OperationError::failed(FailureClass::Health, text));
+                return Err(OperationError::timed_out(FailureClass::Health, text, "health"));
             }
             Err(_) => {
                 work.note(format!("running {program}"));

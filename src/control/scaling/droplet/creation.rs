@@ -118,7 +118,7 @@ pub async fn boot(
         }
         BootState::TimedOut => {
             let text = format!("{name} was not active within {limit}");
-            Err(OperationError::failed(FailureClass::Boot, text))
+            Err(OperationError::timed_out(FailureClass::Boot, text, "boot"))
         }
         // The droplet may still appear. A failure of the API keeps its pending tag.
         BootState::NeverSeen => {

@@ -110,7 +110,7 @@ pub async fn delete(
     if !is_gone {
         let text =
             format!("{} still exists {} after its deletion", clone.name, format_duration(timeout));
-        return Err(OperationError::failed(FailureClass::Api, text));
+        return Err(OperationError::timed_out(FailureClass::Api, text, "delete"));
     }
     Ok(())
 }

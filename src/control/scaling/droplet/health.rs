@@ -196,7 +196,7 @@ impl HealthWait<'_> {
                     "{} was not healthy {time} after joining {}",
                     droplet.name, balancer.name
                 );
-                return Err(OperationError::failed(FailureClass::Health, text));
+                return Err(OperationError::timed_out(FailureClass::Health, text, "health"));
             }
             HealthReading::Undecided => {
                 "the load balancer has not confirmed its health yet".to_owned()

@@ -36,7 +36,7 @@ pub async fn power_on(
     let Some(active) = work.wait_until(limit, || cloud.droplet(droplet.id), is_active).await?
     else {
         let text = format!("{} was not on within {}", droplet.name, format_duration(limit));
-        return Err(OperationError::failed(FailureClass::Boot, text));
+        return Err(OperationError::timed_out(FailureClass::Boot, text, "boot"));
     };
     Ok(active)
 }
