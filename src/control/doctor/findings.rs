@@ -32,7 +32,7 @@ impl Diagnosis {
                 Topic::Cluster
             }
             NoticeKind::PartialCounts | NoticeKind::LearnedLimit => Topic::Targets,
-            NoticeKind::WaitingBase => Topic::Droplet,
+            NoticeKind::WaitingBase | NoticeKind::Unconfirmed => Topic::Droplet,
         };
         Self {
             droplets: notice.droplet.into_iter().collect(),

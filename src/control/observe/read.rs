@@ -207,14 +207,18 @@ impl ClusterObserver {
     }
 
     /// Adds the health checks to an observation. A clone that is being added has no health yet,
-    /// unless its addition is set aside.
+    /// unless its addition is set aside, or has only waited for a good result.
     pub(super) fn fill_in_health(&self, observation: &mut Observation) {
         let set_aside: Vec<DropletId> =
             observation.set_aside().iter().map(|member| member.droplet.id).collect();
         for member in &mut observation.members {
             let id = member.droplet.id;
             let is_starting = member.is_pending() && !set_aside.contains(&id);
-            let checked = if is_starting { None } else { self.health.get(&id) };
+            let result = self.health.get(&id);
+            let is_confirmed = is_starting
+                && member.droplet.unconfirmed_until().is_some()
+                && result.is_some_and(|checked| checked.health == Health::Healthy);
+            let checked = if is_starting && !is_confirmed { None } else { result };
             member.health = checked.map_or(Health::Unknown, |checked| checked.health);
             member.failing_since = checked.and_then(|checked| checked.failing_since);
         }

@@ -77,6 +77,7 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     }
     tags.extend(expired_presences(observation, prefix));
     tags.extend(abandoned_last_checks(observation));
+    tags.extend(ended_confirmations(observation));
     tags
 }
 
@@ -121,6 +122,12 @@ fn abandoned_last_checks(observation: &Observation) -> Vec<String> {
     }
     let tags = observation.members.iter().flat_map(|member| &member.droplet.tags);
     tags.filter(|tag| OperationTag::parse_last_check(tag).is_some()).cloned().collect()
+}
+
+fn ended_confirmations(observation: &Observation) -> Vec<String> {
+    let added = observation.members.iter().filter(|member| !member.is_pending());
+    let tags = added.flat_map(|member| &member.droplet.tags);
+    tags.filter(|tag| OperationTag::parse_unconfirmed(tag).is_some()).cloned().collect()
 }
 
 /// Markers are kept for the cooldown, and as long as samples from before the scaling must be left

@@ -169,6 +169,12 @@ impl CloneProgress {
         self.is_done_after(Phase::Boot)
     }
 
+    /// Returns true if the operation has ended before the load balancer confirmed its new clone.
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        let is_new = self.phases.iter().any(|state| state.phase == Phase::Create);
+        is_new && (self.is_done_after(Phase::Attach) || self.is_done_after(Phase::Health))
+    }
+
     /// Returns true if the work on the clone has succeeded, with this as its last phase.
     fn is_done_after(&self, phase: Phase) -> bool {
         let is_last = self.phases.last().is_some_and(|last| last.phase == phase);

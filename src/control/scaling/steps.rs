@@ -103,7 +103,11 @@ impl OperationState {
         let has_ended_early = self.outcome.as_ref().is_some_and(|outcome| !outcome.is_done());
         let was_interrupted = has_ended_early && clone.outcome.is_none();
         let is_left_to_cloud = self.kind.is_scaling && clone.is_left_to_cloud();
-        if was_interrupted || is_left_to_cloud { Some(clone.phases.last()?.phase) } else { None }
+        if was_interrupted || is_left_to_cloud || clone.is_unconfirmed() {
+            Some(clone.phases.last()?.phase)
+        } else {
+            None
+        }
     }
 
     /// A release and a recovery have no fixed phases, so the first one tells what they do.
@@ -172,7 +176,8 @@ pub(crate) fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
 
 /// Returns true for a clone that was left to DigitalOcean, so that no machine works on it.
 fn is_left_to_cloud(member: &Member) -> bool {
-    member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
+    member.droplet.unconfirmed_until().is_some()
+        || member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
 }
 
 fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) -> CloneProgress {

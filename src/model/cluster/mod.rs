@@ -21,6 +21,7 @@ mod stage;
 mod stuck;
 mod tags;
 mod time;
+mod unconfirmed;
 
 #[doc(hidden)]
 pub use account::group::{Group, GroupId, Manager, Resources};

@@ -248,7 +248,7 @@ impl Observation {
     }
 
     /// The clones that an operation is adding or removing, or that an interrupted one left behind.
-    /// Without those that are still being created or finishing their jobs: the rest has to wait.
+    /// Without those that wait for their creation, the load balancer or their jobs.
     pub fn unfinished(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| self.has_unfinished_operation(member))
     }
@@ -258,7 +258,8 @@ impl Observation {
             Stage::Creating | Stage::Abandoned => {
                 member.is_rolling() || !member.is_being_created(self.at)
             }
-            Stage::Joining | Stage::Leaving => true,
+            Stage::Joining => !self.is_unconfirmed(member),
+            Stage::Leaving => true,
             Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => member.is_rolling(),
         }
     }

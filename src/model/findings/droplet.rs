@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Finding, FindingKind, release};
+use super::{Finding, FindingKind, Notice, release};
 use crate::model::cluster::{
     Absence, ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Member,
     Membership, Metric, Observation, OperationTag, Role, Stage, StuckDrain, elapsed,
@@ -24,6 +24,8 @@ pub(super) fn check_droplet(
             let since = Duration::from_secs(elapsed(droplet.created_at, observation.at).as_secs());
             FindingKind::BeingCreated { since, usual: observation.creation_time }
         }
+        // A notice says what it waits for.
+        Stage::Joining if Notice::unconfirmed(member, observation).is_some() => return Vec::new(),
         _ if member.is_rolling() => FindingKind::LeftOut,
         Stage::Creating | Stage::Joining => FindingKind::PartlyCreated,
         Stage::Leaving | Stage::Abandoned if is_drained(member, observation) => {

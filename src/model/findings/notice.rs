@@ -3,7 +3,7 @@
 
 use super::Level;
 use crate::model::cluster::{
-    DropletId, Metric, Observation, Problem, Role, Scope, Work, short_list,
+    DropletId, Member, Metric, Observation, Problem, Role, Scope, Work, short_list,
 };
 use crate::model::policy::{Cause, Decision, Diagnosis, Policy, Report, Topic};
 use crate::model::release::{WaitingBase, deploy_command};
@@ -29,6 +29,8 @@ pub(crate) enum NoticeKind {
     Failure(Work),
     /// DigitalOcean takes far longer than usual to create a clone.
     OverdueCreation,
+    /// The load balancer takes longer than usual to confirm a clone.
+    Unconfirmed,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +71,9 @@ impl Notice {
         let mut notices = Vec::from_iter(Self::untried_snapshot(observation));
         notices.extend(Self::partial_counts(observation, policy));
         notices.extend(Self::waiting_base(observation));
+        for member in &observation.members {
+            notices.extend(Self::unconfirmed(member, observation));
+        }
         notices
     }
 
@@ -140,12 +145,28 @@ impl Notice {
         })
     }
 
+    pub fn unconfirmed(member: &Member, observation: &Observation) -> Option<Self> {
+        if !observation.is_unconfirmed(member) {
+            return None;
+        }
+        let until = member.droplet.unconfirmed_until()?.strftime("%H:%M UTC");
+        Some(Self {
+            kind: NoticeKind::Unconfirmed,
+            level: Level::Info,
+            droplet: Some(member.droplet.id),
+            what: format!("the load balancer has not confirmed {} yet", member.droplet.name),
+            consequence: format!("Autoscaling removes the clone if it still fails at {until}."),
+            solution: String::new(),
+        })
+    }
+
     pub fn text(&self) -> String {
         match self.kind {
             NoticeKind::Diagnosis(_)
             | NoticeKind::Trial
             | NoticeKind::LearnedLimit
             | NoticeKind::Failure(_)
+            | NoticeKind::Unconfirmed
             | NoticeKind::OverdueCreation => {
                 format!("{}. {}", self.what, self.effect_and_advice())
             }

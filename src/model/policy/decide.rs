@@ -557,7 +557,7 @@ fn refusals_up(
     let mut found = Vec::new();
     if is_relief_coming(rules, reason, observation) {
         let droplets =
-            observation.being_created().map(|member| member.droplet.name.clone()).collect();
+            observation.on_their_way().map(|member| member.droplet.name.clone()).collect();
         found.push(Refusal::BeingCreated { droplets });
     } else {
         found.extend(Refusal::of_stuck_additions(observation));
@@ -593,6 +593,13 @@ pub(super) fn refusals_down(
     let is_replacement = matches!(reason, Reason::Unhealthy { .. });
     if policy.mode == ScalingMode::UpOnly && !is_replacement {
         found.push(Refusal::UpOnly);
+    }
+
+    // They count as capacity, but may never serve.
+    let droplets: Vec<String> =
+        observation.unconfirmed().map(|it| it.droplet.name.clone()).collect();
+    if !droplets.is_empty() && !is_replacement {
+        found.push(Refusal::BeingCreated { droplets });
     }
 
     let clone = observation.next_to_remove(spec, NOT_REQUESTED);

@@ -54,7 +54,7 @@ pub enum Refusal {
         metrics: Vec<Metric>,
     },
     /// Enough clones are being created already, or as many as possible.
-    #[error("clones are still being created ({})", short_list(droplets, String::clone))]
+    #[error("clones are still on their way ({})", short_list(droplets, String::clone))]
     BeingCreated { droplets: Vec<String> },
     /// Something that the operation needs is missing.
     #[error("{problem}")]

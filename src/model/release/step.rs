@@ -355,7 +355,7 @@ impl Rollout<'_> {
 
     /// The step when no clone in service is left to replace.
     fn closing_step(&self) -> NextStep {
-        let late = ids(self.observation.being_created().filter(|clone| self.is_outdated(clone)));
+        let late = ids(self.observation.on_their_way().filter(|clone| self.is_outdated(clone)));
         if !late.is_empty() {
             NextStep::Wait(Waiting::Start(late))
         } else if self.must_return_base() {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::TaggedClone;
-use super::check::{IfUnrunnable, run_check};
+use super::confirmation::chosen_timeouts;
 use super::health::{HealthResults, wait_for_health};
 use super::leave::{DetachedClones, FormerPlace, Removal};
 use crate::control::scaling::Phase;
@@ -13,7 +13,7 @@ use crate::control::scaling::run::DropletWork;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, LoadBalancerId, Member, Membership,
-    Observation, elapsed, format_duration, parse_replaces,
+    Observation, elapsed, format_duration,
 };
 use crate::model::policy::{NotRemovable, Refusal};
 use crate::model::release::WaitingBase;
@@ -21,32 +21,12 @@ use crate::model::release::WaitingBase;
 /// The operation gives up after detaching a clone this often, because something attaches it
 /// repeatedly.
 const MAX_REATTACHED: u32 = 3;
-
-pub async fn join(
-    work: &DropletWork<'_>,
-    droplet: &Droplet,
-    observation: &Observation,
-) -> Result<Option<String>, OperationError> {
-    let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
-    run_check(work, droplet, IfUnrunnable::Fail).await?;
-
-    work.enter(Phase::Attach);
-    if let Err(stop) = attach(work, balancer, droplet).await {
-        if stop.has_class(FailureClass::Attach) && balancer.membership == Membership::ById {
-            ensure_detached(work, &balancer.id, droplet.id).await?;
-        }
-        return Err(stop);
-    }
-
-    work.enter(Phase::Health);
-    let is_of_release = droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
-    let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
-    wait_for_health(work, balancer, droplet, observation, results).await
-}
+/// How much longer than our default a droplet may take to leave. Its lock holds up growth meanwhile.
+const SLOW_TAG_PATIENCE: Duration = Duration::from_secs(4 * 60);
 
 /// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an
 /// error, and show late. If this fails too, waits until the next read is sure to tell.
-async fn ensure_detached(
+pub(super) async fn ensure_detached(
     work: &DropletWork<'_>,
     balancer: &LoadBalancerId,
     id: DropletId,
@@ -234,6 +214,15 @@ pub async fn attach_again(
     balancer: &LoadBalancer,
     id: DropletId,
 ) -> Result<(), OperationError> {
+    request_attachment(work, balancer, id).await?;
+    wait_until_listed(work, balancer, id).await
+}
+
+pub(super) async fn request_attachment(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+) -> Result<(), OperationError> {
     let ids = [id];
     let attached = match &balancer.membership {
         Membership::ById => work.change(|| work.run.cloud.attach(&balancer.id, &ids)).await,
@@ -241,11 +230,10 @@ pub async fn attach_again(
     };
 
     match attached {
-        Ok(()) => wait_until_listed(work, balancer, id).await,
         Err(OperationError::Failed { class: FailureClass::Refused, text, cause }) => {
             Err(OperationError::Failed { class: FailureClass::Attach, text, cause })
         }
-        Err(stop) => Err(stop),
+        other => other,
     }
 }
 
@@ -255,14 +243,26 @@ async fn wait_until_listed(
     id: DropletId,
 ) -> Result<(), OperationError> {
     let timeout = work.run.spec.timing.attach;
-    let request = || work.run.cloud.load_balancer(&balancer.id);
-    if work.wait_until(timeout, request, |current| current.has(id)).await?.is_some() {
+    if is_listed_within(work, balancer, id, timeout).await? {
         return Ok(());
     }
+    Err(not_listed(balancer, timeout))
+}
 
+pub(super) async fn is_listed_within(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+    timeout: Duration,
+) -> Result<bool, OperationError> {
+    let request = || work.run.cloud.load_balancer(&balancer.id);
+    Ok(work.wait_until(timeout, request, |current| current.has(id)).await?.is_some())
+}
+
+pub(super) fn not_listed(balancer: &LoadBalancer, waited: Duration) -> OperationError {
     let text =
-        format!("{} did not list the droplet within {}", balancer.name, format_duration(timeout));
-    Err(OperationError::timed_out(FailureClass::Attach, text, "attach"))
+        format!("{} did not list the droplet within {}", balancer.name, format_duration(waited));
+    OperationError::timed_out(FailureClass::Attach, text, "attach")
 }
 
 /// How long the requests of a droplet may take after it has left the load balancer.
@@ -286,9 +286,15 @@ pub async fn detach(
         Membership::ByTag(tag) => work.untag(tag, id).await?,
     }
 
-    let timeout = work.run.spec.timing.attach;
+    let mut timeout = work.run.spec.timing.attach;
     let request = || work.run.cloud.load_balancer(&balancer.id);
-    let has_left = work.wait_until_gone_or(timeout, request, |current| !current.has(id)).await?;
+    let leaves_within = |time| work.wait_until_gone_or(time, request, |current| !current.has(id));
+    let mut has_left = leaves_within(timeout).await?;
+    if !has_left && balancer.membership != Membership::ById && !chosen_timeouts(work).attach {
+        work.note("the load balancer is slow to follow its tag");
+        has_left = leaves_within(SLOW_TAG_PATIENCE).await?;
+        timeout += SLOW_TAG_PATIENCE;
+    }
     if !has_left {
         let text =
             format!("{} still lists the droplet after {}", balancer.name, format_duration(timeout));

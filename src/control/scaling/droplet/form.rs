@@ -2,6 +2,7 @@
 //! type.
 
 use super::check::{IfUnrunnable, run_check};
+use super::confirmation::{self, Joined};
 use super::health::{HealthResults, wait_for_health};
 use super::leave::{FormerPlace, Removal};
 use super::{TaggedClone, balancer, jobs, outside};
@@ -25,17 +26,16 @@ impl Form {
         if spec.has_load_balancer() { Self::Balancer } else { Self::Jobs }
     }
 
-    /// Lets a new clone join the cluster, and waits until it is healthy. Returns a remark if its
-    /// health is unknown.
+    /// Lets a new clone join the cluster, and waits until it is healthy.
     pub async fn join(
         self,
         work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
-    ) -> Result<Option<String>, OperationError> {
+    ) -> Result<Joined, OperationError> {
         match self {
-            Self::Balancer => balancer::join(work, droplet, observation).await,
-            Self::Jobs => jobs::join(work, droplet).await.map(|()| None),
+            Self::Balancer => confirmation::join(work, droplet, observation).await,
+            Self::Jobs => jobs::join(work, droplet).await.map(|()| Joined::Serving(None)),
         }
     }
 

@@ -3,6 +3,7 @@
 
 use tokio::time::{sleep, timeout};
 
+use super::confirmation::Joined;
 use super::leave::{FINISHING, KEPT, REMOVED};
 use super::{Form, TaggedClone, balancer, check, creation, deletion, final_logs, prepare};
 use crate::control::scaling::Phase;
@@ -22,6 +23,10 @@ const SERVING: ResultText = ResultText::new(["is serving", "are serving"]);
 const CREATING: ResultText = ResultText::unfinished([
     "is still being created, and will be put into service later",
     "are still being created, and will be put into service later",
+]);
+const UNCONFIRMED: ResultText = ResultText::unfinished([
+    "waits for the load balancer, and a later run will finish or remove it",
+    "wait for the load balancer, and a later run will finish or remove them",
 ]);
 
 /// Whether a new clone still needs `clone.prepare`.
@@ -106,7 +111,7 @@ async fn keep_during_mass_failure(
     Ok(kept)
 }
 
-async fn is_mass_failure(work: &DropletWork<'_>) -> bool {
+pub(super) async fn is_mass_failure(work: &DropletWork<'_>) -> bool {
     let observation = work.run.reader.lock().await.observer.read_with_health().await;
     observation.is_ok_and(|observation| observation.mass_failure().is_some())
 }
@@ -131,8 +136,10 @@ async fn boot_and_join(
     let intake = observation.require_intake(spec).map_err(Refusal::from)?;
 
     let joined = Box::pin(Form::of(spec).join(work, &droplet, &observation)).await;
-    let join_remark =
-        joined.map_err(|stop| blame_cloud_init(stop, cloud_init_remark.as_deref()))?;
+    let joined = joined.map_err(|stop| blame_cloud_init(stop, cloud_init_remark.as_deref()))?;
+    let Joined::Serving(join_remark) = joined else {
+        return Ok(Done::new(&clone.name, UNCONFIRMED).and(cloud_init_remark));
+    };
 
     let project_remark = match intake.project(spec) {
         Some(project) => move_to_project(work, clone, project).await,

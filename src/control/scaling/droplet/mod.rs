@@ -7,12 +7,13 @@
 //! | `leave`, `minimum`, `deletion` | a removal, which ends as gone or finishing, and its checks |
 //! | `ownership` | the checks that a clone is still ours to add or remove |
 //! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
-//! | `health` | the wait for the load balancer's health check |
+//! | `confirmation`, `health` | the wait until the load balancer has a new clone, and until a droplet passes its check |
 //! | `prepare`, `check`, `first_login` | `clone.prepare`, `clone.check`, and what they wait for |
 //! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
 
 pub mod balancer;
 mod check;
+mod confirmation;
 pub mod creation;
 mod deletion;
 mod final_logs;

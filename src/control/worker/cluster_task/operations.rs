@@ -244,6 +244,8 @@ impl ClusterTask<'_> {
                 unfinished.extend(queue_workers.map(|member| member.droplet.id));
             }
             unfinished.extend(last_operation.left_to_cloud());
+            let unconfirmed = last_operation.clones.iter().filter(|clone| clone.is_unconfirmed());
+            unfinished.extend(unconfirmed.filter_map(|clone| clone.droplet));
             goals.push(Goal::Finish(unfinished));
 
             if has_scaled(last_operation) && observation.is_only_stuck() {

@@ -112,6 +112,15 @@ impl OperationTag {
         }
     }
 
+    /// The tag of a clone that the load balancer has to confirm by this time.
+    pub(crate) fn unconfirmed(&self) -> String {
+        format!("dropscale-unconfirmed:{}:{}", self.at.as_second(), self.nonce)
+    }
+
+    pub(crate) fn parse_unconfirmed(tag: &str) -> Option<Self> {
+        if let TagValue::Unconfirmed(wait) = Tag::parse(tag)?.value { Some(wait) } else { None }
+    }
+
     /// The tag that proves that a response about a clone is current. It means nothing to other
     /// operations.
     pub(crate) fn last_check(&self) -> String {

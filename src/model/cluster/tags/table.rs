@@ -192,6 +192,17 @@ const OPERATIONS: &[TagKind] = &[
         signs: &[],
     },
     TagKind {
+        start: "dropscale-unconfirmed:",
+        scope: TagScope::Droplet,
+        fields: "<until>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::Unconfirmed),
+        carrier: Carrier::Clone,
+        meaning: "Its addition [waits for the load balancer](api.md#slow-confirmations)",
+        end: "after its addition",
+        removers: &[Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
         start: "dropscale:draining:",
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",

@@ -44,6 +44,8 @@ pub(crate) enum TagValue<'a> {
     Pending(OperationTag),
     Adding(OperationTag),
     Preparing(OperationTag),
+    /// Its time is the end of the wait.
+    Unconfirmed(OperationTag),
     Draining(OperationTag),
     Finishing(OperationTag),
     LastCheck(OperationTag),
@@ -149,6 +151,7 @@ impl TagValue<'_> {
             | Self::Caveats(CaveatsTag { at, .. })
             | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
             Self::Pause(Pause { until })
+            | Self::Unconfirmed(OperationTag { at: until, .. })
             | Self::SeriesHold(SeriesHold { until, .. })
             | Self::LearnedLimit(LearnedLimit { until, .. })
             | Self::Limits(TemporaryLimits { until, .. })

@@ -187,6 +187,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Draining(operation) => operation.draining(),
             TagValue::Finishing(operation) => operation.finishing(),
             TagValue::Preparing(operation) => operation.preparing(),
+            TagValue::Unconfirmed(operation) => operation.unconfirmed(),
             TagValue::LastCheck(operation) => operation.last_check(),
             TagValue::Pause(pause) => pause.tag(prefix),
             TagValue::SeriesHold(hold) => hold.tag(prefix),

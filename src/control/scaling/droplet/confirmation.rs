@@ -1,0 +1,191 @@
+//! Lets a new clone join the load balancer. Nobody knows how soon that follows its tag or shows a new
+//! member as healthy, so a clone that is only unconfirmed gets more time than our default timeouts.
+//!
+//! A person's operation waits for all of that time. Autoscaling leaves the rest to a later operation,
+//! because its lock would hold up further growth.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use super::check::{IfUnrunnable, run_check};
+use super::health::{HealthReading, HealthResults, HealthWait, wait_for_health};
+use super::{balancer, join};
+use crate::control::scaling::Phase;
+use crate::control::scaling::result::OperationError;
+use crate::control::scaling::run::DropletWork;
+use crate::io::cloud::DynCloud;
+use crate::io::hook::ChosenTimeouts;
+use crate::model::cluster::{
+    Droplet, FailureClass, LoadBalancer, Membership, Observation, OperationTag, RecordedReason,
+    ScalingRecord, Timing, elapsed, parse_replaces,
+};
+use crate::model::policy::Refusal;
+
+pub enum Joined {
+    /// With a remark if its health is unknown.
+    Serving(Option<String>),
+    Unconfirmed,
+}
+
+pub async fn join(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    observation: &Observation,
+) -> Result<Joined, OperationError> {
+    let spec = &work.run.spec;
+    let balancer = observation.require_load_balancer(spec).map_err(Refusal::from)?;
+    run_check(work, droplet, IfUnrunnable::Fail).await?;
+
+    let is_of_release = droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
+    let is_patient = !is_of_release && !is_suspect(work, droplet, observation);
+    let chosen = chosen_timeouts(work);
+    let patience = Patience::new(work, balancer, droplet);
+
+    work.enter(Phase::Attach);
+    if let Membership::ByTag(tag) = &balancer.membership
+        && is_patient
+        && !chosen.attach
+    {
+        if !droplet.has_tag(tag) {
+            balancer::request_attachment(work, balancer, droplet.id).await?;
+        }
+        if !patience.wait_until_listed().await? {
+            return patience.hand_over().await;
+        }
+    } else {
+        attach(work, balancer, droplet).await?;
+    }
+
+    work.enter(Phase::Health);
+    if is_patient && !chosen.health {
+        return patience.wait_for_health(observation).await;
+    }
+    let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
+    wait_for_health(work, balancer, droplet, observation, results).await.map(Joined::Serving)
+}
+
+async fn attach(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    droplet: &Droplet,
+) -> Result<(), OperationError> {
+    let Err(stop) = balancer::attach(work, balancer, droplet).await else { return Ok(()) };
+    if stop.has_class(FailureClass::Attach) && balancer.membership == Membership::ById {
+        balancer::ensure_detached(work, &balancer.id, droplet.id).await?;
+    }
+    Err(stop)
+}
+
+/// Returns true for a clone that only tries the health check, or whose addition has failed before.
+fn is_suspect(work: &DropletWork<'_>, droplet: &Droplet, observation: &Observation) -> bool {
+    let prefix = &work.run.spec.clone_prefix;
+    let record = droplet.tags.iter().find_map(|tag| ScalingRecord::parse(prefix, tag));
+    record.is_some_and(|record| record.reason == RecordedReason::trial())
+        || observation.member(droplet.id).is_some_and(|member| observation.is_set_aside(member))
+}
+
+/// A program that uses the library has no settings, and chooses a timeout by changing it.
+pub(super) fn chosen_timeouts(work: &DropletWork<'_>) -> ChosenTimeouts {
+    let spec = &work.run.spec;
+    let chosen = work.run.settings.of(&spec.name).chosen_timeouts;
+    let default = Timing::default();
+    ChosenTimeouts {
+        attach: chosen.attach || spec.timing.attach != default.attach,
+        health: chosen.health || spec.timing.health != default.health,
+    }
+}
+
+struct Patience<'a> {
+    work: &'a DropletWork<'a>,
+    balancer: &'a LoadBalancer,
+    droplet: &'a Droplet,
+    timing: &'a Timing,
+    until: Timestamp,
+}
+
+impl<'a> Patience<'a> {
+    /// Continues the wait of an earlier operation, or starts one.
+    fn new(work: &'a DropletWork<'a>, balancer: &'a LoadBalancer, droplet: &'a Droplet) -> Self {
+        let timing = &work.run.spec.timing;
+        let from_now =
+            work.run.cloud.clock().now() + timing.longest_confirmation().max(timing.attach);
+        let until = droplet.unconfirmed_until().unwrap_or(from_now).min(from_now);
+        Self { work, balancer, droplet, timing, until }
+    }
+
+    fn time_left(&self) -> Duration {
+        elapsed(self.work.run.cloud.clock().now(), self.until)
+    }
+
+    /// Nobody would enforce a chosen timeout for the health check between two operations.
+    fn may_hand_over(&self) -> bool {
+        !self.work.run.operation.is_requested()
+            && !chosen_timeouts(self.work).health
+            && !self.time_left().is_zero()
+    }
+
+    /// Returns false if a later operation has to go on waiting.
+    async fn wait_until_listed(&self) -> Result<bool, OperationError> {
+        let Self { work, balancer, droplet, timing, .. } = *self;
+        let is_listed_within = |time| balancer::is_listed_within(work, balancer, droplet.id, time);
+        if is_listed_within(timing.attach.min(self.time_left())).await? {
+            return Ok(true);
+        }
+        if self.may_hand_over() {
+            return Ok(false);
+        }
+
+        work.note("the load balancer is slow to follow its tag");
+        if is_listed_within(self.time_left()).await? {
+            return Ok(true);
+        }
+        Err(balancer::not_listed(balancer, timing.longest_confirmation()))
+    }
+
+    async fn wait_for_health(&self, observation: &Observation) -> Result<Joined, OperationError> {
+        let Self { work, balancer, droplet, timing, until } = *self;
+        let since = until - timing.longest_confirmation();
+        let wait = HealthWait {
+            work,
+            balancer,
+            droplet,
+            observation,
+            results: HealthResults::AnyOrNone,
+            since,
+        };
+
+        let started_at = Instant::now();
+        let is_slow_source = |reading: &HealthReading| {
+            matches!(reading, HealthReading::Late) && started_at.elapsed() >= timing.health
+        };
+        let mut reading =
+            wait.poll(timing.health_known().min(self.time_left()), is_slow_source).await?;
+
+        // A clone that fails like most other droplets is kept anyway.
+        let fails_alone =
+            matches!(reading, HealthReading::Failed) && !join::is_mass_failure(work).await;
+        if !reading.is_open() && !fails_alone {
+            return wait.conclude(reading, timing.health_known()).await.map(Joined::Serving);
+        }
+        if self.may_hand_over() {
+            return self.hand_over().await;
+        }
+
+        if !self.time_left().is_zero() {
+            work.note("the load balancer has not confirmed it yet");
+            reading = wait.poll(self.time_left(), |_| false).await?;
+        }
+        wait.conclude(reading, timing.longest_confirmation()).await.map(Joined::Serving)
+    }
+
+    async fn hand_over(&self) -> Result<Joined, OperationError> {
+        let Self { work, droplet, until, .. } = *self;
+        if droplet.unconfirmed_until().is_none() {
+            let tag = OperationTag { at: until, nonce: work.run.nonce.for_clone(work.index) };
+            work.tag(&tag.unconfirmed(), droplet.id).await?;
+        }
+        Ok(Joined::Unconfirmed)
+    }
+}
