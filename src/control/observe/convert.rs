@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+use super::form;
 use super::job::Fetched;
 use crate::model::cluster::{DropletSeries, LabelledSeries, Metric, Sample, Series, Size};
 
@@ -109,6 +110,10 @@ struct CpuSeconds {
 /// Calculates the CPU usage in percent between two samples from the cumulative seconds of each
 /// mode. After a reboot the counters start again, and there is no value.
 fn cpu_percent(series: &[LabelledSeries]) -> Vec<Sample> {
+    if form::idle_time(series).is_none() {
+        return Vec::new();
+    }
+
     let totals = cpu_seconds(series);
 
     let mut usage = Vec::new();

@@ -8,15 +8,20 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::Grade;
+use super::form::{Defect, FULL_HEALTH_PERCENT};
 use super::schedule::{FINE_STEPS, before};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    Droplet, DropletId, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries, Observation,
-    Sample, Series, Timing, elapsed,
+    Droplet, DropletId, FEW_ERRORS, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries,
+    Observation, Responses, Sample, Series, Timing, elapsed,
 };
 
 /// A droplet whose last result is further behind those of the others is no longer checked.
 const MAX_STEPS_BEHIND: u32 = 2;
+/// Some droplet serves if this share of the responses are no server errors, in this many steps. The
+/// load balancer's own redirects stay far below it.
+const SERVED_SHARE: f64 = 0.95;
+const CONTRADICTING_STEPS: usize = 2;
 
 /// How long an error that may pass is waited for, where giving up would end a release or a rolling
 /// command.
@@ -45,15 +50,25 @@ pub struct HealthChecks {
     results: BTreeMap<String, Series>,
     /// Whether their scale ends at 100, and not at 1.
     is_percent: bool,
+    defect: Option<Defect>,
 }
 
 impl HealthChecks {
-    /// Adds a response of the API. Returns false if it has results, but none of them belongs to one
-    /// of these droplets.
-    pub fn add(&mut self, response: &[LabelledSeries], droplets: &[&Droplet]) -> bool {
+    /// Adds a response of the API, unless it has a defect.
+    pub fn add(&mut self, response: &[LabelledSeries], droplets: &[&Droplet]) {
+        let was_contradicted = self.defect.take() == Some(Defect::Contradicted);
+        if response.is_empty() {
+            return;
+        }
         let Some(label) = droplet_label(response, droplets) else {
-            return response.is_empty();
+            self.defect = Some(Defect::NoDroplet);
+            return;
         };
+        let mut samples = response.iter().flat_map(|series| &series.samples);
+        if samples.any(|sample| sample.value.round() > FULL_HEALTH_PERCENT) {
+            self.defect = Some(Defect::NoPercentage);
+            return;
+        }
 
         // There is one series per forwarding rule. A droplet that fails any of them is unhealthy.
         let mut results: BTreeMap<&String, BTreeMap<Timestamp, f64>> = BTreeMap::new();
@@ -73,7 +88,39 @@ impl HealthChecks {
             let samples = result.into_iter().map(|(at, value)| Sample { at, value });
             self.results.entry(name.clone()).or_default().merge(samples);
         }
-        true
+
+        if was_contradicted && self.all_down_since().is_some() {
+            self.distrust();
+        }
+    }
+
+    pub fn defect(&self) -> Option<Defect> {
+        self.defect
+    }
+
+    /// Returns since when every value has been 0.
+    pub fn all_down_since(&self) -> Option<Timestamp> {
+        let passes =
+            self.results.values().filter_map(|it| it.samples().iter().rfind(|it| it.value > 0.0));
+        let last_pass = passes.map(|pass| pass.at).max().unwrap_or(Timestamp::MIN);
+        self.results.values().filter_map(|it| it.after(last_pass).first()).map(|it| it.at).min()
+    }
+
+    /// Forgets the results if requests have succeeded for whole steps in which no droplet passed.
+    pub fn compare_with(&mut self, responses: &[Responses]) {
+        let Some(since) = self.all_down_since() else { return };
+        let is_down = |at| at > since && self.results.values().any(|it| it.at(at).is_some());
+        let contradictions = responses.iter().filter(|step| {
+            is_down(step.at) && step.all >= FEW_ERRORS && 1.0 - step.error_share() >= SERVED_SHARE
+        });
+        if contradictions.count() >= CONTRADICTING_STEPS {
+            self.distrust();
+        }
+    }
+
+    fn distrust(&mut self) {
+        self.results.clear();
+        self.defect = Some(Defect::Contradicted);
     }
 
     /// Records which droplets serve in the current step, where no load balancer does. The past load
@@ -104,7 +151,7 @@ impl HealthChecks {
     }
 
     fn grade_each(&self, values: &[Sample]) -> Vec<Graded> {
-        let full = if self.is_percent { 100.0 } else { 1.0 };
+        let full = if self.is_percent { FULL_HEALTH_PERCENT } else { 1.0 };
         let mut grades = Vec::with_capacity(values.len());
         for (index, sample) in values.iter().enumerate() {
             grades.push(Graded { at: sample.at, grade: Grade::of(&values[..=index], full) });
@@ -216,6 +263,12 @@ pub async fn request(
 
     let mut checks = HealthChecks::default();
     checks.add(&read(LoadBalancerSeries::HealthChecks).await?, known);
+    if checks.all_down_since().is_some()
+        && balancer.forwards_http
+        && let Ok(rates) = read(LoadBalancerSeries::Responses).await
+    {
+        checks.compare_with(&Responses::read(&rates, &[], timing.metrics_step));
+    }
     Ok(checks)
 }
 
@@ -240,16 +293,16 @@ mod tests {
                 samples: vec![Sample { at, value: 100.0 }],
             };
             let mut checks = HealthChecks::default();
-            assert_eq!(checks.add(&[series], &[&droplet]), is_found, "{label}={value}");
+            checks.add(&[series], &[&droplet]);
+            assert_eq!(checks.defect().is_none(), is_found, "{label}={value}");
             let health = checks.latest(&[&droplet], at, Duration::from_secs(120));
             assert_eq!(
                 health.get(&droplet.id).map(|checked| checked.health),
                 is_found.then_some(Health::Healthy)
             );
         }
-        assert!(
-            HealthChecks::default().add(&[], &[&droplet]),
-            "without requests there are no results"
-        );
+        let mut checks = HealthChecks::default();
+        checks.add(&[], &[&droplet]);
+        assert_eq!(checks.defect(), None, "without requests there are no results");
     }
 }

@@ -6,6 +6,7 @@ use futures::future;
 use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
 
+use super::form::{self, Defect};
 use super::health::HealthChecks;
 use super::job::{Fetched, Job, Span};
 use super::schedule::{HttpCoverage, before};
@@ -14,8 +15,8 @@ use super::{
 };
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    Droplet, Health, LoadSample, Metric, Observation, Problem, Reading, Responses, Sample, Scope,
-    Stage, elapsed,
+    Droplet, DropletSeries, Health, LoadSample, Metric, Observation, Problem, Reading, Responses,
+    Sample, Scope, Stage,
 };
 use crate::model::policy::FORECAST_RANGE;
 use crate::model::policy::target::LOOKBACK_STEPS;
@@ -46,14 +47,16 @@ impl ClusterObserver {
         self.restore_cached_series(observation.at);
         self.failing.forget_unused(&observation, &self.spec.timing);
         self.fetch_due(&mut observation).await?;
-        if self.failing.has_health() {
+        if self.samples.checks.all_down_since().is_some() {
+            // The responses may contradict the health checks.
+            self.fetch_responses(&observation).await;
+        }
+        if self.failing.has_health() || self.samples.checks.defect().is_some() {
             // A result that cannot be renewed would otherwise count for ever.
             self.update_health(&observation);
         }
-        observation.problems.extend(self.failing.problem(&observation));
-        observation.problems.extend(self.empty_source(&observation));
+        observation.problems.extend(self.source_problems(&observation));
         observation.problems.extend(self.no_http_metrics(&observation));
-        observation.problems.extend(self.unknown_health(&observation));
 
         self.tidy_samples(observation.at);
         self.fill_in(&mut observation);
@@ -112,6 +115,27 @@ impl ClusterObserver {
 
     /// Adds errors and response times to an observation. Returns false if they were current.
     pub(crate) async fn add_responses(&mut self, observation: &mut Observation) -> bool {
+        let reported = self.source_problems(observation);
+        if !self.fetch_responses(observation).await {
+            return false;
+        }
+        self.tidy_samples(observation.at);
+        self.fill_in_responses(observation);
+
+        // A release looks for its own problem at the end.
+        observation.problems.retain(|problem| !reported.contains(problem));
+        let current = self.source_problems(observation);
+        observation.problems.splice(..0, current);
+        true
+    }
+
+    fn source_problems(&self, observation: &Observation) -> Vec<Problem> {
+        let mut problems = Vec::from_iter(self.failing.problem(observation));
+        problems.extend(self.unknown_sources(observation));
+        problems
+    }
+
+    async fn fetch_responses(&mut self, observation: &Observation) -> bool {
         let Some(balancer) = observation.load_balancer.as_ref().filter(|it| it.forwards_http)
         else {
             return false;
@@ -123,8 +147,6 @@ impl ClusterObserver {
 
         // If the token may not read them, the rule decides alone.
         let _ = self.fetch(jobs, observation).await;
-        self.tidy_samples(observation.at);
-        self.fill_in_responses(observation);
         true
     }
 
@@ -159,7 +181,9 @@ impl ClusterObserver {
 
     /// Returns the source without which autoscaling removes no droplet, if one fails or is empty.
     pub(crate) fn missing_source(&self, observation: &Observation) -> Option<Problem> {
-        self.failing.problem_for_removals(observation).or_else(|| self.empty_source(observation))
+        self.failing
+            .problem_for_removals(observation)
+            .or_else(|| self.unknown_sources(observation).pop())
     }
 
     /// Returns why metrics that decisions depend on are missing. The problems of an observation
@@ -168,7 +192,7 @@ impl ClusterObserver {
         if let Some(problem) = self.failing.problem_for_decisions(observation) {
             return Some(problem);
         }
-        self.empty_source(observation).or_else(|| self.unknown_health(observation))
+        self.unknown_sources(observation).into_iter().next()
     }
 
     fn http_coverage(&self, observation: &Observation) -> HttpCoverage {
@@ -199,23 +223,6 @@ impl ClusterObserver {
         Some(Problem::NoHttpMetrics { name: balancer.name.clone(), metrics })
     }
 
-    /// Reports health checks that name none of the droplets.
-    fn unknown_health(&self, observation: &Observation) -> Option<Problem> {
-        // Right after all droplets were replaced, only the results of the old ones are known.
-        let has_old_droplet = observation
-            .serving()
-            .any(|member| elapsed(member.droplet.created_at, observation.at) > schedule::HOUR);
-        if !self.is_health_unknown || !has_old_droplet {
-            return None;
-        }
-
-        let error = "its health checks name no droplet of the cluster, so their health is unknown";
-        Some(Problem::MetricsUnread {
-            sources: vec!["the load balancer".to_owned()],
-            error: error.to_owned(),
-        })
-    }
-
     /// Forgets old samples, and adds those that the API leaves out.
     fn tidy_samples(&mut self, now: Timestamp) {
         self.samples.forget_before(self.oldest_kept(now));
@@ -233,10 +240,16 @@ impl ClusterObserver {
     fn store(&mut self, job: &Job, series: &Fetched, observation: &Observation, now: Timestamp) {
         self.schedule.done(job, now, series.newest());
 
+        let timing = &self.spec.timing;
         let samples = &mut self.samples;
         match job {
             Job::Droplet { id, metrics, .. } => {
                 let Some(member) = observation.member(*id) else { return };
+                if let cpu @ [_, ..] = series.droplet(DropletSeries::Cpu) {
+                    samples.cpu_defect =
+                        form::idle_time(cpu).is_none().then_some(Defect::NoIdleTime);
+                }
+
                 self.memory.add(&member.droplet.size, series);
                 let size = self.memory.reported(&member.droplet.size);
                 for metric in metrics {
@@ -247,9 +260,25 @@ impl ClusterObserver {
             Job::LoadBalancer { metric, span: Span::Window(_), .. } => {
                 Arc::make_mut(&mut self.requests).merge(convert::load_balancer(*metric, series));
             }
+            Job::LoadBalancer { metric: Metric::Errors, span: Span::Recent, .. } => {
+                samples.counts.add_responses(series.balancer(), &[], timing.metrics_step);
+                samples.review_counts(now, timing);
+            }
             Job::LoadBalancer { metric: Metric::Errors, .. } => {
-                let step = self.spec.timing.metrics_step;
-                samples.add_responses(Responses::read(series.balancer(), &[], step));
+                if samples.counts.defect().is_none() {
+                    samples.add_responses(Responses::read(
+                        series.balancer(),
+                        &[],
+                        timing.metrics_step,
+                    ));
+                }
+            }
+            Job::LoadBalancer { metric: metric @ Metric::Requests, span: Span::Recent, .. } => {
+                samples.add_balancer(*metric, convert::load_balancer(*metric, series));
+                samples.counts.add_requests(series.balancer(), timing.metrics_step);
+                if samples.counts.responses_until().is_some() {
+                    samples.review_counts(now, timing);
+                }
             }
             Job::LoadBalancer { metric, .. } => {
                 samples.add_balancer(*metric, convert::load_balancer(*metric, series));
@@ -273,8 +302,8 @@ impl ClusterObserver {
             return;
         }
 
-        let is_known = samples.checks.add(series.balancer(), &droplets);
-        self.is_health_unknown = !is_known;
+        samples.checks.add(series.balancer(), &droplets);
+        samples.checks.compare_with(samples.responses.as_deref().unwrap_or_default());
         if self.schedule.has_targets {
             samples.keep_healthy_counts();
             // A new observer must not know more about a failure than one that runs already.

@@ -4,7 +4,8 @@
 //!
 //! `read` gets the resources, and `measure` their metrics.
 //! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them,
-//! `failing` delays those that fail, and `empty` finds those without samples.
+//! `failing` delays those that fail, and `unknown` finds those that lack their expected `form`.
+//! `counts` compares responses with requests, and `grade` says what a health value means.
 //! `convert` turns the API's series into metrics, and `samples` keeps them. `health` reads the
 //! health checks, `load` calculates the past load. `own` reads the metrics of other sources, and
 //! `own_check` the health of droplets without a load balancer. `resolve` finds the resources that
@@ -23,9 +24,10 @@ mod budget;
 mod cached;
 mod certificates;
 mod convert;
+mod counts;
 mod creation;
-mod empty;
 mod failing;
+pub(crate) mod form;
 mod grade;
 pub(crate) mod health;
 mod imbalance;
@@ -48,6 +50,7 @@ mod schedule;
 mod snapshot_request;
 mod snapshots;
 mod trial;
+mod unknown;
 mod unwritten;
 mod watched;
 
@@ -142,8 +145,6 @@ pub(crate) struct ClusterObserver {
     health: BTreeMap<DropletId, Checked>,
     own_checks: OwnChecks,
     missing_preparation_tag: Option<String>,
-    /// Whether the last health checks named none of the droplets.
-    is_health_unknown: bool,
     canary: CanaryReader,
     custom_metrics: Vec<own::CustomMetricReader>,
 }
@@ -183,7 +184,6 @@ impl ClusterObserver {
             health: BTreeMap::new(),
             own_checks: OwnChecks::default(),
             missing_preparation_tag: None,
-            is_health_unknown: false,
             custom_metrics: Vec::new(),
             canary: CanaryReader::default(),
             selection,
@@ -221,7 +221,6 @@ impl ClusterObserver {
             health: self.health.clone(),
             own_checks: self.own_checks.fork(),
             missing_preparation_tag: None,
-            is_health_unknown: false,
             custom_metrics: Vec::new(),
             canary: self.canary.clone(),
             selection: MetricSelection::default(),

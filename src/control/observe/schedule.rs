@@ -61,7 +61,7 @@ const RESPONSE_METRICS: [Metric; 2] = [Metric::Errors, Metric::ResponseTime];
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum FetchKey {
+pub(super) enum FetchKey {
     Droplet(DropletId, Metric, Span),
     LoadBalancer(Metric, Span),
     Health(Span),
@@ -156,8 +156,12 @@ impl FetchSchedule {
         self.fetched_at.insert(FetchKey::recent(id, metric), at);
     }
 
-    pub fn has_health(&self) -> bool {
-        self.fetched_at.contains_key(&FetchKey::Health(Span::Recent))
+    /// Returns true if a source has just answered, without a sample that is at most late.
+    pub(super) fn is_silent(&self, source: &FetchKey, now: Timestamp, timing: &Timing) -> bool {
+        let Some(&fetched_at) = self.fetched_at.get(source) else { return false };
+        let newest = self.newest.get(source).copied().flatten();
+        elapsed(fetched_at, now) <= timing.metrics_step * 2
+            && newest.is_none_or(|at| elapsed(at, fetched_at) > timing.longest_sample_delay())
     }
 
     /// Records that a job succeeded, and the time of the newest sample in its response.
@@ -466,7 +470,8 @@ impl FetchSchedule {
             for span in Span::ALL {
                 let fetched_at =
                     self.fetched_at.get(&FetchKey::LoadBalancer(metric, span)).copied();
-                let Some(window) = due.of(metric, span).window(span, fetched_at, EVERY_STEP) else {
+                let Some(window) = due.of_balancer(span).window(span, fetched_at, EVERY_STEP)
+                else {
                     continue;
                 };
 
@@ -694,9 +699,9 @@ struct Due<'a> {
 }
 
 impl Due<'_> {
-    /// The diagnosis compares responses with those of hours ago. That takes no further request.
-    fn of(&self, metric: Metric, span: Span) -> Self {
-        if span != Span::Recent || !RESPONSE_METRICS.contains(&metric) {
+    /// Responses and requests are compared with those of hours ago. That takes no further request.
+    fn of_balancer(&self, span: Span) -> Self {
+        if span != Span::Recent {
             return *self;
         }
         self.as_far_as_responses()

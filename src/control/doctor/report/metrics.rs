@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use super::fields::Listed;
 use super::survey::Survey;
 use super::{Assumption, Detail, Word, allowed};
+use crate::control::observe::form;
 use crate::io::cloud::{DynCloud, Window};
 use crate::model::cluster::{
     Droplet, DropletSeries, DropletStatus, LabelledSeries, LoadBalancer, LoadBalancerSeries,
@@ -198,9 +199,7 @@ fn is_one_series_within(all: &[LabelledSeries], min: f64, max: f64) -> bool {
 /// Returns true if the CPU counters are in seconds: all modes together then grow by one per second
 /// and vCPU. One such step is enough, because a reboot resets the counters.
 fn counts_seconds(cpu: &[LabelledSeries], vcpus: f64) -> bool {
-    let is_idle =
-        |series: &&LabelledSeries| series.labels.get("mode").is_some_and(|mode| mode == "idle");
-    let Some(idle) = cpu.iter().find(is_idle) else { return false };
+    let Some(idle) = form::idle_time(cpu) else { return false };
     if idle.samples.len() < 2 {
         // Without a step, nothing contradicts the assumption.
         return true;
@@ -286,14 +285,14 @@ fn check_response_rates(
         _ => None,
     };
 
-    let holds = ratio.map(|ratio| (0.5..2.0).contains(&ratio));
+    let holds = ratio.map(|ratio| form::RESPONSES_PER_REQUEST.contains(&ratio));
     Assumption::new("response_rates", "Responses are rates that add up to the requests", holds)
         .with("responses_per_request", Detail::number(ratio))
 }
 
 fn check_response_times(times: Option<&[LabelledSeries]>) -> Assumption {
     of_series("response_times", "Response times are in seconds, so mostly below 10", times, |all| {
-        let below_ten = values(all).filter(|time| *time < 10.0).count();
+        let below_ten = values(all).filter(|time| *time < form::LONGEST_USUAL_RESPONSE_S).count();
         below_ten * 2 > values(all).count()
     })
 }

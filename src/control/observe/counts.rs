@@ -1,0 +1,209 @@
+//! Compares the load balancer's responses with its requests. Responses that have never matched them
+//! are unknown. If they have, and now fall short, the clients have probably given up, and the missing
+//! responses count as server errors.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::form::{Defect, RESPONSES_PER_REQUEST};
+use crate::model::cluster::{
+    FEW_ERRORS, FEW_RESPONSES, LabelledSeries, Responses, Timing, elapsed, quantile,
+};
+use crate::model::policy::RESPONSE_STEPS;
+
+/// The busy steps that it takes to say that the two counts match, or that they do not.
+const LEAST_STEPS: usize = 3;
+/// The first matching steps tell what is usual, so that a lasting shortfall never is.
+const USUAL_STEPS: usize = 30;
+/// By this share, the responses can differ from the requests and still match them.
+const MATCH: f64 = 0.1;
+/// A clear shortfall exceeds this share, and this many times the usual deviation.
+const LEAST_SHORTFALL: f64 = 0.02;
+const DEVIATIONS: f64 = 6.0;
+/// Traffic is proven by this many steps with at least this rate. A single request can be counted in
+/// different steps by two metrics.
+const TRAFFIC_STEPS: usize = 2;
+const TRAFFIC_PER_SECOND: f64 = 0.1;
+
+/// What the load balancer has counted in each step.
+#[derive(Debug, Clone, Default)]
+pub struct Counts {
+    requests: BTreeMap<Timestamp, f64>,
+    /// Whatever their labels. A step that is reported without any response has 0.
+    responses: BTreeMap<Timestamp, f64>,
+    by_status: BTreeMap<Timestamp, Responses>,
+}
+
+/// The responses for each request on a good day, and the fewest that chance explains.
+struct UsualRatio {
+    median: f64,
+    lowest: f64,
+}
+
+impl Counts {
+    pub fn add_requests(&mut self, rates: &[LabelledSeries], step: Duration) {
+        merge(&mut self.requests, totals(rates, step));
+    }
+
+    pub fn add_responses(
+        &mut self,
+        rates: &[LabelledSeries],
+        times: &[LabelledSeries],
+        step: Duration,
+    ) {
+        merge(&mut self.responses, totals(rates, step));
+        let steps = Responses::read(rates, times, step).into_iter();
+        merge(&mut self.by_status, steps.map(|responses| (responses.at, responses)).collect());
+    }
+
+    pub fn extend(&mut self, later: Self) {
+        merge(&mut self.requests, later.requests);
+        merge(&mut self.responses, later.responses);
+        merge(&mut self.by_status, later.by_status);
+    }
+
+    /// Returns why the responses have never made sense.
+    pub fn defect(&self) -> Option<Defect> {
+        let with_responses = self.responses.values().filter(|count| **count > 0.0);
+        if self.by_status.is_empty() && with_responses.count() >= LEAST_STEPS {
+            return Some(Defect::NoStatus);
+        }
+
+        let has_matched = self.ratios().any(|ratio| RESPONSES_PER_REQUEST.contains(&ratio));
+        (!has_matched && self.ratios().count() >= LEAST_STEPS).then_some(Defect::NoRates)
+    }
+
+    /// Returns true if either count shows recent traffic. Without any, no source has to have samples.
+    pub fn has_traffic(&self, now: Timestamp, timing: &Timing) -> bool {
+        let least = TRAFFIC_PER_SECOND * timing.metrics_step.as_secs_f64();
+        [&self.requests, &self.responses].into_iter().any(|counts| {
+            let recent = counts.range(now - timing.longest_sample_delay()..);
+            recent.filter(|(_, count)| **count >= least).count() >= TRAFFIC_STEPS
+        })
+    }
+
+    pub fn responses_until(&self) -> Option<Timestamp> {
+        self.responses.keys().next_back().copied()
+    }
+
+    /// Returns the last step with requests, if there were so many that later ones can only be late.
+    pub fn requests_until(&self, now: Timestamp, timing: &Timing) -> Option<Timestamp> {
+        let (&at, &count) = self.requests.last_key_value()?;
+        (count >= FEW_RESPONSES && elapsed(at, now) <= timing.longest_sample_delay()).then_some(at)
+    }
+
+    /// Returns the responses of each step, with the missing ones as server errors.
+    pub fn complete_responses(&self, now: Timestamp, timing: &Timing) -> Vec<Responses> {
+        let usual = self.usual_ratio();
+        let requests_until = self.requests_until(now, timing);
+
+        let mut steps = Vec::new();
+        for &at in self.responses.keys() {
+            let mut step = self.reported(at);
+            let missing = usual.as_ref().map_or(0.0, |usual| self.count_missing(&step, usual));
+            step.all += missing;
+            step.server_errors += missing;
+            if step.all > 0.0 {
+                steps.push(step);
+            }
+
+            // Until their requests arrive, later steps would look as if the trouble had ended.
+            if missing > 0.0 && requests_until == Some(at) {
+                break;
+            }
+        }
+        steps
+    }
+
+    fn reported(&self, at: Timestamp) -> Responses {
+        self.by_status.get(&at).copied().unwrap_or(Responses { at, ..Responses::default() })
+    }
+
+    fn count_missing(&self, step: &Responses, usual: &UsualRatio) -> f64 {
+        let Some(requests) = self.requests.get(&step.at) else { return 0.0 };
+        let missing = requests * usual.median - step.all;
+        if step.all < requests * usual.lowest && missing >= FEW_ERRORS { missing } else { 0.0 }
+    }
+
+    /// Returns the responses for each request in the busy steps that both counts have, oldest first.
+    fn ratios(&self) -> impl Iterator<Item = f64> {
+        let busy = self.requests.iter().filter(|(_, count)| **count >= FEW_RESPONSES);
+        let common = busy.filter(|(at, _)| self.responses.contains_key(at));
+        common.map(|(at, requests)| self.reported(*at).all / requests)
+    }
+
+    fn usual_ratio(&self) -> Option<UsualRatio> {
+        let matching = self.ratios().filter(|ratio| (ratio - 1.0).abs() <= MATCH);
+        let ratios: Vec<f64> = matching.take(USUAL_STEPS).collect();
+        if ratios.len() < LEAST_STEPS {
+            return None;
+        }
+
+        let median = quantile(ratios.iter().copied(), 50)?;
+        let deviation = quantile(ratios.iter().map(|ratio| (ratio - median).abs()), 50)?;
+        Some(UsualRatio { median, lowest: median - (deviation * DEVIATIONS).max(LEAST_SHORTFALL) })
+    }
+}
+
+fn totals(rates: &[LabelledSeries], step: Duration) -> BTreeMap<Timestamp, f64> {
+    let mut totals = BTreeMap::new();
+    for sample in rates.iter().flat_map(|series| &series.samples) {
+        *totals.entry(sample.at).or_default() += sample.value * step.as_secs_f64();
+    }
+    totals
+}
+
+/// Replaces the steps that were fetched again, and forgets the oldest.
+fn merge<T>(known: &mut BTreeMap<Timestamp, T>, fetched: BTreeMap<Timestamp, T>) {
+    known.extend(fetched);
+    while known.len() > RESPONSE_STEPS as usize {
+        known.pop_first();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::cluster::Sample;
+
+    const STEP: Duration = Duration::from_secs(120);
+
+    fn series(rates: &[u16]) -> [LabelledSeries; 1] {
+        let sample = |(index, rate): (u32, &u16)| Sample {
+            at: Timestamp::UNIX_EPOCH + STEP * index,
+            value: f64::from(*rate),
+        };
+        let labels = [("code".to_owned(), "2xx".to_owned())].into();
+        [LabelledSeries { labels, samples: (0..).zip(rates).map(sample).collect() }]
+    }
+
+    /// Returns the error shares of these successes, beside six steps with 100 requests a second.
+    fn errors(successes: &[u16]) -> Result<String, Defect> {
+        let mut counts = Counts::default();
+        counts.add_requests(&series(&[100; 6]), STEP);
+        counts.add_responses(&series(successes), &[], STEP);
+        if let Some(defect) = counts.defect() {
+            return Err(defect);
+        }
+        let steps = counts.complete_responses(Timestamp::UNIX_EPOCH + STEP * 7, &Timing::default());
+        let percent = |step: &Responses| format!("{:.0}", step.error_share() * 100.0);
+        Ok(steps.iter().map(percent).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn responses_that_have_matched_are_believed_when_they_get_worse() {
+        assert_eq!(errors(&[100, 100, 100, 95, 20, 0]).unwrap(), "0 0 0 5 80 100");
+        assert_eq!(errors(&[100, 100, 100, 100, 100, 50, 50]).unwrap(), "0 0 0 0 0 50");
+        assert_eq!(errors(&[9000, 21_000, 33_000]), Err(Defect::NoRates));
+    }
+
+    #[test]
+    fn a_usual_or_noisy_shortfall_and_late_responses_are_no_errors() {
+        for successes in [[95; 6], [70; 6], [104, 97, 100, 103, 96, 92]] {
+            assert_eq!(errors(&successes).unwrap(), "0 0 0 0 0 0");
+        }
+        assert_eq!(errors(&[100; 4]).unwrap(), "0 0 0 0");
+    }
+}

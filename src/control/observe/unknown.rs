@@ -1,0 +1,46 @@
+//! Finds the sources that are unknown, because their answers are empty or have never made sense.
+
+use super::ClusterObserver;
+use super::form::Defect;
+use super::job::Span;
+use super::schedule::{FetchKey, HOUR};
+use crate::model::cluster::{Member, Metric, Observation, Problem, elapsed};
+
+impl ClusterObserver {
+    pub(super) fn unknown_sources(&self, observation: &Observation) -> Vec<Problem> {
+        let silence =
+            |metric| self.silence(&FetchKey::LoadBalancer(metric, Span::Recent), observation);
+        let defects = [
+            ("the droplets (CPU)", self.samples.cpu_defect),
+            ("the load balancer (health checks)", self.health_defect(observation)),
+            ("the load balancer (requests)", silence(Metric::Requests)),
+            (
+                "the load balancer (responses)",
+                silence(Metric::Errors).or(self.samples.counts.defect()),
+            ),
+            ("the load balancer (response times)", self.samples.times_defect()),
+        ];
+        defects.into_iter().filter_map(|(source, defect)| Some(defect?.problem(source))).collect()
+    }
+
+    fn health_defect(&self, observation: &Observation) -> Option<Defect> {
+        let age = |member: &Member| elapsed(observation.booted_at(member), observation.at);
+        let oldest = observation.members.iter().filter(|it| it.is_in_rotation()).map(age).max()?;
+        match self.samples.checks.defect() {
+            // Right after all droplets were replaced, only the results of the old ones are known.
+            Some(Defect::NoDroplet) if oldest <= HOUR => None,
+            Some(defect) => Some(defect),
+            None if oldest <= self.spec.timing.longest_sample_delay() => None,
+            None => self.silence(&FetchKey::Health(Span::Recent), observation),
+        }
+    }
+
+    /// An idle load balancer has no samples either, so another source has to prove the traffic.
+    fn silence(&self, source: &FetchKey, observation: &Observation) -> Option<Defect> {
+        let timing = &self.spec.timing;
+        let is_silent = observation.load_balancer.as_ref()?.forwards_http
+            && self.schedule.is_silent(source, observation.at, timing)
+            && self.samples.counts.has_traffic(observation.at, timing);
+        is_silent.then_some(Defect::NoSamples)
+    }
+}
