@@ -179,11 +179,9 @@ impl ClusterObserver {
         denials.into_iter().next().map_or(Ok(()), Err)
     }
 
-    /// Returns the source without which autoscaling removes no droplet, if one fails or is empty.
-    pub(crate) fn missing_source(&self, observation: &Observation) -> Option<Problem> {
-        self.failing
-            .problem_for_removals(observation)
-            .or_else(|| self.unknown_sources(observation).pop())
+    /// Returns a source whose requests fail for now. Autoscaling removes no droplet meanwhile.
+    pub(crate) fn failing_source(&self, observation: &Observation) -> Option<Problem> {
+        self.failing.problem_for_removals(observation)
     }
 
     /// Returns why metrics that decisions depend on are missing. The problems of an observation

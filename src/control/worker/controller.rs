@@ -280,19 +280,27 @@ impl ClusterController {
             Box::pin(self.observer.count_other_droplets(observation)).await;
             decision = decide_after(&diagnosis, observation, &self.spec, policy);
         }
-        self.require_sources(&mut decision, observation);
+        self.require_sources(&mut decision, &diagnosis, observation, policy);
         (diagnosis, decision)
     }
 
-    /// Refuses a removal for low load, or of an unhealthy clone, while a source fails or is empty.
-    fn require_sources(&self, decision: &mut Decision, observation: &Observation) {
+    /// Refuses a removal while a source fails, and delays it while one is unknown.
+    fn require_sources(
+        &self,
+        decision: &mut Decision,
+        diagnosis: &Diagnosis,
+        observation: &Observation,
+        policy: &Policy,
+    ) {
         let follows_limit = matches!(decision.reason, Reason::AboveMaximum { .. });
         if decision.action != ScalingAction::Down || follows_limit {
             return;
         }
-        if let Some(problem) = self.observer.missing_source(observation) {
+        if let Some(problem) = self.observer.failing_source(observation) {
             decision.action = ScalingAction::NoChange;
             decision.blocked_by.push(problem.into());
+        } else if let Some(problem) = self.observer.metrics_outage(observation) {
+            decision.hold_for_unknown_source(problem, diagnosis, observation, &self.spec, policy);
         }
     }
 

@@ -23,6 +23,7 @@ pub mod target;
 mod thresholds;
 mod trend;
 mod uneven;
+mod unknown_source;
 
 pub use decide::decide;
 pub(crate) use decide::decide_after;

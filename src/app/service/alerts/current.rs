@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use super::AlertKey;
+use super::{AlertKey, CANNOT_SCALE, MISSING_METRICS};
 use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
@@ -117,7 +117,7 @@ impl CurrentAlerts {
         if known.has_unread_lasted
             && let Some(text) = known.metrics_outage.map(describe_outage)
         {
-            let alert = self.alerts.entry(AlertKey::of(AlertEvent::CannotScale));
+            let alert = self.alerts.entry(MISSING_METRICS);
             alert.or_insert(CurrentAlert { text, has_lasted: true });
         }
     }
@@ -255,7 +255,8 @@ impl CurrentAlerts {
                 Some(cause) => format!("{}, because dropscale {cause}", decision.why()),
                 None => decision.why(),
             };
-            self.add(AlertEvent::CannotScale, None, text);
+            let key = if known.metrics_outage.is_some() { MISSING_METRICS } else { CANNOT_SCALE };
+            self.alerts.entry(key).or_insert(CurrentAlert { text, has_lasted: false });
         }
 
         for refusal in &decision.blocked_by {

@@ -30,6 +30,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 const CERTIFICATES: AlertKey = AlertKey::of(AlertEvent::CertificateExpiring);
 const CANNOT_SCALE: AlertKey = AlertKey::of(AlertEvent::CannotScale);
+const MISSING_METRICS: AlertKey = AlertKey { is_of_metrics: true, ..CANNOT_SCALE };
 
 /// A message to a user.
 #[derive(Debug, Clone, PartialEq)]
@@ -93,11 +94,13 @@ struct AlertKey {
     subject: Option<u64>,
     /// Set for a failure, which another cause of the same event must not hide.
     notice: Option<NoticeKind>,
+    /// Whether it is about missing metrics, which can last for ever and must hide nothing either.
+    is_of_metrics: bool,
 }
 
 impl AlertKey {
     const fn of(event: AlertEvent) -> Self {
-        Self { event, subject: None, notice: None }
+        Self { event, subject: None, notice: None, is_of_metrics: false }
     }
 }
 
@@ -223,7 +226,7 @@ impl Alerts {
     fn prolong_undecided(&mut self, cluster: &ClusterState, now: Timestamp) {
         for (key, alert) in &mut self.known {
             // An operation that follows a short outage must not make that look like a long one.
-            let needs_proof = *key == CANNOT_SCALE && !alert.is_open;
+            let needs_proof = [CANNOT_SCALE, MISSING_METRICS].contains(key) && !alert.is_open;
             if alert.last_seen == self.updated_at && !needs_proof && may_continue(*key, cluster) {
                 alert.last_seen = now;
                 alert.is_assumed = true;

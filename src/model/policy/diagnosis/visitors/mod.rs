@@ -33,7 +33,7 @@ pub(crate) use trouble::{HARMLESS_ERROR_SHARE, is_far_slower};
 use trouble::{MAX_GAP_STEPS, Trouble};
 
 use super::Evidence;
-use crate::model::cluster::{Health, LearnedLimit, Member, Metric, elapsed};
+use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed};
 use crate::model::policy::target::round_up;
 
 /// How long a trouble holds back removals, and the time before it that tells what is usual.
@@ -227,8 +227,16 @@ impl<'a> Timeline<'a> {
     /// Returns the last trouble, unless so much time has passed that the next would be another one.
     fn present_trouble(&self) -> Option<&Trouble> {
         let trouble = self.troubles.last().filter(|trouble| !trouble.is_over)?;
-        let longest_silence =
-            self.step_length() * MAX_GAP_STEPS + self.evidence.spec.timing.longest_sample_delay();
+        let Evidence { observation, spec, policy, .. } = self.evidence;
+
+        // A source that is lost cannot show that the trouble has ended.
+        let is_source_lost =
+            observation.problems.iter().any(|it| matches!(it, Problem::MetricsUnread { .. }));
+        let longest_silence = if is_source_lost {
+            policy.paced(MEMORY)
+        } else {
+            self.step_length() * MAX_GAP_STEPS + spec.timing.longest_sample_delay()
+        };
         (self.age(&self.steps[trouble.last]) <= longest_silence).then_some(trouble)
     }
 
