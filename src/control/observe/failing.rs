@@ -130,7 +130,12 @@ fn describe<'a>(
     observation: &Observation,
 ) -> Option<Problem> {
     let mut failures = failures.peekable();
-    let error = failures.peek()?.error.to_string();
+    let first = &failures.peek()?.error;
+    let error = if first.is_unauthorized() {
+        "DigitalOcean refuses them (403), although the token can read other metrics".to_owned()
+    } else {
+        first.to_string()
+    };
 
     let mut sources: Vec<String> = failures.map(|it| it.job.source(observation)).collect();
     let mut known = BTreeSet::new();

@@ -169,14 +169,23 @@ impl ClusterObserver {
                     self.store(&job, &series, observation, now);
                     self.keep_response(&job, &series, now);
                 }
-                Err(error) if error.is_unauthorized() => denials.push(error),
+                Err(error) if error.is_unauthorized() => denials.push((job, error)),
                 Err(error) => {
                     let essential = &self.selection.essential;
                     self.failing.note_failure(job, error, essential, now, &self.spec.timing);
                 }
             }
         }
-        denials.into_iter().next().map_or(Ok(()), Err)
+
+        // One scope covers all metrics, so the token is fine if any of them can be read.
+        let timing = &self.spec.timing;
+        for (job, error) in denials {
+            if error.status != Some(403) || !self.schedule.has_fetched_in_step(now, timing) {
+                return Err(error);
+            }
+            self.failing.note_failure(job, error, &self.selection.essential, now, timing);
+        }
+        Ok(())
     }
 
     /// Returns a source whose requests fail for now. Autoscaling removes no droplet meanwhile.

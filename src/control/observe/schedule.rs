@@ -156,6 +156,10 @@ impl FetchSchedule {
         self.fetched_at.insert(FetchKey::recent(id, metric), at);
     }
 
+    pub fn has_fetched_in_step(&self, now: Timestamp, timing: &Timing) -> bool {
+        self.fetched_at.values().any(|at| is_same_step(*at, now, timing))
+    }
+
     /// Returns true if a source has just answered, without a sample that is at most late.
     pub(super) fn is_silent(&self, source: &FetchKey, now: Timestamp, timing: &Timing) -> bool {
         let Some(&fetched_at) = self.fetched_at.get(source) else { return false };
