@@ -93,6 +93,7 @@ pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary, Window};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, ScalingRecord, Series};
+use crate::model::policy::ReleasePolicy;
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take
 /// many round trips.
@@ -242,6 +243,13 @@ impl ClusterObserver {
     #[must_use]
     pub fn with_targets(mut self, has_targets: bool) -> Self {
         self.schedule.has_targets = has_targets;
+        self
+    }
+
+    /// Lets a release go on without error counts, if its rules do not compare them.
+    #[must_use]
+    pub fn with_release_policy(mut self, policy: &ReleasePolicy) -> Self {
+        self.canary.are_errors_optional = policy.error_rise.is_none();
         self
     }
 

@@ -200,7 +200,7 @@ impl ClusterObserver {
 
         match Box::pin(self.canary.fill_in(&*self.cloud, observation, &self.spec)).await {
             Ok(()) => {}
-            Err(unread) if unread.error.is_transient() => return Err(unread.error),
+            Err(Unread { transient_error: Some(error), .. }) => return Err(error),
             Err(unread) => observation.problems.push(unread.problem()),
         }
         Ok(())

@@ -1,12 +1,15 @@
 //! Reads how the droplets of a new version do behind the load balancer, and how it was before.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::time::Duration;
 
 use futures::{TryFutureExt, future};
 use jiff::Timestamp;
 
 use super::Grade;
+use super::counts::Counts;
+use super::form::Defect;
 use super::health::{self, HealthChecks, OUTAGE_PATIENCE};
 use super::release_load::{ReleaseLoadReader, read_cpu};
 use crate::io::cloud::{CloudError, DynCloud, Window};
@@ -33,37 +36,58 @@ const CPU_SAMPLE: usize = 3;
 #[derive(Debug, Clone)]
 pub struct Unread {
     title: &'static str,
-    pub error: CloudError,
+    cause: String,
+    /// The error of its request, if that may pass.
+    pub transient_error: Option<CloudError>,
 }
 
 impl Unread {
+    fn new(title: &'static str, error: CloudError) -> Self {
+        Self {
+            title,
+            cause: error.to_string(),
+            transient_error: error.is_transient().then_some(error),
+        }
+    }
+
     pub fn health(error: CloudError) -> Self {
-        Self { title: "health checks", error }
+        Self::new("health checks", error)
     }
 
     fn counts(error: CloudError) -> Self {
-        Self { title: "error counts", error }
+        if error.is_transient() {
+            Self::new("error counts", error)
+        } else {
+            Self::unknown_counts(&error)
+        }
+    }
+
+    fn unknown_counts(cause: &dyn fmt::Display) -> Self {
+        let cause = format!("{cause}. To go on without them, set `release.error_rise = \"off\"`");
+        Self { title: "error counts", cause, transient_error: None }
     }
 
     fn times(error: CloudError) -> Self {
-        Self { title: "response times", error }
+        Self::new("response times", error)
     }
 
     fn load(error: CloudError) -> Self {
-        Self { title: "its droplets' CPU usage", error }
+        Self::new("its droplets' CPU usage", error)
     }
 
     /// Returns the problem, which has to be the last one of its observation: the release looks for
     /// it there.
     pub fn problem(&self) -> Problem {
         let sources = vec![format!("the load balancer ({})", self.title)];
-        Problem::MetricsUnread { sources, error: self.error.to_string() }
+        Problem::MetricsUnread { sources, error: self.cause.clone() }
     }
 }
 
 /// Reads a trial only when there can be something new.
 #[derive(Debug, Clone, Default)]
 pub struct CanaryReader {
+    /// Whether a release goes on if the error counts are unknown.
+    pub are_errors_optional: bool,
     baseline: Option<Baseline>,
     last: Option<LastReading>,
     unread_times: Option<UnreadTimes>,
@@ -74,7 +98,7 @@ pub struct CanaryReader {
 #[derive(Debug, Clone)]
 struct Baseline {
     started_at: Timestamp,
-    responses: Vec<Responses>,
+    counts: Counts,
 }
 
 #[derive(Debug, Clone)]
@@ -97,6 +121,11 @@ struct Subject {
 struct UnreadTimes {
     since: Timestamp,
     unread: Unread,
+}
+
+struct TimedCounts {
+    counts: Counts,
+    times_error: Option<CloudError>,
 }
 
 struct TimedResponses {
@@ -183,7 +212,7 @@ impl CanaryReader {
     ) -> Result<(), Unread> {
         let unread = Unread::times(error);
         self.unread_times = Some(UnreadTimes { since, unread: unread.clone() });
-        if unread.error.is_transient() && elapsed(since, now) < OUTAGE_PATIENCE {
+        if unread.transient_error.is_some() && elapsed(since, now) < OUTAGE_PATIENCE {
             return Err(unread);
         }
         Ok(())
@@ -211,22 +240,68 @@ impl CanaryReader {
         let read_checks = cloud
             .load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window)
             .map_err(Unread::health);
-        let read_recent = read_timed_responses(cloud, observation, window, step);
-        let (checks, mut recent) = future::try_join(read_checks, read_recent).await?;
-        let mut baseline = self.read_baseline(cloud, rollout).await?;
+        let (checks, responses) =
+            future::try_join(read_checks, self.read_needed_responses(cloud, rollout, window))
+                .await?;
 
-        // Response times can only be compared if both periods have them.
-        let times_error = recent.times_error.or(baseline.times_error);
-        if times_error.is_some() {
-            for responses in baseline.steps.iter_mut().chain(&mut recent.steps) {
-                responses.p95_ms = None;
-            }
-        }
-
+        let TimedResponses { steps, times_error } = responses;
+        let before = steps.iter().filter(|it| it.at <= release_start).copied().collect();
+        let during = steps.into_iter().filter(|it| it.at >= window.start).collect();
         let mut health = HealthChecks::default();
         health.add(&checks, &new_clones);
-        let trial = summarize(observation, &health, &new_clones, baseline.steps, recent.steps);
-        Ok((trial, times_error))
+        Ok((summarize(observation, &health, &new_clones, before, during), times_error))
+    }
+
+    async fn read_needed_responses(
+        &mut self,
+        cloud: &dyn DynCloud,
+        rollout: &Rollout<'_>,
+        window: Window,
+    ) -> Result<TimedResponses, Unread> {
+        match self.read_responses(cloud, rollout, window).await {
+            Err(unread) if self.are_errors_optional && unread.transient_error.is_none() => {
+                Ok(TimedResponses { steps: Vec::new(), times_error: None })
+            }
+            read => read,
+        }
+    }
+
+    /// Returns the responses of the baseline and of a later window, as far as their requests are known.
+    async fn read_responses(
+        &mut self,
+        cloud: &dyn DynCloud,
+        rollout: &Rollout<'_>,
+        window: Window,
+    ) -> Result<TimedResponses, Unread> {
+        let timing = &rollout.spec.timing;
+        let now = window.end;
+        let recent = read_counts(cloud, rollout.observation, window, timing.metrics_step).await?;
+        let TimedCounts { mut counts, times_error } = self.read_baseline(cloud, rollout).await?;
+        counts.extend(recent.counts);
+
+        if let Some(defect) = counts.defect() {
+            return Err(Unread::unknown_counts(&defect));
+        }
+        let is_silent = counts
+            .responses_until()
+            .is_none_or(|at| elapsed(at, now) > timing.longest_sample_delay());
+        if is_silent && counts.has_traffic(now, timing) {
+            return Err(Unread::unknown_counts(&Defect::NoSamples));
+        }
+
+        let mut steps = counts.complete_responses(now, timing);
+        if let Some(until) = counts.requests_until(now, timing) {
+            steps.retain(|step| step.at <= until);
+        }
+
+        // Response times can only be compared if both periods have them.
+        let times_error = recent.times_error.or(times_error);
+        if times_error.is_some() {
+            for step in &mut steps {
+                step.p95_ms = None;
+            }
+        }
+        Ok(TimedResponses { steps, times_error })
     }
 
     /// Returns the responses before the release, and keeps them once they are complete.
@@ -234,25 +309,25 @@ impl CanaryReader {
         &mut self,
         cloud: &dyn DynCloud,
         rollout: &Rollout<'_>,
-    ) -> Result<TimedResponses, Unread> {
+    ) -> Result<TimedCounts, Unread> {
         let step = rollout.spec.timing.metrics_step;
         let started_at = rollout.record.at;
         let baseline = if let Some(known) = self.baseline.take()
             && known.started_at == started_at
         {
-            TimedResponses { steps: known.responses, times_error: None }
+            TimedCounts { counts: known.counts, times_error: None }
         } else {
             let window = Window { start: started_at - step * STEPS_BEFORE, end: started_at };
-            read_timed_responses(cloud, rollout.observation, window, step).await?
+            read_counts(cloud, rollout.observation, window, step).await?
         };
 
         if Self::is_baseline_complete(&baseline, rollout) {
-            self.baseline = Some(Baseline { started_at, responses: baseline.steps.clone() });
+            self.baseline = Some(Baseline { started_at, counts: baseline.counts.clone() });
         }
         Ok(baseline)
     }
 
-    fn is_baseline_complete(baseline: &TimedResponses, rollout: &Rollout<'_>) -> bool {
+    fn is_baseline_complete(baseline: &TimedCounts, rollout: &Rollout<'_>) -> bool {
         if baseline.times_error.is_some() {
             return false;
         }
@@ -262,7 +337,7 @@ impl CanaryReader {
         // The last sample before the release arrives late, or never if there were no requests. So
         // the wait is longer while it is missing, but still ends.
         let has_last_sample =
-            baseline.steps.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
+            baseline.counts.responses_until().is_some_and(|at| elapsed(at, started_at) < step);
         let wait = if has_last_sample { step } else { rollout.spec.timing.longest_sample_delay() };
         elapsed(started_at, rollout.observation.at) > wait
     }
@@ -357,23 +432,34 @@ pub async fn read_responses(
     Ok(Responses::read(&rates, &[], step))
 }
 
-/// Returns the responses in a window, and the error if their times are missing because of one.
-async fn read_timed_responses(
+/// Reads the counts of a window. Without the requests, the responses are taken as they are.
+async fn read_counts(
     cloud: &dyn DynCloud,
     observation: &Observation,
     window: Window,
     step: Duration,
-) -> Result<TimedResponses, Unread> {
+) -> Result<TimedCounts, Unread> {
     let read = |series| read_http_series(cloud, observation, series, window);
-    let (rates, times) = future::join(
+    let (rates, times, requests) = future::join3(
         read(LoadBalancerSeries::Responses),
         read(LoadBalancerSeries::ResponseTimeP95),
+        read(LoadBalancerSeries::RequestsPerSecond),
     )
     .await;
 
-    let rates = rates.map_err(Unread::counts)?;
-    let steps = Responses::read(&rates, times.as_deref().unwrap_or_default(), step);
-    Ok(TimedResponses { steps, times_error: times.err() })
+    let mut counts = Counts::default();
+    counts.add_responses(
+        &rates.map_err(Unread::counts)?,
+        times.as_deref().unwrap_or_default(),
+        step,
+    );
+    match requests {
+        Ok(requests) => counts.add_requests(&requests, step),
+        // A verdict in this moment could miss a version that hangs.
+        Err(error) if error.is_transient() => return Err(Unread::new("requests", error)),
+        Err(_) => {}
+    }
+    Ok(TimedCounts { counts, times_error: times.err() })
 }
 
 /// Returns a series, which is empty unless the load balancer forwards HTTP.

@@ -145,6 +145,7 @@ impl ClusterController {
         let observer =
             ClusterObserver::new(Arc::clone(&cloud), hooks, settings, Arc::clone(&spec), selection)
                 .with_custom_metrics(&policy.own_metrics)
+                .with_release_policy(&policy.release)
                 .with_targets(!policy.targets.is_empty());
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
 
