@@ -8,8 +8,6 @@ use crate::model::findings::Level;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum BalancerFault {
-    /// DigitalOcean could not set it up.
-    Broken { name: String },
     /// The droplets are behind another one.
     Other { name: String, other: String },
     /// It selects droplets by a tag that no droplet of the cluster has.
@@ -24,9 +22,6 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let Some(balancer) = &facts.observation.load_balancer else { return Vec::new() };
 
     let mut faults = Vec::new();
-    if balancer.status == "errored" {
-        faults.push(BalancerFault::Broken { name: balancer.name.clone() });
-    }
     faults.extend(check_network(balancer, facts));
     faults.extend(check_membership(balancer, facts));
     faults.iter().map(|fault| fault.explain(facts)).collect()
@@ -83,11 +78,6 @@ impl BalancerFault {
     fn explain(&self, facts: &Facts<'_>) -> Diagnosis {
         let cluster = &facts.spec.name;
         let (problem, consequence, solution) = match self {
-            Self::Broken { name } => (
-                format!("the load balancer {name:?} has an error"),
-                "Droplets may get no traffic.",
-                "Ask DigitalOcean's support: https://cloudsupport.digitalocean.com".to_owned(),
-            ),
             Self::Other { name, other } => (
                 format!(
                     "the cluster's droplets are behind the load balancer {other:?}, not {name:?}"

@@ -207,7 +207,7 @@ impl<'a> ClusterBuilder<'a> {
             delays.wait().await;
             balancer = self.cloud.load_balancer(&balancer.id).await?;
         }
-        if balancer.status == "errored" {
+        if balancer.is_errored() {
             Err(SetupError::BalancerFailed(balancer.name))
         } else {
             Ok(balancer)

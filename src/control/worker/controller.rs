@@ -22,12 +22,12 @@ use crate::control::scaling::{
 };
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
-use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, parse_releasing};
+use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
 use crate::model::findings::{
     CertificateProblem, Finding, Notice, ProblemList, findings, other_limits,
 };
 use crate::model::policy::{
-    Decision, Diagnosis, Explanation, ForecastMode, Past, Policy, Reason, ScalingAction,
+    Decision, Diagnosis, Explanation, ForecastMode, Past, Policy, Reason, Refusal, ScalingAction,
     ScalingMode, decide_after, diagnose,
 };
 
@@ -117,6 +117,8 @@ pub(crate) struct ClusterController {
     pub(super) nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
+    /// When the load balancer was last seen with an error.
+    errored_at: Option<Timestamp>,
     limit_writer: LimitWriter,
     save_cache: Option<SaveCache>,
     /// Whether there may be clones of version `2f7c62e` that this controller has to adopt.
@@ -161,6 +163,7 @@ impl ClusterController {
             remarks: Vec::new(),
             observed: watch::Sender::new(None),
             next_tag_search: None,
+            errored_at: None,
             limit_writer: LimitWriter::default(),
             save_cache: None,
             must_upgrade: false,
@@ -281,8 +284,27 @@ impl ClusterController {
             Box::pin(self.observer.count_other_droplets(observation)).await;
             decision = decide_after(&diagnosis, observation, &self.spec, policy);
         }
+        self.await_returning_traffic(&mut decision, observation);
         self.require_sources(&mut decision, &diagnosis, observation, policy);
         (diagnosis, decision)
+    }
+
+    /// After an error of the load balancer, the samples still show its idle droplets for a while.
+    fn await_returning_traffic(&mut self, decision: &mut Decision, observation: &Observation) {
+        if observation.errored_balancer().is_some() {
+            self.errored_at = Some(observation.at);
+        }
+        let Some(errored_at) = self.errored_at else { return };
+
+        let remaining =
+            elapsed(observation.at, errored_at + self.spec.timing.longest_sample_delay());
+        if decision.action == ScalingAction::Down
+            && decision.reason.can_be_low_load()
+            && !remaining.is_zero()
+        {
+            decision.action = ScalingAction::NoChange;
+            decision.blocked_by.push(Refusal::Cooldown { remaining });
+        }
     }
 
     /// Refuses a removal while a source fails, and delays it while one is unknown.

@@ -192,6 +192,10 @@ impl Observation {
         self.load_balancer.as_ref().ok_or_else(|| self.reported_problem(is_same).unwrap_or(missing))
     }
 
+    pub(crate) fn errored_balancer(&self) -> Option<&LoadBalancer> {
+        self.load_balancer.as_ref().filter(|balancer| balancer.is_errored())
+    }
+
     /// Returns the snapshot, or why there is none.
     pub fn require_snapshot(&self, spec: &ClusterSpec) -> Result<&Image, Problem> {
         let missing = Problem::NoSnapshot { name: spec.snapshot.clone(), closest: None };

@@ -31,6 +31,8 @@ pub(crate) enum NoticeKind {
     OverdueCreation,
     /// The load balancer takes longer than usual to confirm a clone.
     Unconfirmed,
+    /// DigitalOcean reports an error of the load balancer itself.
+    ErroredBalancer,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,13 +70,26 @@ impl Notice {
 
     /// Finds those that do not depend on the load.
     pub fn of_setup(observation: &Observation, policy: &Policy) -> Vec<Self> {
-        let mut notices = Vec::from_iter(Self::untried_snapshot(observation));
+        let mut notices = Vec::from_iter(Self::errored_balancer(observation));
+        notices.extend(Self::untried_snapshot(observation));
         notices.extend(Self::partial_counts(observation, policy));
         notices.extend(Self::waiting_base(observation));
         for member in &observation.members {
             notices.extend(Self::unconfirmed(member, observation));
         }
         notices
+    }
+
+    pub fn errored_balancer(observation: &Observation) -> Option<Self> {
+        Some(Self {
+            kind: NoticeKind::ErroredBalancer,
+            level: Level::Error,
+            droplet: None,
+            what: observation.errored_balancer()?.describe_error(),
+            consequence: "Droplets may get no traffic, so a low load removes none.".to_owned(),
+            solution: "ask DigitalOcean's support: https://cloudsupport.digitalocean.com"
+                .to_owned(),
+        })
     }
 
     /// Finds a newer snapshot with the configured name than the one that droplets run.
@@ -167,6 +182,7 @@ impl Notice {
             | NoticeKind::LearnedLimit
             | NoticeKind::Failure(_)
             | NoticeKind::Unconfirmed
+            | NoticeKind::ErroredBalancer
             | NoticeKind::OverdueCreation => {
                 format!("{}. {}", self.what, self.effect_and_advice())
             }

@@ -167,6 +167,14 @@ impl LoadBalancer {
         self.region.is_empty()
     }
 
+    pub(crate) fn is_errored(&self) -> bool {
+        self.status == "errored"
+    }
+
+    pub(crate) fn describe_error(&self) -> String {
+        format!("the load balancer {:?} has an error", self.name)
+    }
+
     /// Returns its page in the control panel.
     pub(crate) fn page(&self) -> String {
         format!("https://cloud.digitalocean.com/networking/load_balancers/{}", self.id)

@@ -23,8 +23,15 @@ const ADDITIONS: [Basis; 4] = [Basis::Overload, Basis::VisitorTrial, Basis::Limi
 const BRAKES: [Basis; 3] = [Basis::Noise, Basis::Spread, Basis::OnlyDroplet];
 
 /// The one that keeps the most droplets counts, and of equal ones the first.
-const HOLDS: [Basis; 6] =
-    [Basis::Harm, Basis::Outage, Basis::Limit, Basis::Spread, Basis::Noise, Basis::SmallSteps];
+const HOLDS: [Basis; 7] = [
+    Basis::ErroredBalancer,
+    Basis::Harm,
+    Basis::Outage,
+    Basis::Limit,
+    Basis::Spread,
+    Basis::Noise,
+    Basis::SmallSteps,
+];
 
 /// The busiest droplet gets at most this many clones beyond what the mean needs.
 const MAX_EXTRA_DROPLETS: usize = 2;
@@ -48,6 +55,7 @@ pub enum Basis {
     OnlyDroplet,
     Noise,
     Outage,
+    ErroredBalancer,
     /// An index into the trials of metrics.
     Trial(usize),
 }
@@ -218,6 +226,7 @@ impl Diagnosis {
                     _ => Some(current),
                 }
             }
+            Basis::ErroredBalancer => self.errored_balancer.as_ref().map(|_| current),
             Basis::Outage => self.outage.map(|_| current),
             Basis::Limit => Some(self.binding_limit()?.droplets_to_keep(current)),
             Basis::Spread => {

@@ -48,8 +48,8 @@ use visitors::{Harm, VisitorTrial, Visitors};
 
 use super::{Decision, Policy, ScalingAction};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LearnedLimit, Metric, Observation, Price, ScalingRecord, Series,
-    SeriesHold, elapsed,
+    ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, ScalingRecord,
+    Series, SeriesHold, elapsed,
 };
 
 /// What is known about the past besides the [`Observation`], which is released and cannot grow.
@@ -99,6 +99,7 @@ pub(crate) struct Diagnosis {
     /// For each metric that only varies by noise.
     steady: BTreeMap<Metric, Steady>,
     outage: Option<Outage>,
+    errored_balancer: Option<LoadBalancer>,
     pub(super) health_trial: Option<HealthTrial>,
     metric_trials: Vec<MetricTrial>,
     /// During a series, a low load does not mean that a droplet is spare.
@@ -160,6 +161,7 @@ pub(crate) fn diagnose(
         spread,
         steady,
         outage: Outage::find(evidence),
+        errored_balancer: observation.errored_balancer().cloned(),
         health_trial,
         metric_trials: MetricTrial::find_all(evidence),
         series_hold: observation.series_hold(spec),

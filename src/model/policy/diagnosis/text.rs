@@ -75,12 +75,17 @@ impl Diagnosis {
             Basis::VisitorTrial => "tried for visitors",
             Basis::Limit => "the learned limit",
             Basis::SmallSteps => "one step at a time",
+            Basis::ErroredBalancer => "load balancer error",
             Basis::Outage => "may be an outage",
             Basis::Spread => "the busiest droplet",
             Basis::Noise => "room for noise",
             Basis::OnlyDroplet | Basis::Trial(_) | Basis::Bottleneck => return None,
         };
-        Some(Floor { droplets, why, ignores_load: matches!(basis, Basis::Harm | Basis::Outage) })
+        Some(Floor {
+            droplets,
+            why,
+            ignores_load: matches!(basis, Basis::Harm | Basis::Outage | Basis::ErroredBalancer),
+        })
     }
 
     pub fn cause(&self, decision: &Decision) -> Cause {
@@ -174,6 +179,11 @@ impl Diagnosis {
         {
             return compare_with_limit(limit, decision.current);
         }
+        if basis == Basis::ErroredBalancer
+            && let Some(balancer) = &self.errored_balancer
+        {
+            return balancer.describe_error();
+        }
         if basis == Basis::SmallSteps {
             return self.describe_small_steps();
         }
@@ -241,7 +251,7 @@ impl Diagnosis {
             Basis::OnlyDroplet => Some(report_only_droplet(self.only_droplet.as_ref()?)),
             Basis::Outage => Some(self.report_outage(self.outage?)),
             Basis::Trial(index) => Some(self.report_metric_trial(self.metric_trials.get(index)?)),
-            Basis::Noise | Basis::SmallSteps => None,
+            Basis::Noise | Basis::SmallSteps | Basis::ErroredBalancer => None,
             Basis::Spread => match &self.spread {
                 Spread::Even => None,
                 Spread::Uneven(uneven) => Some(report_uneven(uneven)),
