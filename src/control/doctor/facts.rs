@@ -43,7 +43,7 @@ pub struct Facts<'a> {
     pub base_actions: Vec<DropletAction>,
     /// All sizes on sale. Empty if they are unknown.
     pub sizes: Vec<Size>,
-    /// All load balancers, if no droplet is behind the configured one.
+    /// All load balancers, if the cluster has one.
     pub load_balancers: Vec<LoadBalancer>,
 }
 
@@ -71,21 +71,18 @@ impl<'a> Facts<'a> {
         findings: &'a [Finding],
         program: Program,
     ) -> (Self, Vec<Unchecked>) {
-        // The other load balancers only matter if no droplet is behind the configured one.
-        let is_detached =
-            spec.has_load_balancer() && !observation.members.iter().any(|member| member.attached);
         let (account, base_actions, sizes, load_balancers) = future::join4(
             cloud.all_droplets(),
             OptionFuture::from(observation.base.map(|base| cloud.actions(base))),
             cloud.sizes(),
-            OptionFuture::from(is_detached.then(|| cloud.load_balancers())),
+            OptionFuture::from(spec.has_load_balancer().then(|| cloud.load_balancers())),
         )
         .await;
         // A request that was not needed counts as an empty list.
         let base_actions = base_actions.unwrap_or(Ok(Vec::new()));
         let load_balancers = load_balancers.unwrap_or(Ok(Vec::new()));
 
-        // The load balancers leave no gap: they only explain a problem that is reported anyway.
+        // The load balancers leave no gap: they only add notes and explanations.
         let mut gaps = Vec::new();
         gaps.extend(AccountPart::OtherDroplets.unless_read(&account));
         gaps.extend(AccountPart::BaseActions.unless_read(&base_actions));
@@ -114,6 +111,10 @@ impl<'a> Facts<'a> {
     /// Returns the load balancer that the cluster's droplets are behind, if it is not the
     /// configured one.
     pub fn other_load_balancer(&self) -> Option<&LoadBalancer> {
+        if self.observation.members.iter().any(|member| member.attached) {
+            return None;
+        }
+
         let configured = self.observation.load_balancer.as_ref().map(|balancer| &balancer.id);
         let mut others =
             self.load_balancers.iter().filter(|balancer| Some(&balancer.id) != configured);

@@ -3,7 +3,7 @@
 use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
-use crate::model::cluster::{LoadBalancer, MAX_MEMBERS_BY_ID, Membership};
+use crate::model::cluster::{Droplet, LoadBalancer, MAX_MEMBERS_BY_ID, Membership, short_list};
 use crate::model::findings::Level;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +24,51 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let mut faults = Vec::new();
     faults.extend(check_network(balancer, facts));
     faults.extend(check_membership(balancer, facts));
-    faults.iter().map(|fault| fault.explain(facts)).collect()
+    let mut found: Vec<Diagnosis> = faults.iter().map(|fault| fault.explain(facts)).collect();
+    if facts.other_load_balancer().is_none() {
+        let droplets: Vec<&Droplet> =
+            facts.observation.members.iter().map(|it| &it.droplet).collect();
+        found.extend(second_balancers(balancer, &facts.load_balancers, &droplets, &facts.spec.tag));
+    }
+    found
+}
+
+/// Names the other load balancers that have any of a cluster's droplets.
+pub fn second_balancers(
+    own: &LoadBalancer,
+    all: &[LoadBalancer],
+    droplets: &[&Droplet],
+    cluster_tag: &str,
+) -> Vec<Diagnosis> {
+    let mut notes = Vec::new();
+    for other in all.iter().filter(|other| other.id != own.id) {
+        let shared: Vec<&Droplet> =
+            droplets.iter().copied().filter(|it| other.sends_to(it)).collect();
+        if shared.is_empty() {
+            continue;
+        }
+
+        let names = short_list(&shared, |droplet| droplet.name.clone());
+        let problem = format!("the load balancer {:?} also sends requests to {names}", other.name);
+        let mut solution = format!("Let both load balancers select the tag {cluster_tag:?}");
+        let consequence =
+            if other.membership == own.membership && own.membership != Membership::ById {
+                solution.clear();
+                "dropscale does not see its requests and errors."
+            } else if other.selects(cluster_tag) {
+                "dropscale does not drain it, so it can lose requests at each removal."
+            } else {
+                "dropscale neither adds clones to it, nor drains it before a removal."
+            };
+        notes.push(Diagnosis::new(
+            Level::Info,
+            Topic::LoadBalancer,
+            problem,
+            consequence,
+            solution,
+        ));
+    }
+    notes
 }
 
 fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerFault> {

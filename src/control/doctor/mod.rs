@@ -43,6 +43,7 @@ pub(crate) use certificates::check_certificates;
 pub(crate) use clones::clone_differences;
 pub use facts::{Facts, Program};
 pub(crate) use key_need::KeyNeed;
+pub(crate) use load_balancer::second_balancers;
 pub(crate) use login::{LoginChecks, check_by_login};
 use serde::Serialize;
 pub(crate) use survey::{Balancer, Survey};

@@ -1,10 +1,12 @@
 //! `init` changes no existing load balancer. If a flag asks for something that the load balancer
 //! lacks, this says what to change in the control panel.
 
-use super::Init;
 use super::https::distinct;
-use crate::control::setup::Inventory;
+use super::{Init, safe};
+use crate::control::doctor::second_balancers;
+use crate::control::setup::{Inventory, Proposal};
 use crate::model::cluster::LoadBalancer;
+use crate::util::text::capitalize;
 
 pub const STAYS: &str = "`init` changes no existing load balancer";
 
@@ -39,6 +41,20 @@ impl Init<'_> {
             }
         }
         balancers
+    }
+
+    pub(super) fn name_second_balancers(
+        &self,
+        own: &LoadBalancer,
+        proposal: &Proposal,
+        inventory: &Inventory,
+    ) {
+        let droplets: Vec<_> = [&proposal.base].into_iter().chain(&proposal.others).collect();
+        for note in second_balancers(own, &inventory.load_balancers, &droplets, &proposal.tag) {
+            let text =
+                format!("{}. {} {}", capitalize(&note.problem), note.consequence, note.solution);
+            self.console.note(&safe(text.trim_end(), self.console.style));
+        }
     }
 
     /// Warns if `--health-path` or `--port` differs from what the load balancer does.

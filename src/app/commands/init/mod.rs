@@ -199,6 +199,7 @@ pub async fn run(
 
     if let Wanted::Found(balancer) = &proposal.load_balancer {
         init.review_http_flags(balancer).await;
+        init.name_second_balancers(balancer, &proposal, &inventory);
     }
     init.choices.ask_port(&mut proposal, console)?;
     let https = init.choose_https(&proposal).await?;
