@@ -65,12 +65,17 @@ pub(crate) enum AlertEvent {
     DiskFull,
     /// A certificate of the load balancer expires soon, or its renewal has failed.
     CertificateExpiring,
+    /// The load balancer has an error, or its requests have vanished.
+    TrafficLost,
     Recovered,
 }
 
 impl AlertEvent {
     pub fn all() -> impl Iterator<Item = Self> {
-        NotifyEvent::ALL.map(Self::from).into_iter().chain([Self::CertificateExpiring])
+        NotifyEvent::ALL
+            .map(Self::from)
+            .into_iter()
+            .chain([Self::CertificateExpiring, Self::TrafficLost])
     }
 
     pub fn is_lasting(self) -> bool {
@@ -89,6 +94,7 @@ impl AlertEvent {
             Self::ServerErrors => "server_errors",
             Self::DiskFull => "disk_full",
             Self::CertificateExpiring => "certificate_expiring",
+            Self::TrafficLost => "traffic_lost",
             Self::Recovered => "recovered",
         }
     }

@@ -111,13 +111,13 @@ impl Notifier {
         }
     }
 
-    /// A refused token also means that the cluster cannot be scaled. A receiver that only asks for
-    /// `cannot_scale` gets it, and its end, under that name.
+    /// A refused token or an errored load balancer also means that the cluster cannot be scaled. A
+    /// receiver that only asks for `cannot_scale` gets it, and its end, under that name.
     fn adapt(&self, notification: &Notification, receiver: &Receiver) -> Notification {
         let mut adapted = notification.clone();
         let problem = adapted.resolved.as_mut().unwrap_or(&mut adapted.event);
-        if *problem == AlertEvent::TokenRefused
-            && !self.is_subscribed(receiver, AlertEvent::TokenRefused)
+        if notification.prevents_scaling
+            && !self.is_subscribed(receiver, *problem)
             && self.is_subscribed(receiver, AlertEvent::CannotScale)
         {
             *problem = AlertEvent::CannotScale;
@@ -239,6 +239,7 @@ mod tests {
             resolved: None,
             text,
             ends_incident: None,
+            prevents_scaling: false,
         }
     }
 

@@ -94,6 +94,7 @@ impl CurrentAlerts {
     ) {
         if let Some(evaluation) = cluster.evaluation(known.settings) {
             self.add_diagnosis(&evaluation);
+            self.add_lost_traffic(&evaluation);
         }
         for finding in problems.findings() {
             if is_mistake(finding) {
@@ -179,6 +180,14 @@ impl CurrentAlerts {
         }
     }
 
+    fn add_lost_traffic(&mut self, evaluation: &Evaluation) {
+        if let Some(notice) = Notice::errored_balancer(&evaluation.observation) {
+            self.add(AlertEvent::TrafficLost, None, notice.text());
+        } else if let Some(report) = evaluation.diagnosis.report_lost_traffic() {
+            self.add(AlertEvent::TrafficLost, None, Notice::from(report).text());
+        }
+    }
+
     fn add_finding(&mut self, finding: &Finding) {
         let droplet = finding.droplet.map(|id| id.0);
         let (event, subject) = match &finding.kind {
@@ -250,7 +259,8 @@ impl CurrentAlerts {
     }
 
     fn add_decision(&mut self, decision: &Decision, cluster: &ClusterState, known: Known<'_>) {
-        if matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing) {
+        let lacks_data = matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing);
+        if lacks_data && !is_balancer_errored(cluster) {
             let text = match known.metrics_outage.map(describe_outage) {
                 Some(cause) => format!("{}, because dropscale {cause}", decision.why()),
                 None => decision.why(),
@@ -343,6 +353,10 @@ fn may_be_reboot(finding: &Finding, cluster: &ClusterState) -> bool {
     let first_failure = observation.members.iter().filter_map(|it| it.failing_since).min();
     let failing_for = elapsed(first_failure.unwrap_or(observation.at), observation.at);
     is_reported && failing_for < cluster.spec.timing.longest_reboot_trace()
+}
+
+pub(super) fn is_balancer_errored(cluster: &ClusterState) -> bool {
+    cluster.observation.as_ref().is_some_and(|seen| seen.errored_balancer().is_some())
 }
 
 fn describe_outage(outage: &Problem) -> String {

@@ -47,6 +47,8 @@ pub struct Notification {
     pub text: String,
     /// When the first problem was noticed, if this notification reports the end of the last one.
     pub ends_incident: Option<Timestamp>,
+    /// Whether its event also means that the cluster cannot be scaled.
+    pub prevents_scaling: bool,
 }
 
 impl Notification {
@@ -71,6 +73,7 @@ impl Notification {
             resolved,
             text: clean(text).into_owned(),
             ends_incident: None,
+            prevents_scaling: resolved.unwrap_or(event) == AlertEvent::TokenRefused,
         }
     }
 
@@ -134,6 +137,8 @@ pub struct Alerts {
     metrics_outage: Option<Problem>,
     /// Since when every refresh has had such an outage.
     unread_since: Option<Timestamp>,
+    /// Whether an error of the load balancer is behind the current `traffic_lost`.
+    has_balancer_failed: bool,
 }
 
 impl Alerts {
@@ -179,10 +184,24 @@ impl Alerts {
         self.reported_mistakes.extend(current);
     }
 
+    /// Reports `traffic_lost` again if the load balancer turns out to be behind a suspected outage.
+    fn follow_balancer(&mut self, is_errored: bool) {
+        let Some(alert) = self.known.get_mut(&AlertKey::of(AlertEvent::TrafficLost)) else {
+            self.has_balancer_failed = is_errored;
+            return;
+        };
+        if is_errored && !self.has_balancer_failed {
+            self.has_balancer_failed = true;
+            alert.is_open = false;
+            alert.notified_at = None;
+        }
+    }
+
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         self.prolong_undecided(cluster, now);
         self.reopen_for_reminder(now);
+        self.follow_balancer(current::is_balancer_errored(cluster));
 
         let has_unread_lasted = self.follow_unread_metrics(now);
         let known = Known {
@@ -210,6 +229,11 @@ impl Alerts {
         self.known.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
 
         self.mark_end_of_incident(&mut notifications, now);
+        for notification in &mut notifications {
+            if notification.resolved.unwrap_or(notification.event) == AlertEvent::TrafficLost {
+                notification.prevents_scaling = self.has_balancer_failed;
+            }
+        }
         notifications
     }
 

@@ -28,6 +28,8 @@ pub struct Outage {
     pub rate_before: f64,
     pub rate: f64,
     pub hold_ends_at: Timestamp,
+    /// Whether the requests have risen clearly since then.
+    pub has_ended: bool,
 }
 
 impl Outage {
@@ -64,6 +66,7 @@ impl Outage {
             rate_before: hourly_mean(requests, sample.at),
             rate: sample.value,
             hold_ends_at: sample.at.checked_add(HOUR).ok()?,
+            has_ended: requests.last()?.value >= hourly_mean(requests, sample.at) * USUAL_SHARE,
         })
     }
 }

@@ -268,6 +268,12 @@ impl Diagnosis {
         })
     }
 
+    /// Tells a suspected outage while it lasts, whether or not it keeps any droplets.
+    pub fn report_lost_traffic(&self) -> Option<Report> {
+        let outage = self.outage.filter(|outage| !outage.has_ended)?;
+        Some(self.report_outage(outage))
+    }
+
     fn report_outage(&self, outage: Outage) -> Report {
         Report {
             cause: Cause::Shared,
