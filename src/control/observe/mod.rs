@@ -133,7 +133,7 @@ pub(crate) struct ClusterObserver {
     snapshot: SnapshotCheck,
     schedule: FetchSchedule,
     failing: FailingSources,
-    samples: Samples,
+    samples: Box<Samples>,
     /// The requests per second of the last two weeks, for the forecast.
     requests: Arc<Series>,
     /// From an earlier command, until the first refresh.
@@ -146,7 +146,7 @@ pub(crate) struct ClusterObserver {
     health: BTreeMap<DropletId, Checked>,
     own_checks: OwnChecks,
     missing_preparation_tag: Option<String>,
-    canary: CanaryReader,
+    canary: Box<CanaryReader>,
     custom_metrics: Vec<own::CustomMetricReader>,
 }
 
@@ -166,7 +166,7 @@ impl ClusterObserver {
             spec,
             schedule: FetchSchedule::default(),
             failing: FailingSources::default(),
-            samples: Samples::default(),
+            samples: Box::default(),
             requests: Arc::default(),
             cache_owner: None,
             cached_series: Vec::new(),
@@ -186,7 +186,7 @@ impl ClusterObserver {
             own_checks: OwnChecks::default(),
             missing_preparation_tag: None,
             custom_metrics: Vec::new(),
-            canary: CanaryReader::default(),
+            canary: Box::default(),
             selection,
         }
     }
@@ -206,7 +206,7 @@ impl ClusterObserver {
             spec: Arc::clone(&self.spec),
             schedule: FetchSchedule::default(),
             failing: FailingSources::default(),
-            samples: Samples::default(),
+            samples: Box::default(),
             names: self.names.fork(),
             tags: self.tags.clone(),
             base: self.base,
