@@ -15,12 +15,12 @@ use crate::model::cluster::{
     Droplet, DropletId, FEW_ERRORS, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries,
     Observation, Responses, Sample, Series, Timing, elapsed,
 };
+use crate::model::policy::is_mostly_served;
 
 /// A droplet whose last result is further behind those of the others is no longer checked.
 const MAX_STEPS_BEHIND: u32 = 2;
-/// Some droplet serves if this share of the responses are no server errors, in this many steps. The
-/// load balancer's own redirects stay far below it.
-const SERVED_SHARE: f64 = 0.95;
+/// Some droplet serves if this many steps are mostly served. The load balancer's own redirects are
+/// too few for that.
 const CONTRADICTING_STEPS: usize = 2;
 
 /// How long an error that may pass is waited for, where giving up would end a release or a rolling
@@ -110,9 +110,9 @@ impl HealthChecks {
     pub fn compare_with(&mut self, responses: &[Responses]) {
         let Some(since) = self.all_down_since() else { return };
         let is_down = |at| at > since && self.results.values().any(|it| it.at(at).is_some());
-        let contradictions = responses.iter().filter(|step| {
-            is_down(step.at) && step.all >= FEW_ERRORS && 1.0 - step.error_share() >= SERVED_SHARE
-        });
+        let contradictions = responses
+            .iter()
+            .filter(|step| is_down(step.at) && step.all >= FEW_ERRORS && is_mostly_served(step));
         if contradictions.count() >= CONTRADICTING_STEPS {
             self.distrust();
         }
