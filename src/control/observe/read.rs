@@ -19,9 +19,6 @@ use crate::model::cluster::{
 /// How often clones are searched for that only a tag of version `2f7c62e` leads to.
 const LEGACY_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// The plan of a release considers the responses of this many steps.
-const PLAN_RESPONSE_STEPS: u32 = 5;
-
 struct CanaryReading {
     observation: Observation,
     /// A temporary error that has kept the canary from being read.
@@ -113,7 +110,7 @@ impl ClusterObserver {
 
             // Only the plan needs the responses, so a rollback works without them.
             observation.responses =
-                self.read_responses(&observation, PLAN_RESPONSE_STEPS).await.ok();
+                trial::read_for_plan(cloud, &observation, &self.spec.timing).await;
 
             observation.clone_sizes = resolve::or_none(sizes)?;
             let images = resolve::or_none(images)?;

@@ -15,7 +15,7 @@ use super::release_load::{ReleaseLoadReader, read_cpu};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LabelledSeries, LoadBalancerSeries, Member,
-    Observation, Problem, Responses, Role, Trial, elapsed, last,
+    Observation, Problem, Responses, Role, Timing, Trial, elapsed, last,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{JUDGED_STEPS, Rollout};
@@ -430,6 +430,26 @@ pub async fn read_responses(
 ) -> Result<Vec<Responses>, CloudError> {
     let rates = read_http_series(cloud, observation, LoadBalancerSeries::Responses, window).await?;
     Ok(Responses::read(&rates, &[], step))
+}
+
+/// Returns the recent responses, unless they are unknown. A site without any need not be quiet.
+pub async fn read_for_plan(
+    cloud: &dyn DynCloud,
+    observation: &Observation,
+    timing: &Timing,
+) -> Option<Vec<Responses>> {
+    let now = observation.at;
+    let window = Window { start: now - timing.longest_sample_delay(), end: now };
+    let responses = read_responses(cloud, observation, window, timing.metrics_step).await.ok()?;
+    if !responses.is_empty() {
+        return Some(responses);
+    }
+
+    let series = LoadBalancerSeries::RequestsPerSecond;
+    let requests = read_http_series(cloud, observation, series, window).await.ok()?;
+    let mut counts = Counts::default();
+    counts.add_requests(&requests, timing.metrics_step);
+    if counts.has_traffic(now, timing) { None } else { Some(responses) }
 }
 
 /// Reads the counts of a window. Without the requests, the responses are taken as they are.
