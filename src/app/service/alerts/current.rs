@@ -131,8 +131,14 @@ impl CurrentAlerts {
             return;
         }
 
-        let NoticeKind::Failure(work) = notice.kind else { return };
         let Some(observation) = &cluster.observation else { return };
+        if notice.kind == NoticeKind::Unconfirmed && !observation.backoffs.is_empty() {
+            let text = format!("{}, and the previous clone has failed. {SEE_HISTORY}", notice.what);
+            self.add_notice(NoticeKind::Failure(Work::Addition), text, false);
+            return;
+        }
+
+        let NoticeKind::Failure(work) = notice.kind else { return };
         let Some(record) = observation.last_failure(work) else { return };
         if record.refuses_token() {
             self.add(AlertEvent::TokenRefused, None, text);
