@@ -15,6 +15,7 @@ mod backtest;
 mod common;
 mod config;
 mod days;
+mod differences;
 mod docs;
 mod jobs;
 mod logs;

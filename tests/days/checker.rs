@@ -29,6 +29,11 @@ fn is_overloaded(day: &Day, outcome: &Outcome, minute: u32) -> bool {
     is_failing && !day.has(Kind::is_beyond_scaling, minute, minute + 1)
 }
 
+/// Nothing can be answered before its sample has arrived.
+fn answer_minutes(day: &Day) -> u32 {
+    ANSWER_MINUTES + day.reports.longest_extra_lag_s().div_ceil(60)
+}
+
 fn check_limits(day: &Day, outcome: &Outcome) -> Option<String> {
     let minute =
         outcome.minutes.iter().position(|it| !(day.min..=day.max).contains(&it.droplets))?;
@@ -37,8 +42,9 @@ fn check_limits(day: &Day, outcome: &Outcome) -> Option<String> {
 
 /// Below the maximum, growth that droplets can serve is answered within ten minutes.
 fn check_growth(day: &Day, outcome: &Outcome) -> Option<String> {
-    for (start, period) in (0..).zip(outcome.minutes.windows(ANSWER_MINUTES as usize + 1)) {
-        let end = start + ANSWER_MINUTES;
+    let minutes = answer_minutes(day);
+    for (start, period) in (0..).zip(outcome.minutes.windows(minutes as usize + 1)) {
+        let end = start + minutes;
         let is_short = period.iter().all(|minute| {
             minute.total > OVERLOAD * minute.serving as f64 && minute.droplets < day.max
         });
@@ -77,7 +83,7 @@ fn check_cause(day: &Day, Statement { minute, level, text }: &Statement) -> Opti
         }),
     ];
     let (_, is_cause) = causes.into_iter().find(|(words, _)| text.contains(words))?;
-    let is_true = day.has(is_cause, minute.saturating_sub(ANSWER_MINUTES), *minute);
+    let is_true = day.has(is_cause, minute.saturating_sub(answer_minutes(day)), *minute);
     let is_wrong = !text.contains(" may ") || (*level >= Level::Warning && !is_true);
     is_wrong.then(|| format!("wrong cause at {minute}m: {text}"))
 }

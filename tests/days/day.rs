@@ -6,6 +6,8 @@ use dropscale::simulator::Scenario;
 use dropscale::worker::ClusterSetup;
 use fastrand::Rng;
 
+use crate::differences::reports::Reports;
+
 pub const MAX_DROPLETS: usize = 14;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -229,6 +231,7 @@ pub struct Day {
     pub past_hours: u32,
     /// How long the troubles without a start have been there before the day.
     pub history_minutes: u32,
+    pub reports: Reports,
 }
 
 impl Day {
@@ -251,6 +254,7 @@ impl Day {
             troubles: Vec::new(),
             past_hours: 30,
             history_minutes: 14,
+            reports: Reports::default(),
         }
     }
 
@@ -297,14 +301,16 @@ impl Day {
 
     pub fn scenario(&self) -> Scenario {
         let Self { size, rate, night, past_hours, history_minutes, .. } = self;
+        let reports = self.reports.settings();
+        let lag_s = self.reports.droplet_lag_s();
         let mut text = format!(
             "description = 'a day'\n\
              history = '{history_minutes}m'\n\
              account.droplet_limit = 100\n\
              cluster = {{ size = '{size}', clones = {} }}\n\
-             load_balancer = {{ name = 'web-lb', tag = 'web' }}\n\
+             load_balancer = {{ name = 'web-lb', tag = 'web', {reports} }}\n\
              boot = {{ time = '50s', ready_after = '20s' }}\n\
-             metrics = {{ lag = '45s', past = '{past_hours}h' }}\n\
+             metrics = {{ lag = '{lag_s}s', past = '{past_hours}h' }}\n\
              [workload]\nbase = {rate:?}\nnight = {night:?}\nnoise = 0.02\n",
             self.droplets - 1
         );

@@ -7,6 +7,7 @@ use fastrand::Rng;
 use super::checker::check;
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::run::run;
+use crate::differences::reports::{FIRST_SEED, Reports};
 use crate::sample::sample;
 use crate::seeds::{chosen_seeds, try_seeds};
 
@@ -36,6 +37,7 @@ pub fn draw(seed: u64) -> Day {
     let driver = if seed.is_multiple_of(2) { Driver::Service } else { Driver::Timer };
     let mut day = Day::new(rng.u32(1..=6), between(rng, 35.0..75.0), 0).by(rule, driver);
     day.seed = seed;
+    day.reports = Reports::of_seed(seed);
     if rule == Rule::DefaultThresholds {
         // They add a droplet at 16 requests a second.
         day.rate /= 4.0;
@@ -190,6 +192,12 @@ fn sensitive_days_have_no_lasting_overload() {
         1549, 1563, 1630,
     ];
     try_seeds(seeds, try_seed, "thousands_of_random_days");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn late_sources_cause_no_lasting_overload() {
+    try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "thousands_of_random_days");
 }
 
 #[test]

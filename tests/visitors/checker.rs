@@ -57,6 +57,10 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
+    fn oldest_sample_s(&self) -> u64 {
+        OLDEST_SAMPLE_S + u64::from(self.shift.reports.longest_extra_lag_s())
+    }
+
     fn check_result(&self, attempt: &Attempt) -> Option<String> {
         let Attempt { task, from_second, .. } = attempt;
         let is_good_release = matches!(task, Task::Release | Task::ReleaseWithExtra | Task::Update);
@@ -130,12 +134,13 @@ impl Checker<'_> {
         }
 
         let at_start = self.between(
-            release.from_second.saturating_sub(OLDEST_SAMPLE_S + STEP_S),
+            release.from_second.saturating_sub(self.oldest_sample_s() + STEP_S),
             release.from_second + STEP_S,
         );
         let was_busy = at_start.iter().any(Tick::is_busy);
         let has_waited = after.second - release.from_second >= LONGEST_WAIT_S;
-        let recent = self.between(after.second.saturating_sub(OLDEST_SAMPLE_S), after.second);
+        let recent =
+            self.between(after.second.saturating_sub(self.oldest_sample_s()), after.second);
         let is_one_at_a_time = recent.iter().all(|it| it.serving.len() <= after.serving.len() + 1);
         (was_busy || has_waited) && is_one_at_a_time
     }
@@ -143,7 +148,7 @@ impl Checker<'_> {
     /// Returns the least work that the newest sample can have shown. Full droplets show no more
     /// than their capacity.
     fn known_demand(&self, second: u64) -> f64 {
-        let oldest_s = OLDEST_SAMPLE_S + self.shift.lag.as_secs() * LATE_RESPONSES;
+        let oldest_s = self.oldest_sample_s() + self.shift.lag.as_secs() * LATE_RESPONSES;
         let ends = second.saturating_sub(oldest_s)..=second.saturating_sub(YOUNGEST_SAMPLE_S);
         let capacity = |tick: &Tick| tick.serving.len() as f64 * self.shift.full_at;
         let sample = |end: u64| {
@@ -187,7 +192,8 @@ impl Checker<'_> {
     }
 
     fn causes_overload(&self, removal_second: u64) -> bool {
-        let before = self.between(removal_second.saturating_sub(OLDEST_SAMPLE_S), removal_second);
+        let before =
+            self.between(removal_second.saturating_sub(self.oldest_sample_s()), removal_second);
         let after = self.between(removal_second, removal_second + BLAME_S);
         let least_rate = before.windows(2).map(request_rate).fold(f64::INFINITY, f64::min);
         let Some(onset) = after.iter().position(|tick| tick.is_overloaded) else { return false };

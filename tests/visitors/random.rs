@@ -9,6 +9,7 @@ use super::checker::check;
 use super::run::run;
 use super::shift::{Ramp, Shift, Surge, Task};
 use crate::days::day::{Kind, Workers};
+use crate::differences::reports::{FIRST_SEED, Reports};
 use crate::sample::sample;
 use crate::seeds::{chosen_seeds, try_seeds};
 
@@ -41,6 +42,7 @@ fn draw(seed: u64) -> Shift {
     let max = droplets + rng.usize(0..=5);
     let mut shift = Shift::new(droplets, between(rng, 25.0, 85.0), max, Task::Release);
     shift.seed = seed;
+    shift.reports = Reports::of_seed(seed);
     shift.rule = rng.choice(RULES).unwrap();
     shift.has_service = rng.u8(0..4) > 0;
     shift.tasks = (0..rng.usize(1..=3)).map(|_| rng.choice(TASKS).unwrap()).collect();
@@ -150,6 +152,12 @@ fn an_earlier_overload_of_the_workers_hides_no_broken_version() {
 #[ignore = "slow: .ci/run runs it"]
 fn a_release_does_not_make_autoscaling_forget_a_failed_removal() {
     assert_eq!(try_seed(156), None);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn our_own_work_costs_no_request_with_late_sources() {
+    try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "thousands_of_random_shifts");
 }
 
 #[test]

@@ -6,6 +6,8 @@ use std::time::Duration;
 use dropscale::simulator::Scenario;
 use dropscale::worker::ClusterSetup;
 
+use crate::differences::reports::Reports;
+
 /// What is wrong with the snapshots of [`Task::HangingRelease`] and [`Task::CostlyRelease`].
 const FLAWS: [&str; 2] = [
     "snapshot = 'hanging'\nkind = 'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'",
@@ -61,6 +63,7 @@ pub struct Shift {
     pub has_service: bool,
     /// How late reads can be.
     pub lag: Duration,
+    pub reports: Reports,
     pub ramps: Vec<Ramp>,
     pub surge: Option<Surge>,
     /// The fields of each of the scenario's `troubles`.
@@ -82,6 +85,7 @@ impl Shift {
             rule: "target.cpu = 60",
             has_service: false,
             lag: Duration::ZERO,
+            reports: Reports::default(),
             ramps: Vec::new(),
             surge: None,
             troubles: Vec::new(),
@@ -99,13 +103,15 @@ impl Shift {
     pub fn scenario(&self) -> Scenario {
         // A load balancer takes at most ten droplets by their IDs.
         let selection = if self.max < 10 { "" } else { ", tag = 'web'" };
+        let reports = self.reports.settings();
+        let lag_s = self.reports.droplet_lag_s();
         let mut text = format!(
             "description = 'a shift'\n\
              history = '30m'\n\
              cluster = {{ size = 's-1vcpu-2gb', clones = {} }}\n\
-             load_balancer = {{ name = 'web-lb'{selection} }}\n\
+             load_balancer = {{ name = 'web-lb'{selection}, {reports} }}\n\
              boot = {{ time = '50s', ready_after = '20s' }}\n\
-             metrics = {{ lag = '45s', past = '7h' }}\n\
+             metrics = {{ lag = '{lag_s}s', past = '7h' }}\n\
              consistency = {{ lag = '{}s', late_share = 0.5, lag_jitter = 0.5 }}\n\
              [workload]\nbase = {:?}\nnoise = 0.02\n",
             self.droplets - 1,

@@ -1,0 +1,148 @@
+//! Troubles that another form of the metrics could hide.
+
+use std::sync::Arc;
+
+use dropscale::cluster::{Droplet, DropletId, LoadBalancerSeries};
+use dropscale::scaling::RollingTask;
+use dropscale::simulator::{LastingFault, RequestKind};
+use dropscale::worker::ReleaseError;
+use futures::FutureExt;
+use tokio::time::sleep;
+
+use super::site::{MINUTE, Site, TARGET};
+use crate::sample::sample;
+
+const GRADUAL: &str = "reports.health_window = '5m'";
+const IMPATIENT: &str = "reports.clients_leave_after = '10s'";
+const HANGS: &str = "kind = 'database', work = 0.2, delay = '30s'";
+
+#[tokio::test(start_paused = true)]
+async fn a_series_stops_at_the_first_droplet_that_it_breaks() {
+    for breaks in [true, false] {
+        let site =
+            Site::new(&format!("{GRADUAL}\ncluster.clones = 3\nworkload.base = 40.0"), TARGET);
+        let task = |id| {
+            let world = site.world.clone();
+            let run = move |droplet: Droplet| {
+                world.with(|world| world.set_unhealthy(droplet.id.0, breaks));
+                async { true }.boxed()
+            };
+            RollingTask { droplets: vec![DropletId(id)], run: Arc::new(run) }
+        };
+        let batches: Vec<_> =
+            site.world.with(|world| world.droplets().map(|it| task(it.id)).collect());
+        let result = Box::pin(site.controller().roll_series(&batches, Arc::new(|_| {}))).await;
+
+        let members = site.world.with(|world| world.balancers()[0].members.clone());
+        let broken = members.values().filter(|member| !member.healthy).count();
+        assert_eq!((result.is_err(), broken), (breaks, usize::from(breaks)), "{result:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canary_that_keeps_missing_checks_is_rejected() {
+    for up in sample(2, [0.45, 0.85]) {
+        let flaw = format!("{{ snapshot = 'v2', kind = 'flapping', up = {up}, period = '100s' }}");
+        let site = Site::new(&format!("{GRADUAL}\nworkload.troubles = [{flaw}]"), TARGET);
+        let release = site.release("v2").await;
+        assert_eq!(release.result, Err(ReleaseError::NotInUse), "{up}: {release:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_clone_is_replaced_but_none_that_has_missed_a_check() {
+    for (until, is_replaced) in [("250s", false), ("10m", true)] {
+        let crash =
+            format!("{{ droplet = 'web001', kind = 'crash', from = '235s', until = '{until}' }}");
+        let differences = format!("reports.health_window = '15m'\nworkload.troubles = [{crash}]");
+        let site = Site::new(&differences, "scale_up.load = 90\nreplace_unhealthy_after = '1m'");
+        site.serve(sleep(MINUTE * 14)).await;
+        assert_eq!(!site.scalings().is_empty(), is_replaced, "{:?}", site.scalings());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_version_that_hangs_is_rejected_although_nobody_waits_for_its_errors() {
+    for lag in sample(2, ["45s", "7m"]) {
+        let flaw = format!("workload.troubles = [{{ snapshot = 'v2', failing = 1.0, {HANGS} }}]");
+        let site = Site::new(
+            &format!("{IMPATIENT}\nreports.requests_lag = '{lag}'\n{flaw}"),
+            "release.slowdown = 'off'",
+        );
+        let release = site.release("v2").await;
+        assert!(release.result.is_err() && release.said.contains("errors"), "{lag}: {release:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stall_removes_no_droplet_however_its_responses_are_reported() {
+    for difference in sample(2, [IMPATIENT, "reports.responses_lag = '9m'"]) {
+        let stall = format!("workload.troubles = [{{ from = '5m', failing = 1.0, {HANGS} }}]");
+        let site = Site::new(
+            &format!("{difference}\n{stall}"),
+            &format!("{TARGET}\nscale_down_after = '2m'"),
+        );
+        let notifications = site.serve(sleep(MINUTE * 45)).await;
+
+        assert!(site.scalings().iter().all(|it| it.to >= 3), "{:?}", site.scalings());
+        assert!(notifications[0].starts_with("server_errors"), "{notifications:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn responses_that_are_lost_during_a_stall_keep_its_hold() {
+    let site = Site::new(
+        &format!("workload.troubles = [{{ from = '1m', failing = 0.5, {HANGS} }}]"),
+        TARGET,
+    );
+    site.serve(async {
+        sleep(MINUTE * 8).await;
+        let fault = LastingFault::Empty(RequestKind::BalancerMetric(LoadBalancerSeries::Responses));
+        site.world.with(|world| world.start_lasting_fault(fault));
+        sleep(MINUTE * 60).await;
+    })
+    .await;
+    assert!(site.count() >= 3, "{:?}", site.scalings());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unknown_source_delays_a_removal_unless_a_target_needs_it() {
+    let with_time = "target = { cpu = 60, response_time = 800 }";
+    let thresholds = "scale_up.cpu = 80\nscale_down.cpu = 30";
+    for (settings, shrinks) in sample(3, [(TARGET, true), (thresholds, true), (with_time, false)]) {
+        let site = Site::new("reports.times_in_ms = true", settings);
+        site.pass(20, 0.3).await;
+        site.run_timer(3).await;
+        assert_eq!(site.count(), 3, "{settings}");
+
+        site.run_timer(7).await;
+        assert_eq!(site.count().cmp(&3).is_lt(), shrinks, "{settings}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_ways_out_of_a_blocked_release_work() {
+    let ways_out = [
+        ("reports.responses = 'counters'", "release.error_rise = 'off'"),
+        ("reports.new_is_down_for = '6m'", "timing.health = '7m'"),
+        (
+            "load_balancer.tag = 'web'\nload_balancer.follows_tag_after = '3m'",
+            "timing.attach = '4m'",
+        ),
+    ];
+    for (difference, setting) in sample(3, ways_out) {
+        let release = Site::new(difference, setting).release("v2").await;
+        assert_eq!(release.result, Ok(()), "{release:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_real_crash_of_all_droplets_is_believed() {
+    let site = Site::new("workload.troubles = [{ kind = 'crash', from = '1m' }]", TARGET);
+    sleep(MINUTE * 20).await;
+    let problems = site.doctor().await;
+    assert!(
+        problems.contains("3 of 3 droplets fail") && !problems.contains("cannot read"),
+        "{problems}"
+    );
+}
