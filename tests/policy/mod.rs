@@ -198,7 +198,7 @@ fn a_clone_that_is_being_created_counts_before_it_serves() {
         (ScalingAction::Up, ScalingAction::NoChange),
         "{enough}"
     );
-    assert!(enough.to_string().contains("clones are still being created (web002)"), "{enough}");
+    assert!(enough.to_string().contains("clones are still on their way (web002)"), "{enough}");
     assert_eq!(decide_at(1.2).action, ScalingAction::Up, "0.8 would still be too busy");
 }
 
@@ -317,6 +317,8 @@ fn after_scaling_it_waits_for_new_samples() {
     assert_eq!(explain(&just_scaled(1000)), waiting);
     let mut overdue = just_scaled(1000);
     overdue.at = at(i64::try_from(window.as_secs()).unwrap());
+    assert!(explain(&overdue).contains("waiting up to 7m 30s"), "the samples may be late");
+    overdue.at = at(12 * 60);
     assert_eq!(
         explain(&overdue),
         "no change: no data for Load per vCPU, CPU from web-base, web001 … web999",

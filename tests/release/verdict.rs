@@ -294,7 +294,7 @@ async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
     for (settings, requests) in [("load_balancer.network = true", 40.0), ("", 0.02), ("", 0.0)] {
         let bench = cluster(1, settings);
         answer(&bench, requests, |image, _| f64::from(image == "a"));
-        sleep(MINUTE).await;
+        sleep(MINUTE * 2).await;
         bench.refuses("a --strict", "could not be checked").await;
         bench.deploy("a").await.succeeds().says("a passes the health check, and is in use now");
         let end = ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;

@@ -53,7 +53,11 @@ async fn late_results_are_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn an_application_that_does_not_return_stops_the_series_however_late_results_are() {
-    for (lag, why) in [(MINUTE, "was not healthy"), (MINUTE * 60, "has not reported its health")] {
+    for (lag, why) in [
+        (MINUTE * 3 / 4, "was not healthy"),
+        (MINUTE * 2, "has not confirmed its health"),
+        (MINUTE * 60, "has not reported its health"),
+    ] {
         let bench = cluster(2, "boot.ready_after = '24h'");
         bench.world.with(|world| world.set_metrics_lag(lag));
         let before = bench.droplets();

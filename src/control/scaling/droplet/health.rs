@@ -174,7 +174,7 @@ impl HealthWait<'_> {
             (Some(newest), _) if newest.at >= allowance_end && !newest.grade.is_healthy() => {
                 HealthReading::Failed
             }
-            (_, None) => HealthReading::Unreported,
+            (None, None) => HealthReading::Unreported,
             (_, Some(until)) if until < self.since => HealthReading::Late,
             (None, Some(until)) if until >= allowance_end => HealthReading::Absent,
             _ => HealthReading::Undecided,

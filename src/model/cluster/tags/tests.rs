@@ -121,6 +121,7 @@ fn examples(prefix: &str) -> Vec<String> {
         preparation_tag(prefix, std::time::Duration::from_secs(45)),
         UNPREPARED_TAG.to_owned(),
         operation.preparing(),
+        operation.unconfirmed(),
         operation.draining(),
         operation.finishing(),
         operation.last_check(),
