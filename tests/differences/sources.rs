@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dropscale::cluster::{Droplet, DropletId, LoadBalancerSeries};
+use dropscale::control::worker::Replacement;
 use dropscale::scaling::RollingTask;
 use dropscale::simulator::{LastingFault, RequestKind};
 use dropscale::worker::ReleaseError;
@@ -36,6 +37,20 @@ async fn a_series_stops_at_the_first_droplet_that_it_breaks() {
         let members = site.world.with(|world| world.balancers()[0].members.clone());
         let broken = members.values().filter(|member| !member.healthy).count();
         assert_eq!((result.is_err(), broken), (breaks, usize::from(breaks)), "{result:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_steady_clone_replaces_another() {
+    for (up, droplets) in [(0.8, 4), (1.0, 3)] {
+        let flaw =
+            format!("{{ droplet = 'web003', kind = 'flapping', up = {up:?}, period = '60s' }}");
+        let site = Site::new(&format!("{GRADUAL}\nworkload.troubles = [{flaw}]"), TARGET);
+        let mut controller = site.controller();
+        let old = controller.evaluate().await.unwrap().observation.members[1].droplet.clone();
+        let mut replacement = Replacement::new(old, false);
+        let result = Box::pin(controller.replace_clone(&mut replacement, Arc::new(|_| {}))).await;
+        assert_eq!(site.count(), droplets, "{result:?}");
     }
 }
 

@@ -35,6 +35,8 @@ pub struct Checked {
     pub at: Timestamp,
     /// The start of the current failure; `None` if it does not fail.
     pub failing_since: Option<Timestamp>,
+    /// Whether it is healthy, but has missed several of its recent checks.
+    pub is_unsteady: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -193,7 +195,9 @@ impl HealthChecks {
                 failing_since = Some(droplet.created_at);
             }
             let health = if failing_since.is_some() { Health::Unhealthy } else { Health::Healthy };
-            latest.insert(droplet.id, Checked { health, at: newest.at, failing_since });
+            let is_unsteady = newest.grade == Grade::Unsteady;
+            latest
+                .insert(droplet.id, Checked { health, at: newest.at, failing_since, is_unsteady });
         }
         latest
     }

@@ -342,6 +342,11 @@ impl ClusterObserver {
         })
     }
 
+    /// Returns true if a droplet misses too many health checks to take another one's place.
+    pub(crate) fn is_unsteady(&self, id: DropletId) -> bool {
+        self.health.get(&id).is_some_and(|checked| checked.is_unsteady)
+    }
+
     /// The base droplet of the last refresh.
     pub(crate) fn base(&self) -> Option<DropletId> {
         self.base

@@ -50,7 +50,12 @@ impl CheckResult {
     fn health_after(&self, last: Option<Checked>) -> Checked {
         let at = self.at;
         let Some(error) = &self.error else {
-            return Checked { health: Health::Healthy, at, failing_since: None };
+            return Checked {
+                health: Health::Healthy,
+                at,
+                failing_since: None,
+                is_unsteady: false,
+            };
         };
 
         let failing_since = if let Some(since) = last.and_then(|last| last.failing_since) {
@@ -62,7 +67,7 @@ impl CheckResult {
         } else {
             Some(at)
         };
-        Checked { health: Health::Unhealthy, at, failing_since }
+        Checked { health: Health::Unhealthy, at, failing_since, is_unsteady: false }
     }
 }
 

@@ -304,7 +304,15 @@ impl WatchedMetrics {
     pub fn health(&self, resources: &Resources) -> BTreeMap<DropletId, Checked> {
         let mut results = Vec::new();
         for (id, health) in resources.pools.iter().flat_map(|pool| &pool.members) {
-            results.push((*id, Checked { health: *health, at: resources.at, failing_since: None }));
+            results.push((
+                *id,
+                Checked {
+                    health: *health,
+                    at: resources.at,
+                    failing_since: None,
+                    is_unsteady: false,
+                },
+            ));
         }
 
         // Results count for longer here, because they may be read as rarely as other metrics.

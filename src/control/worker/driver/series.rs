@@ -108,7 +108,9 @@ impl Driver<'_> {
                 return Err(step_failure("the new clone was removed again".to_owned()));
             }
             let spec = &self.controller.spec;
-            let Some(unproven) = members.iter().find(|member| !is_proven(member, spec)) else {
+            let observer = &self.controller.observer;
+            let works = |it: &Member| is_proven(it, spec) && !observer.is_unsteady(it.droplet.id);
+            let Some(unproven) = members.iter().find(|member| !works(member)) else {
                 return Ok(members.iter().map(|member| member.droplet.clone()).collect());
             };
 
