@@ -152,6 +152,14 @@ async fn the_ways_out_of_a_blocked_release_work() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn requests_that_cannot_be_read_block_no_release() {
+    let fault =
+        "faults = [{ kind = 'error', path = '/v2/monitoring/metrics/load_balancer/Requests' }]";
+    let release = Site::new(fault, TARGET).release("v2").await;
+    assert_eq!(release.result, Ok(()), "{release:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_real_crash_of_all_droplets_is_believed() {
     let site = Site::new("workload.troubles = [{ kind = 'crash', from = '1m' }]", TARGET);
     sleep(MINUTE * 20).await;

@@ -91,6 +91,7 @@ pub struct CanaryReader {
     baseline: Option<Baseline>,
     last: Option<LastReading>,
     unread_times: Option<UnreadTimes>,
+    requests_unread_since: Option<Timestamp>,
     load: ReleaseLoadReader,
 }
 
@@ -126,6 +127,8 @@ struct UnreadTimes {
 struct TimedCounts {
     counts: Counts,
     times_error: Option<CloudError>,
+    /// Only set if it may pass.
+    requests_error: Option<CloudError>,
 }
 
 struct TimedResponses {
@@ -276,8 +279,10 @@ impl CanaryReader {
         let timing = &rollout.spec.timing;
         let now = window.end;
         let recent = read_counts(cloud, rollout.observation, window, timing.metrics_step).await?;
-        let TimedCounts { mut counts, times_error } = self.read_baseline(cloud, rollout).await?;
+        let TimedCounts { mut counts, times_error, requests_error } =
+            self.read_baseline(cloud, rollout).await?;
         counts.extend(recent.counts);
+        self.wait_out(recent.requests_error.or(requests_error), now)?;
 
         if let Some(defect) = counts.defect() {
             return Err(Unread::unknown_counts(&defect));
@@ -304,6 +309,22 @@ impl CanaryReader {
         Ok(TimedResponses { steps, times_error })
     }
 
+    /// A verdict without the requests can miss a version that hangs, so it waits for them at first.
+    fn wait_out(
+        &mut self,
+        requests_error: Option<CloudError>,
+        now: Timestamp,
+    ) -> Result<(), Unread> {
+        let Some(error) = requests_error else {
+            self.requests_unread_since = None;
+            return Ok(());
+        };
+        if elapsed(*self.requests_unread_since.get_or_insert(now), now) < OUTAGE_PATIENCE {
+            return Err(Unread::new("requests", error));
+        }
+        Ok(())
+    }
+
     /// Returns the responses before the release, and keeps them once they are complete.
     async fn read_baseline(
         &mut self,
@@ -315,7 +336,7 @@ impl CanaryReader {
         let baseline = if let Some(known) = self.baseline.take()
             && known.started_at == started_at
         {
-            TimedCounts { counts: known.counts, times_error: None }
+            TimedCounts { counts: known.counts, times_error: None, requests_error: None }
         } else {
             let window = Window { start: started_at - step * STEPS_BEFORE, end: started_at };
             read_counts(cloud, rollout.observation, window, step).await?
@@ -328,7 +349,7 @@ impl CanaryReader {
     }
 
     fn is_baseline_complete(baseline: &TimedCounts, rollout: &Rollout<'_>) -> bool {
-        if baseline.times_error.is_some() {
+        if baseline.times_error.is_some() || baseline.requests_error.is_some() {
             return false;
         }
         let step = rollout.spec.timing.metrics_step;
@@ -473,13 +494,9 @@ async fn read_counts(
         times.as_deref().unwrap_or_default(),
         step,
     );
-    match requests {
-        Ok(requests) => counts.add_requests(&requests, step),
-        // A verdict in this moment could miss a version that hangs.
-        Err(error) if error.is_transient() => return Err(Unread::new("requests", error)),
-        Err(_) => {}
-    }
-    Ok(TimedCounts { counts, times_error: times.err() })
+    counts.add_requests(requests.as_deref().unwrap_or_default(), step);
+    let requests_error = requests.err().filter(CloudError::is_transient);
+    Ok(TimedCounts { counts, times_error: times.err(), requests_error })
 }
 
 /// Returns a series, which is empty unless the load balancer forwards HTTP.
