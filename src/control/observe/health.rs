@@ -161,6 +161,12 @@ impl HealthChecks {
         grades
     }
 
+    /// Returns the shortest time between the last two results of a droplet.
+    pub fn spacing(&self) -> Option<Duration> {
+        let pairs = self.results.values().filter_map(|results| results.samples().last_chunk());
+        pairs.map(|[previous, newest]| elapsed(previous.at, newest.at)).min()
+    }
+
     /// Returns the time of the newest result, unless it is too old to be only late.
     pub fn reported_until(&self, now: Timestamp, step: Duration) -> Option<Timestamp> {
         let newest =

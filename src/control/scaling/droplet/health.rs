@@ -164,7 +164,10 @@ impl HealthWait<'_> {
 
         // A value that is a share of several checks stays full until the first new one.
         let (counted_since, needed) = if self.needs_new_results() {
-            (self.since + step / CHECKS_PER_STEP, Grade::Proven)
+            (
+                self.since + checks.spacing().unwrap_or(step).min(step) / CHECKS_PER_STEP,
+                Grade::Proven,
+            )
         } else {
             (reported_until.unwrap_or(now) - step * 2, Grade::Failing)
         };
