@@ -198,7 +198,8 @@ fn a_clone_that_does_not_boot_is_removed_and_reported_without_its_name() {
         (1, &json!(false), &json!("boot")),
         "{out} {err}"
     );
-    assert!(err.contains("error: web002 was not active within 2s. web002 was removed\n"), "{err}");
+    assert!(err.contains("error: web002 was not active within 2s. "), "{err}");
+    assert!(err.contains("`timing.boot`") && err.contains(". web002 was removed\n"), "{err}");
     assert_anonymous(&out, &api, &[]);
     assert_restored(&api, &err);
 }
