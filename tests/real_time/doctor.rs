@@ -433,3 +433,31 @@ fn an_unused_entry_of_the_schedule_is_only_a_note() {
     let (code, found) = doctor(&api, &format!("{SOUND}\n{schedule}\n[keys]\nunknown = 'f1'"));
     assert_eq!(code, 1, "{found:#?}");
 }
+
+#[test]
+fn a_second_load_balancer_is_a_note_but_one_for_other_droplets_is_none() {
+    let api = Api::of(&scenario("load_balancer.second = 'internal-lb'\nothers.load_balancers = 1"));
+    assert_only(&api, SOUND, 0, "\"internal-lb\" also sends requests", "select the tag");
+
+    let home = tempfile::tempdir().unwrap();
+    let mut init = launcher::dropscale(home.path());
+    init.env("API_TOKEN", "simulated").env("DIGITALOCEAN_API_URL", &api.url);
+    let output =
+        init.args(["init", "--droplet", "web-base", "--dry-run", "--yes"]).output().unwrap();
+    let err = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && err.contains("also sends requests"), "{err}");
+}
+
+#[test]
+fn status_and_doctor_say_why_a_source_is_unknown_or_traffic_is_lost() {
+    for (difference, cause) in [
+        ("load_balancer.reports.responses = 'counters'", "do not add up to the requests"),
+        ("load_balancer.errored_from = '0s'", "has an error"),
+    ] {
+        let api = Api::of(&scenario(difference));
+        for command in ["status", "doctor"] {
+            let text = String::from_utf8(run(&api, SOUND, &[command]).stdout).unwrap();
+            assert!(text.contains(cause), "{command}: {text}");
+        }
+    }
+}

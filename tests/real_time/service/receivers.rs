@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use dropscale::simulator::Scenario;
+
 use crate::cloud::server::{Server, closed_port, with_headers};
 use crate::commands::program;
 use crate::poll;
@@ -63,4 +65,26 @@ fn slack_is_told_not_to_format_names() {
     notify(home.path(), &format!("{{ slack = '{}/hook-secret' }}", slack.address), &[]);
     let message: serde_json::Value = serde_json::from_str(&slack.asked()[0].body).unwrap();
     assert_eq!(message["mrkdwn"], false);
+}
+
+#[test]
+fn each_receiver_hears_of_an_errored_load_balancer_under_a_name_that_it_lists() {
+    let text = "description = 'errored'\ncluster = { base = 'base', snapshot = 'snap' }\n\
+                load_balancer = { name = 'lb', errored_from = '0s' }\nworkload.base = 10.0";
+    let api = Api::of(&Scenario::parse(text, "test").unwrap());
+    let of_all = Server::always(200, "ok");
+    let of_one = Server::always(200, "ok");
+    let config = format!(
+        "notify = [{{ webhook = '{}' }}, {{ webhook = '{}', events = ['cannot_scale'] }}]\n{}",
+        of_all.address,
+        of_one.address,
+        super::cluster("web", "web")
+    );
+    let _service = super::Service::start(&api, &config, &[]);
+
+    for (receiver, event) in [(of_all, "traffic_lost"), (of_one, "cannot_scale")] {
+        poll::until("notification", || !receiver.asked().is_empty());
+        let message: serde_json::Value = serde_json::from_str(&receiver.asked()[0].body).unwrap();
+        assert_eq!(message["event"], event);
+    }
 }
