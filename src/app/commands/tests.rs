@@ -21,7 +21,7 @@ use crate::model::cluster::{
     Member, Membership, Metric, Observation, Problem, Reading, Role,
 };
 use crate::model::findings::findings;
-use crate::model::policy::{Past, Policy, ScalingAction, decide, diagnose};
+use crate::model::policy::{Assessment, Evidence, Past, Policy, ScalingAction, decide};
 
 const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
                       'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
@@ -95,9 +95,16 @@ impl Scene {
     }
 
     fn with<T>(&self, show: impl FnOnce(StatusValues<'_>) -> T) -> T {
-        let diagnosis =
-            diagnose(&self.observation, self.spec(), self.policy(), Past::UNKNOWN, false);
+        let evidence = Evidence {
+            observation: &self.observation,
+            spec: self.spec(),
+            policy: self.policy(),
+            past: Past::UNKNOWN,
+            ignores_errors: false,
+        };
+        let diagnosis = evidence.diagnose();
         let evaluation = Evaluation {
+            assessment: Arc::new(Assessment::new(&diagnosis, evidence)),
             diagnosis: Arc::new(diagnosis),
             policy: Arc::clone(self.policy()),
             decision: Arc::new(decide(&self.observation, self.spec(), self.policy())),

@@ -27,8 +27,8 @@ use crate::model::findings::{
     CertificateProblem, Finding, Notice, ProblemList, findings, other_limits,
 };
 use crate::model::policy::{
-    Decision, Diagnosis, Explanation, ForecastMode, Past, Policy, Reason, Refusal, ScalingAction,
-    ScalingMode, decide_after, diagnose,
+    Assessment, Decision, Diagnosis, Evidence, Explanation, ForecastMode, Past, Policy, Reason,
+    Refusal, ScalingAction, ScalingMode, decide_after,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -39,6 +39,7 @@ const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 pub(crate) struct Evaluation {
     pub observation: Arc<Observation>,
     pub diagnosis: Arc<Diagnosis>,
+    pub assessment: Arc<Assessment>,
     pub decision: Arc<Decision>,
     pub findings: Arc<Vec<Finding>>,
     /// The policy with the limits that apply now.
@@ -247,7 +248,9 @@ impl ClusterController {
 
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
+            let assessment = Assessment::new(&diagnosis, self.evidence(&observation, &policy));
             Ok(Evaluation {
+                assessment: Arc::new(assessment),
                 diagnosis: Arc::new(diagnosis),
                 decision: Arc::new(decision),
                 findings: Arc::new(findings),
@@ -328,14 +331,18 @@ impl ClusterController {
     }
 
     pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> Diagnosis {
+        self.evidence(observation, policy).diagnose()
+    }
+
+    fn evidence<'a>(&'a self, observation: &'a Observation, policy: &'a Policy) -> Evidence<'a> {
         let droplets = self.observer.samples().droplets();
-        diagnose(
+        Evidence {
             observation,
-            &self.spec,
+            spec: &self.spec,
             policy,
-            Past { droplets, records: self.observer.records() },
-            self.observer.settings.of(&self.spec.name).ignores_errors,
-        )
+            past: Past { droplets, records: self.observer.records() },
+            ignores_errors: self.observer.settings.of(&self.spec.name).ignores_errors,
+        }
     }
 
     /// Reads the cluster, and again if the result shows that one reading is not enough.

@@ -21,7 +21,9 @@ use crate::model::cluster::{
     Series, Unit,
 };
 use crate::model::findings::{CertificateProblem, Finding, ProblemList};
-use crate::model::policy::{Decision, Diagnosis, Explanation, Past, Policy, Refusal, diagnose};
+use crate::model::policy::{
+    Assessment, Decision, Diagnosis, Evidence, Explanation, Past, Policy, Refusal,
+};
 use crate::util::advice;
 use crate::util::text::clean;
 
@@ -229,20 +231,33 @@ impl ClusterState {
         }
     }
 
-    /// Returns the diagnosis behind the decision. This type has no field for it, nor for
-    /// `scale_on_errors`, so the caller passes the settings of the control loop.
+    /// Returns the diagnosis behind the decision. A group that is only watched has neither.
     pub(crate) fn diagnosis(&self, settings: &SharedSettings) -> Option<Diagnosis> {
-        let Situation { observation, spec, policy } = self.situation()?;
-        let past = Past { droplets: &self.history.droplets, records: &self.log };
-        Some(diagnose(observation, spec, policy, past, settings.of(&spec.name).ignores_errors))
+        if self.group.is_some() {
+            return None;
+        }
+        Some(self.evidence(settings)?.diagnose())
+    }
+
+    /// This type has no field for `scale_on_errors`, so the caller passes the control loop's settings.
+    pub(crate) fn evidence(&self, settings: &SharedSettings) -> Option<Evidence<'_>> {
+        Some(Evidence {
+            observation: self.observation.as_ref()?,
+            spec: &self.spec,
+            policy: &self.policy,
+            past: Past { droplets: &self.history.droplets, records: &self.log },
+            ignores_errors: settings.of(&self.spec.name).ignores_errors,
+        })
     }
 
     /// Returns the last evaluation, once there is one.
     pub(crate) fn evaluation(&self, settings: &SharedSettings) -> Option<Evaluation> {
+        let diagnosis = self.diagnosis(settings)?;
         Some(Evaluation {
             observation: self.observation.clone()?,
             decision: self.decision.clone()?,
-            diagnosis: Arc::new(self.diagnosis(settings)?),
+            assessment: Arc::new(Assessment::new(&diagnosis, self.evidence(settings)?)),
+            diagnosis: Arc::new(diagnosis),
             findings: Arc::clone(&self.findings),
             policy: Arc::clone(&self.policy),
         })

@@ -6,19 +6,10 @@ use std::time::Duration;
 
 use super::droplet::{check_disk, check_droplet, check_metrics, check_serving, power_on_command};
 use super::{Finding, FindingKind, release};
-use crate::model::cluster::{
-    ClusterSpec, DropletId, FEW_ERRORS, Member, Observation, ReleaseKind, Responses, elapsed,
-};
-use crate::model::policy::{Limits, Policy};
+use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, ReleaseKind, elapsed};
+use crate::model::policy::{ErrorLevel, Limits, Policy};
 use crate::model::release::{Deployment, Rollout, lasting_rollback_command};
 use crate::util::sort::Sort;
-
-/// Server errors are reported when this many samples in a row have too many.
-const LASTING_SAMPLES: usize = 3;
-
-/// On a quiet site, this many errors in a row are enough, within this time.
-const ERRORS_IN_A_ROW: f64 = 4.0;
-const QUIET_ERRORS_PERIOD: Duration = Duration::from_secs(3600);
 
 /// For this long, a release is the first suspect.
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
@@ -152,36 +143,19 @@ pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Fi
 
 /// Finds server errors that have lasted for three samples.
 fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Option<Finding> {
-    let recent = observation.recent_responses(&spec.timing)?;
-    let limit = policy.warn_errors? / 100.0;
-    let sum = Responses::sum(recent)?;
-    if !recent.iter().all(|step| step.error_share() > limit) {
+    let ErrorLevel::Lasting { mean_percent, .. } =
+        ErrorLevel::of(observation, &spec.timing, policy)
+    else {
         return None;
-    }
-    let are_many = recent.len() == LASTING_SAMPLES && sum.server_errors >= FEW_ERRORS;
-    if !are_many && !has_every_request_failed(observation) {
-        return None;
-    }
+    };
 
     // During an overload, a rollback would only take droplets away.
     let running = Rollout::running(observation, spec, policy);
     let is_overloaded = running.is_some_and(|rollout| rollout.is_overload_to_blame());
     let released = if is_overloaded { None } else { suspect_version(observation) };
     let command = if released.is_some() { lasting_rollback_command(observation) } else { None };
-    let kind = FindingKind::ServerErrors { percent: sum.error_share() * 100.0, released };
+    let kind = FindingKind::ServerErrors { percent: mean_percent, released };
     Some(Finding { command, ..Finding::for_cluster(kind) })
-}
-
-/// Returns true if a quiet site has failed all of its last requests. It would take hours to collect
-/// the usual number of errors in three samples.
-fn has_every_request_failed(observation: &Observation) -> bool {
-    let newest_first = observation.responses.iter().flatten().rev();
-    let failed: Vec<&Responses> = newest_first
-        .take_while(|step| step.server_errors >= step.all)
-        .take_while(|step| elapsed(step.at, observation.at) <= QUIET_ERRORS_PERIOD)
-        .collect();
-    let errors: f64 = failed.iter().map(|step| step.server_errors).sum();
-    failed.len() >= LASTING_SAMPLES && errors.round() >= ERRORS_IN_A_ROW
 }
 
 /// Returns the version of a running or recent release, if it can be rolled back.
@@ -314,6 +288,7 @@ mod tests {
 
     use super::*;
     use crate::control::scaling::tests::{policy, spec};
+    use crate::model::cluster::Responses;
     use crate::model::cluster::{
         Backoff, DETACHED_TAG, Droplet, DropletStatus, FailureClass, Health, LoadBalancer, Lock,
         Marker, Membership, Nonce, OperationTag, PROTECT_TAG, Role, Timing,

@@ -3,7 +3,7 @@
 
 use super::{Finding, FindingGroup, FindingKind, RESOLVED, ReleaseFinding, release};
 use crate::model::cluster::{ClusterSpec, Health, Member, Metric, Observation, elapsed};
-use crate::model::policy::Policy;
+use crate::model::policy::{ErrorLevel, Policy};
 
 impl Finding {
     /// Returns true if the cluster shows that a problem which is no longer found has really ended.
@@ -22,9 +22,7 @@ impl Finding {
         match &self.kind {
             FindingKind::MassFailure(_) => observation.members.iter().any(is_healthy),
             FindingKind::ServerErrors { .. } => {
-                let Some(limit_percent) = policy.warn_errors else { return true };
-                let recent = observation.recent_responses(&spec.timing).unwrap_or_default();
-                recent.last().is_some_and(|step| step.error_share() * 100.0 <= limit_percent)
+                ErrorLevel::of(observation, &spec.timing, policy) == ErrorLevel::Tolerated
             }
             FindingKind::NobodyScales { .. } => observation.scaled_by().is_some(),
             FindingKind::Release(ReleaseFinding::BaseServesRejected { .. }) => {

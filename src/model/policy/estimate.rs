@@ -1,7 +1,7 @@
 //! Estimates what another number of droplets would mean for the current traffic.
 
 use super::evaluate::compare_with_thresholds;
-use super::target::{PEAK_ALLOWANCE, is_saturated, round_up};
+use super::target::{PEAK_ALLOWANCE, hidden_load, is_saturated, round_up};
 use super::{Policy, RemainingLoad, stepwise};
 use crate::model::cluster::{DropletId, Metric, Observation, Projection, elapsed, plural};
 
@@ -152,7 +152,7 @@ pub(super) struct SharedLoad {
     metric: Metric,
     pub mean: f64,
     pub serving: f64,
-    target: Option<f64>,
+    pub target: Option<f64>,
 }
 
 impl SharedLoad {
@@ -180,6 +180,16 @@ impl SharedLoad {
 
     pub fn mean_with(&self, droplets: usize) -> f64 {
         self.mean * self.serving / droplets as f64
+    }
+
+    /// Like [`Self::mean_with`], with the load that full processors hide, as a decision quotes it.
+    pub fn expected_with(&self, droplets: usize) -> f64 {
+        if (self.serving - droplets as f64).abs() <= 0.01 {
+            return self.mean;
+        }
+
+        let mean = self.mean_with(droplets) * hidden_load(self.metric, self.mean);
+        if self.metric == Metric::Cpu { mean.min(100.0) } else { mean }
     }
 
     fn needed(&self) -> Option<usize> {

@@ -1,6 +1,7 @@
 //! Decides whether to scale: an [`Observation`](crate::model::cluster::Observation) and a
 //! [`Policy`] give a [`Decision`]. Pure functions without I/O or clock.
 
+mod assessment;
 mod common_step;
 mod decide;
 mod decision;
@@ -25,12 +26,13 @@ mod trend;
 mod uneven;
 mod unknown_source;
 
+pub(crate) use assessment::{Assessment, ErrorLevel, Harm, LASTING_SAMPLES};
 pub use decide::decide;
 pub(crate) use decide::decide_after;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use diagnosis::{
-    CLEARLY_MORE, Cause, Diagnosis, Past, RESPONSE_STEPS, Report, Topic, cap_load_averages,
-    diagnose, is_far_slower, is_mostly_served, known_good_load,
+    CLEARLY_MORE, Cause, Diagnosis, Evidence, Past, RESPONSE_STEPS, Report, Topic,
+    cap_load_averages, diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
 pub(crate) use estimate::{LoadEstimate, LoadLevel};
 pub(crate) use explain::Explanation;

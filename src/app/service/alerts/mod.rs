@@ -13,8 +13,9 @@ use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::hook::SharedSettings;
-use crate::model::cluster::{DropletId, Member, Metric, Problem, elapsed, short_list};
+use crate::model::cluster::{DropletId, Member, Problem, elapsed, short_list};
 use crate::model::findings::{CertificateProblem, FindingKey, GONE, Level, NoticeKind, RESOLVED};
+use crate::model::policy::ErrorLevel;
 use crate::util::text::clean;
 
 /// An event is over if it has not occurred for this long.
@@ -424,9 +425,9 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
         }
         // Only a reading within the limit shows that the errors are over.
         AlertEvent::ServerErrors => {
-            let Some(limit) = cluster.policy.warn_errors else { return false };
-            let errors = observation.and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
-            errors.is_none_or(|errors| errors.value > limit)
+            let Some(observation) = observation else { return true };
+            ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy)
+                != ErrorLevel::Tolerated
         }
         _ => false,
     }

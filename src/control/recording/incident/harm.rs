@@ -5,18 +5,12 @@ use std::ops::Range;
 use super::coverage::OUTAGE_PERCENT;
 use super::episode::{Ending, Episode, EpisodeKind};
 use super::{Evidence, RELEASE_STEPS, median};
-use crate::model::cluster::{Metric, Sample};
+use crate::model::cluster::{FEW_ERRORS, Metric, Sample};
+use crate::model::policy::{LASTING_SAMPLES, is_far_slower};
 
-/// As for the warning, mild harm is only an incident if it lasts for this many samples.
-const LASTING_SAMPLES: usize = 3;
-/// Harm to fewer requests is no incident.
-const FEW_REQUESTS: f64 = 10.0;
 /// A single sample with this share of errors is an incident.
 const SEVERE_PERCENT: f64 = 20.0;
 
-/// Responses are slow if they take this many times as long as before, and at least this long.
-const SLOWDOWN: f64 = 3.0;
-const SLOW_MS: f64 = 500.0;
 /// Slow responses that last are an incident from here.
 pub const NOTICED_MS: f64 = 1000.0;
 /// These are slow whatever came before, and two samples are an incident.
@@ -72,8 +66,8 @@ fn mark_slow(samples: &[Sample]) -> Vec<bool> {
 
     for sample in samples {
         let recent = &usual[usual.len().saturating_sub(window)..];
-        let is_slower = sample.value >= SLOW_MS
-            && median(recent).is_some_and(|ms| sample.value >= ms * SLOWDOWN);
+        let is_slower =
+            median(recent).is_some_and(|usual_ms| is_far_slower(sample.value, usual_ms));
         let is_slow = is_slower || sample.value >= SEVERE_MS;
         are_slow.push(is_slow);
 
@@ -99,7 +93,7 @@ fn are_few(evidence: &Evidence, run: &[Sample], share: impl Fn(&Sample) -> f64) 
         let Some(per_second) = requests.at(sample.at) else { return false };
         harmed += per_second * evidence.step_s as f64 * share(sample);
     }
-    harmed < FEW_REQUESTS
+    harmed < FEW_ERRORS
 }
 
 /// Returns an episode for each run of bad samples.

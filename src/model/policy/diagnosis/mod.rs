@@ -40,6 +40,7 @@ pub(crate) use spread::cap_load_averages;
 use spread::{Busiest, Spread};
 use steady::Steady;
 pub(crate) use text::{Report, Topic};
+pub(super) use visitors::Symptom;
 pub(crate) use visitors::{
     CLEARLY_MORE, HARMLESS_ERROR_SHARE, RESPONSE_STEPS, is_far_slower, is_mostly_served,
     known_good_load,
@@ -64,7 +65,7 @@ pub(crate) struct Past<'a> {
 impl Past<'_> {
     pub const UNKNOWN: Past<'static> = Past { droplets: &BTreeMap::new(), records: &[] };
 
-    fn series(&self, id: DropletId, metric: Metric) -> Option<&Series> {
+    pub(super) fn series(&self, id: DropletId, metric: Metric) -> Option<&Series> {
         self.droplets.get(&id)?.get(&metric)
     }
 }
@@ -93,7 +94,7 @@ pub(crate) struct Diagnosis {
     has_full_droplet: bool,
     /// By this factor, the forecast lets known traffic exceed a target for requests.
     requests_allowance: f64,
-    visitors: Visitors,
+    pub(super) visitors: Visitors,
     only_droplet: Option<OnlyDroplet>,
     spread: Spread,
     /// For each metric that only varies by noise.
@@ -108,21 +109,25 @@ pub(crate) struct Diagnosis {
 
 /// The inputs of a diagnosis.
 #[derive(Clone, Copy)]
-struct Evidence<'a> {
-    observation: &'a Observation,
-    spec: &'a ClusterSpec,
-    policy: &'a Policy,
-    past: Past<'a>,
+pub(crate) struct Evidence<'a> {
+    pub observation: &'a Observation,
+    pub spec: &'a ClusterSpec,
+    pub policy: &'a Policy,
+    pub past: Past<'a>,
     /// `scale_on_errors = false`.
-    ignores_errors: bool,
+    pub ignores_errors: bool,
 }
 
 impl Evidence<'_> {
-    fn counts_requests(&self) -> bool {
+    pub fn diagnose(self) -> Diagnosis {
+        diagnose(self.observation, self.spec, self.policy, self.past, self.ignores_errors)
+    }
+
+    pub(super) fn counts_requests(&self) -> bool {
         self.observation.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http)
     }
 
-    fn is_fresh(&self, at: Timestamp) -> bool {
+    pub(super) fn is_fresh(&self, at: Timestamp) -> bool {
         elapsed(at, self.observation.at) <= self.policy.stale_after
     }
 }

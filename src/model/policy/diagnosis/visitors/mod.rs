@@ -28,7 +28,7 @@ pub(super) use overload::Overload;
 use step::Step;
 pub(crate) use step::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served, known_good_load};
 pub(super) use trial::VisitorTrial;
-pub(super) use trouble::Symptom;
+pub(crate) use trouble::Symptom;
 pub(crate) use trouble::{HARMLESS_ERROR_SHARE, is_far_slower};
 use trouble::{MAX_GAP_STEPS, Trouble};
 

@@ -1,0 +1,112 @@
+//! What the visitors of a cluster suffer at the moment.
+
+use super::ErrorLevel;
+use crate::model::cluster::{Metric, Observation};
+use crate::model::policy::Policy;
+use crate::model::policy::diagnosis::{Diagnosis, Evidence, Symptom};
+use crate::model::policy::estimate::SharedLoad;
+use crate::model::policy::levels::OVERLOADED_PERCENT;
+
+/// Responses are slow from this multiple of their threshold on, even if that is usual.
+const SLOW_FACTOR: f64 = 2.0;
+
+/// The variants are in the order of their severity.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Harm {
+    /// No droplet is serving.
+    Down,
+    /// More requests fail than `warn_errors` allows.
+    Errors {
+        percent: f64,
+    },
+    Overloaded {
+        cpu_percent: f64,
+    },
+    /// Far more requests fail than usual, but `warn_errors` allows that.
+    UnusualErrors {
+        percent: f64,
+    },
+    Slow {
+        response_ms: f64,
+    },
+}
+
+impl Harm {
+    /// Returns the worst harm that the load balancer shows.
+    pub(super) fn of_responses(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> Option<Self> {
+        let Evidence { observation, spec, policy, .. } = evidence;
+        if observation.count() > 0 && observation.serving().next().is_none() {
+            return Some(Self::Down);
+        }
+        if let ErrorLevel::High { percent } | ErrorLevel::Lasting { percent, .. } =
+            ErrorLevel::of(observation, &spec.timing, policy)
+        {
+            return Some(Self::Errors { percent });
+        }
+
+        if let Some(trouble) = &diagnosis.visitors.harm
+            && !trouble.has_ended
+        {
+            return Some(match trouble.symptom {
+                Symptom::Errors => Self::UnusualErrors { percent: trouble.error_share * 100.0 },
+                Symptom::SlowResponses => Self::Slow { response_ms: trouble.p95_ms? },
+            });
+        }
+
+        let time = SharedLoad::measure(Metric::ResponseTime, observation, policy)?;
+        (time.mean >= time.target? * SLOW_FACTOR).then_some(Self::Slow { response_ms: time.mean })
+    }
+
+    /// Returns the worse of what the responses and the processors show.
+    pub(super) fn worst(of_responses: Option<Self>, cpu_percent: Option<f64>) -> Option<Self> {
+        if !of_responses.is_some_and(Self::is_severe)
+            && let Some(cpu_percent) = cpu_percent
+            && cpu_percent >= OVERLOADED_PERCENT
+        {
+            return Some(Self::Overloaded { cpu_percent });
+        }
+        of_responses
+    }
+
+    /// Returns true if it is an error, and not only a warning.
+    pub fn is_severe(self) -> bool {
+        matches!(self, Self::Down | Self::Errors { .. })
+    }
+
+    pub fn error_percent(self) -> Option<f64> {
+        match self {
+            Self::Errors { percent } | Self::UnusualErrors { percent } => Some(percent),
+            Self::Down | Self::Overloaded { .. } | Self::Slow { .. } => None,
+        }
+    }
+
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Down => "Down",
+            Self::Errors { .. } | Self::UnusualErrors { .. } => "Requests fail",
+            Self::Overloaded { .. } => "Overloaded",
+            Self::Slow { .. } => "Slow responses",
+        }
+    }
+
+    pub fn evidence(self) -> String {
+        match self {
+            Self::Down => "No droplet is serving".to_owned(),
+            Self::Errors { percent } if percent < 0.1 => format!("{percent:.2}% errors"),
+            Self::Errors { percent } | Self::UnusualErrors { percent } => {
+                format!("{} errors", Metric::Errors.format(percent))
+            }
+            Self::Overloaded { cpu_percent } => format!("CPU {}", Metric::Cpu.format(cpu_percent)),
+            Self::Slow { response_ms } => {
+                let metric = Metric::ResponseTime;
+                format!("{} {}", metric.title(), metric.format(response_ms))
+            }
+        }
+    }
+}
+
+/// Returns the CPU usage that the droplets which serve now are expected to have.
+pub(super) fn cpu_percent(observation: &Observation, policy: &Policy) -> Option<f64> {
+    let cpu = SharedLoad::measure(Metric::Cpu, observation, policy)?;
+    Some(cpu.expected_with(observation.serving().count().max(1)))
+}

@@ -1,0 +1,42 @@
+//! The one judgement of a cluster that every output reads, so that none contradicts another. It
+//! follows from the diagnosis, costs no API request, and changes no decision.
+//!
+//! `harm` and `errors` say how the visitors are.
+
+mod errors;
+mod harm;
+
+pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES};
+pub(crate) use harm::Harm;
+
+use super::diagnosis::{Diagnosis, Evidence};
+
+#[derive(Debug)]
+pub(crate) struct Assessment {
+    /// The worst that visitors are known to suffer.
+    pub harm: Option<Harm>,
+    harm_of_responses: Option<Harm>,
+    /// For queue workers, full processors are normal.
+    has_visitors: bool,
+}
+
+impl Assessment {
+    pub fn new(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> Self {
+        let Evidence { observation, policy, .. } = evidence;
+        let has_visitors = observation.load_balancer.is_some();
+        let cpu_percent = if has_visitors { harm::cpu_percent(observation, policy) } else { None };
+        let harm_of_responses = Harm::of_responses(diagnosis, evidence);
+        let harm = Harm::worst(harm_of_responses, cpu_percent);
+
+        Self { harm, harm_of_responses, has_visitors }
+    }
+
+    /// Returns the harm by live metrics, which are minutes ahead of the API's.
+    pub fn harm_with_live_cpu(&self, percent: f64) -> Option<Harm> {
+        if self.has_visitors {
+            Harm::worst(self.harm_of_responses, Some(percent))
+        } else {
+            self.harm
+        }
+    }
+}
