@@ -5,25 +5,15 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::harm::Harm;
 use super::status::stale_for;
 use super::view::Context;
 use crate::control::worker::ClusterState;
-use crate::model::cluster::FEW_ERRORS;
 use crate::model::cluster::{ReleaseState, Work, elapsed};
-use crate::model::policy::Decision;
+use crate::model::policy::{Decision, Harm};
 use crate::model::release::{NextStep, Waiting, next_step};
 
 /// A refresh that takes longer is late.
 const USUAL_REFRESH: Duration = Duration::from_secs(5);
-
-/// Returns the percentage of server errors in the newest sample, if it is too high.
-pub fn error_percent(cluster: &ClusterState) -> Option<f64> {
-    let newest = cluster.observation.as_ref()?.recent_responses(&cluster.spec.timing)?.last()?;
-    let percent = newest.error_share() * 100.0;
-    let is_too_high = percent > cluster.policy.warn_errors? && newest.server_errors >= FEW_ERRORS;
-    is_too_high.then_some(percent)
-}
 
 /// Says what is wrong with the running release.
 pub fn release_trouble(cluster: &ClusterState) -> Option<&'static str> {
@@ -49,7 +39,7 @@ pub fn is_need_met_by_release(decision: &Decision, context: &Context) -> bool {
     let Some(observation) = &context.cluster.observation else { return false };
     let extra = observation.replacements().filter(|clone| observation.is_extra(clone)).count();
     let missing = decision.desired.saturating_sub(decision.current);
-    (1..=extra).contains(&missing) && !matches!(Harm::find(context), Some(Harm::Overloaded { .. }))
+    (1..=extra).contains(&missing) && !matches!(context.harm(), Some(Harm::Overloaded { .. }))
 }
 
 /// Returns true while autoscaling waits after a failed operation of any machine.

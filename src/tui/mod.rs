@@ -15,6 +15,7 @@
 
 mod app;
 mod appearance;
+mod assessed;
 mod autoscaling;
 mod command;
 mod connecting;
@@ -25,7 +26,6 @@ mod export;
 pub mod fixtures;
 mod format;
 mod frame;
-mod harm;
 mod header;
 mod health;
 #[doc(hidden)]

@@ -8,17 +8,14 @@ use ratatui::text::Span;
 
 use super::Theme;
 use super::autoscaling::Autoscaling;
-use super::harm::Harm;
-use super::health::{
-    error_percent, is_backing_off, is_need_met_by_release, outdated_for, release_trouble,
-};
+use super::health::{is_backing_off, is_need_met_by_release, outdated_for, release_trouble};
 use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::Level;
-use crate::model::policy::{Refusal, ScalingAction};
+use crate::model::findings::{Level, ListedProblem};
+use crate::model::policy::{Harm, Refusal, ScalingAction};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +58,10 @@ impl Status {
         let status = Self::new(Level::Warning, harm.title().to_lowercase());
         match harm {
             Harm::Down => status,
-            Harm::Errors { .. } => status.or_short("errors"),
+            Harm::Errors { .. } => Self::new(Level::Error, harm.evidence()).or_short("errors"),
+            Harm::UnusualErrors { .. } => {
+                Self::new(Level::Warning, harm.evidence()).or_short("errors")
+            }
             Harm::Overloaded { .. } => status.or_short("overload"),
             Harm::Slow { .. } => status.or_short("slow"),
         }
@@ -128,8 +128,8 @@ impl Status {
         // A count says less than this, so it never replaces it.
         let is_too_small = needs_droplets(context) && (is_stuck(cluster) || problems.count() > 0);
 
-        if let Some(percent) = error_percent(cluster) {
-            Self::new(Level::Error, Harm::Errors { percent }.evidence()).or_short("errors")
+        if let Some(harm @ Harm::Errors { .. }) = context.harm() {
+            Self::of_harm(harm)
         } else if problems.has_error() && is_too_small {
             Self::new(Level::Error, "too few droplets").or_short("too few")
         } else if problems.has_error() {
@@ -143,7 +143,7 @@ impl Status {
                 .or_short(format!("{unhealthy} failing"))
         } else if is_too_small {
             Self::new(Level::Warning, "too few droplets").or_short("too few")
-        } else if let Some(harm) = Harm::find(context) {
+        } else if let Some(harm) = context.harm() {
             Self::of_harm(harm)
         } else if problems.count() > 0 {
             Self::of_count(Level::Warning, problems.count(), "warning")
@@ -241,7 +241,10 @@ pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
 }
 
 /// Returns the problems of a cluster, the most important first: each with its level and text.
-pub fn problems(context: &Context) -> Vec<(Level, String)> {
+pub(super) fn problems(
+    context: &Context,
+    is_shown: impl Fn(&ListedProblem) -> bool,
+) -> Vec<(Level, String)> {
     let cluster = context.cluster;
     // An operation or a lost connection takes the headline from the decision.
     let is_in_headline = cluster.connection == ConnectionState::Live && !cluster.is_operating();
@@ -251,5 +254,6 @@ pub fn problems(context: &Context) -> Vec<(Level, String)> {
     };
 
     let problems = context.problems();
-    problems.iter().map(|problem| (problem.level(), problem.text_below(&cause))).collect()
+    let shown = problems.iter().filter(|problem| is_shown(problem));
+    shown.map(|problem| (problem.level(), problem.text_below(&cause))).collect()
 }

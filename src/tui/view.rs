@@ -11,6 +11,7 @@ use ratatui::layout::{Position, Rect};
 use ratatui::text::Line;
 use tui_input::InputRequest;
 
+use super::assessed::Assessments;
 use super::command::{CommandParser, adapt_advice};
 use super::export::Records;
 use super::live::Live;
@@ -163,6 +164,7 @@ pub struct Context<'a> {
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
     pub(crate) parse_command: CommandParser,
+    pub(crate) assessments: &'a Assessments,
     pub(crate) reviews: &'a Reviews,
     pub(crate) cluster_settings: &'a SharedSettings,
     /// The last scale-down that was confirmed here, by the index of the cluster.
@@ -184,7 +186,14 @@ impl<'a> Context<'a> {
     }
 
     pub(crate) fn problems(&self) -> ProblemList<'a> {
-        self.cluster.problems(self.certificate_problems(), self.cluster_settings)
+        let cluster = self.cluster;
+        let mut notices = Vec::new();
+        if let Some(assessed) = self.assessed()
+            && let Some(evaluation) = &assessed.evaluation
+        {
+            notices = evaluation.listed_notices(&cluster.spec, cluster.auto);
+        }
+        ProblemList::new(&cluster.findings, self.certificate_problems(), notices)
     }
 
     fn certificate_problems(&self) -> &'a [CertificateProblem] {

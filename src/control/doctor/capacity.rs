@@ -1,26 +1,34 @@
-//! A cluster that has too few droplets. Autoscaling may be about to add some, so these are notes.
+//! Visitors who suffer, and a cluster that has too few droplets. Autoscaling may be about to add
+//! some, so these are notes, which change no exit code.
 
 use super::{Diagnosis, Topic};
-use crate::model::cluster::{Metric, Observation, plural};
-use crate::model::findings::Level;
-use crate::model::policy::Policy;
-use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::cluster::{Observation, plural};
+use crate::model::findings::{Finding, FindingKind, Level};
+use crate::model::policy::{Harm, Policy};
 
 /// `policy` has the limits that are in force now.
-pub(crate) fn check_capacity(observation: &Observation, policy: &Policy) -> Vec<Diagnosis> {
+pub(crate) fn check_capacity(
+    harm: Option<Harm>,
+    findings: &[Finding],
+    observation: &Observation,
+    policy: &Policy,
+) -> Vec<Diagnosis> {
     let solution = how_to_grow(observation, policy);
     let note = |problem, consequence| {
         Diagnosis::new(Level::Info, Topic::Cluster, problem, consequence, solution.clone())
     };
     let mut notes = Vec::new();
 
-    if let Some(cpu) = mean_cpu(observation)
-        && cpu >= OVERLOADED_PERCENT
-    {
-        notes.push(note(
-            format!("the cluster is overloaded, at {cpu:.0}% CPU"),
+    let has_error_finding =
+        findings.iter().any(|finding| matches!(finding.kind, FindingKind::ServerErrors { .. }));
+    match harm {
+        None | Some(Harm::Down) => {}
+        Some(Harm::Errors { .. }) if has_error_finding => {}
+        Some(Harm::Overloaded { cpu_percent }) => notes.push(note(
+            format!("the cluster is overloaded, at {cpu_percent:.0}% CPU"),
             "Work has to wait, and can fail.",
-        ));
+        )),
+        Some(harm) => notes.push(describe_responses(harm)),
     }
 
     // If nothing serves, another check names the cause, which more droplets rarely cure.
@@ -36,9 +44,10 @@ pub(crate) fn check_capacity(observation: &Observation, policy: &Policy) -> Vec<
     notes
 }
 
-fn mean_cpu(observation: &Observation) -> Option<f64> {
-    let (reading, _) = observation.cluster_reading(Metric::Cpu)?;
-    Some(reading.value)
+fn describe_responses(harm: Harm) -> Diagnosis {
+    let problem = format!("{} ({})", harm.title().to_lowercase(), harm.evidence());
+    let solution = "Run `dropscale status` to see what autoscaling does about it".to_owned();
+    Diagnosis::new(Level::Info, Topic::Cluster, problem, "", solution)
 }
 
 fn how_to_grow(observation: &Observation, policy: &Policy) -> String {

@@ -68,7 +68,7 @@ impl Evaluation {
         ProblemList::new(&self.findings, certificates, self.listed_notices(spec, scales_here))
     }
 
-    pub(super) fn listed_notices(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
+    pub(crate) fn listed_notices(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
         let mut notices = self.notices_of_load(spec, scales_here);
         notices.extend(Notice::of_setup(&self.observation, &self.policy));
         notices

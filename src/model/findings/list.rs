@@ -115,7 +115,7 @@ impl ListedProblem<'_> {
         }
     }
 
-    fn findings(&self) -> &[&Finding] {
+    pub fn findings(&self) -> &[&Finding] {
         match self {
             Self::Findings(group) => group.findings(),
             Self::Certificate(_) | Self::Notice(_) => &[],

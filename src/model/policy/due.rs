@@ -3,10 +3,9 @@
 
 use jiff::Timestamp;
 
-use super::levels::OVERLOADED_PERCENT;
 use super::target::hidden_load;
-use super::{Decision, Policy, Reason, Rule, ScalingAction, Vote};
-use crate::model::cluster::{LoadSample, Metric, Observation, elapsed};
+use super::{Decision, Policy, Rule, ScalingAction, Vote};
+use crate::model::cluster::{LoadSample, Observation, elapsed};
 
 /// A load this little above the target may not have asked for a droplet.
 const TOLERANCE: f64 = 1.06;
@@ -15,21 +14,6 @@ const TOLERANCE: f64 = 1.06;
 const SAMPLES_TO_REACT: usize = 3;
 
 impl Decision {
-    /// Returns true if the CPUs are full and ask for more droplets.
-    pub(crate) fn is_overloaded(&self) -> bool {
-        if matches!(self.reason, Reason::Surge { .. }) {
-            return true;
-        }
-        let Some(rule) = self.rules.iter().find(|rule| rule.metric == Metric::Cpu) else {
-            return false;
-        };
-        let cpu = match rule.need {
-            Some(need) => Some(need.expected(self).unwrap_or(need.value)),
-            None => rule.value,
-        };
-        rule.vote == Vote::Up && cpu.is_some_and(|cpu| cpu >= OVERLOADED_PERCENT)
-    }
-
     /// Returns the time from which autoscaling could have added a droplet. `min` is a minimum that
     /// has applied all the time.
     pub(crate) fn scale_up_due_since(

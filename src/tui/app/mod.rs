@@ -23,6 +23,7 @@ use jiff::Timestamp;
 use past::Present;
 
 use super::Options;
+use super::assessed::Assessments;
 use super::command::CommandParser;
 use super::demo::Demo;
 use super::frame::Toast;
@@ -52,6 +53,7 @@ struct AppShared {
     past: Option<RecordedPast>,
     targets: RefCell<Targets>,
     parse_command: CommandParser,
+    assessments: Assessments,
     reviews: Reviews,
     cluster_settings: SharedSettings,
     own_removals: BTreeMap<usize, Nonce>,
@@ -81,6 +83,7 @@ impl AppShared {
             past: None,
             targets: RefCell::default(),
             parse_command,
+            assessments: Assessments::default(),
             reviews: Reviews::default(),
             cluster_settings: SharedSettings::none(),
             own_removals: BTreeMap::new(),
@@ -101,6 +104,7 @@ impl AppShared {
             recorded: self.past.as_ref().filter(|past| past.cluster == self.settings.cluster),
             targets: &self.targets,
             parse_command: self.parse_command,
+            assessments: &self.assessments,
             reviews: &self.reviews,
             cluster_settings: &self.cluster_settings,
             own_removals: &self.own_removals,

@@ -1,7 +1,6 @@
 //! The news of a cluster, in this order: what visitors suffer, a release, an operation, what holds
 //! autoscaling back, and what happens next.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -13,14 +12,13 @@ use super::progress::{RunningOperation, describe_release, waiting_change};
 use super::release::{has_just_ended, is_overload_to_blame, rollback_advice};
 use super::{PendingRelease, account, release_clock, release_steps, wrap};
 use crate::control::scaling::Outcome;
-use crate::control::worker::{ClusterState, ConnectionState};
+use crate::control::worker::ConnectionState;
 use crate::model::cluster::{ReleaseState, elapsed};
 use crate::model::findings::{Finding, FindingKind, Level, group_findings};
-use crate::model::policy::Decision;
+use crate::model::policy::{Decision, Harm};
 use crate::model::release::{NextStep, ReleaseProgress, Waiting};
 use crate::tui::connecting::describe_wait;
 use crate::tui::format::clock;
-use crate::tui::harm::Harm;
 use crate::tui::health::is_release_in_doubt;
 use crate::tui::live::Live;
 use crate::tui::status::{connection_problem, problems};
@@ -81,8 +79,15 @@ impl Autoscaler {
     /// Describes what it is doing now.
     pub fn new(context: &Context) -> Self {
         let mut summary = Self::summarize(context);
-        let harm = Harm::find(context);
-        summary.harm = harm.map(|harm| describe_harm(harm, context)).or_else(|| doubt(context));
+        let harm = context.harm();
+        summary.harm = match harm {
+            // A doubt is about the same responses, and names the way back.
+            Some(mild @ (Harm::UnusualErrors { .. } | Harm::Slow { .. })) => {
+                doubt(context).or_else(|| Some(describe_harm(mild, context)))
+            }
+            Some(harm) => Some(describe_harm(harm, context)),
+            None => doubt(context),
+        };
         summary.release_steps = running_steps(context);
         let clock = match PendingRelease::find(context) {
             Some(pending) => pending.clock,
@@ -349,10 +354,7 @@ fn is_about_errors(finding: &Finding) -> bool {
 
 fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
     let theme = context.theme();
-    let style = match harm {
-        Harm::Down | Harm::Errors { .. } => theme.error,
-        Harm::Overloaded { .. } | Harm::Slow { .. } => theme.warning,
-    };
+    let style = if harm.is_severe() { theme.error } else { theme.warning };
 
     let mut text = harm.evidence();
     let findings = context.cluster.findings.iter().filter(|finding| is_about_errors(finding));
@@ -388,13 +390,10 @@ fn running_steps(context: &Context) -> Option<Line<'static>> {
 
 /// Returns the problems, except for the one that the harm reports with a newer number.
 fn other_problems(harm: Option<Harm>, context: &Context) -> Vec<(Level, String)> {
-    if !matches!(harm, Some(Harm::Errors { .. })) {
-        return problems(context);
-    }
-    let mut findings = context.cluster.findings.to_vec();
-    findings.retain(|finding| !is_about_errors(finding));
-    let cluster = ClusterState { findings: Arc::new(findings), ..context.cluster.clone() };
-    problems(&Context { cluster: &cluster, ..*context })
+    let has_errors = matches!(harm, Some(Harm::Errors { .. }));
+    problems(context, |problem| {
+        !(has_errors && problem.findings().iter().copied().any(is_about_errors))
+    })
 }
 
 /// Returns the time of the newest sample that a decision is based on.

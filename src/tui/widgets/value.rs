@@ -8,8 +8,8 @@ use super::live::gauge_style;
 use crate::control::worker::ClusterState;
 use crate::io::live::{Gauge, Silence};
 use crate::model::cluster::{Member, Metric, Sample, Series, elapsed};
+use crate::model::policy::Harm;
 use crate::tui::format::UNKNOWN;
-use crate::tui::health::error_percent;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
@@ -33,7 +33,7 @@ impl Value {
         }
         // The header and the headline quote the newest sample of errors, too.
         if metric == Metric::Errors && member.is_none() {
-            number = error_percent(context.cluster).or(number);
+            number = context.harm().and_then(Harm::error_percent).or(number);
         }
         Self {
             metric,

@@ -7,7 +7,7 @@ use crate::control::next::outlook;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
 use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind};
-use crate::model::policy::{Decision, Refusal, ScalingAction};
+use crate::model::policy::{Decision, Harm, Refusal, ScalingAction};
 use crate::model::release::{NextStep, ReleaseProgress, Rollout};
 use crate::util::sort::Sort;
 
@@ -39,6 +39,7 @@ struct News<'a> {
 
 pub fn news(values: StatusValues<'_>, style: Style) -> String {
     let mut news = News { values, style, items: Vec::new() };
+    news.add_harm();
     news.add_server_errors();
     news.add_decision_and_problems();
     news.add_release();
@@ -62,15 +63,24 @@ impl News<'_> {
         finding_line(level, &self.values.command_flags.complete(text), self.style)
     }
 
+    /// Errors have a line in any case, and a cluster that is down has a problem that says why.
+    fn add_harm(&mut self) {
+        if let Some(harm @ (Harm::Overloaded { .. } | Harm::Slow { .. })) =
+            self.values.evaluation.assessment.harm
+        {
+            self.add(Rank::Overload, &format!("{}: {}", harm.title(), harm.evidence()));
+        }
+    }
+
     fn add_server_errors(&mut self) {
-        let Evaluation { observation, policy, findings, .. } = self.values.evaluation;
+        let Evaluation { observation, assessment, findings, .. } = self.values.evaluation;
         let Some((errors, _)) = observation.cluster_reading(Metric::Errors) else { return };
         // The finding has a number of its own.
         if findings.iter().any(|finding| matches!(finding.kind, FindingKind::ServerErrors { .. })) {
             return;
         }
 
-        let is_too_high = policy.warn_errors.is_some_and(|limit| errors.value > limit);
+        let is_too_high = assessment.harm.and_then(Harm::error_percent).is_some();
         let share = Metric::Errors.format(errors.value);
         let text = format!("{}: {share} of all responses", Metric::Errors.title());
         self.add(if is_too_high { Rank::Error } else { Rank::Note }, &text);
@@ -80,7 +90,7 @@ impl News<'_> {
         let StatusValues { evaluation, spec, .. } = self.values;
         let decision = &evaluation.decision;
         let explanation = evaluation.explanation();
-        let mut rank = rank_of(decision);
+        let mut rank = rank_of(decision, evaluation.assessment.harm);
         let mut text = self.style.wrap(&decision::sentence(decision, &explanation, self.style));
         let situation = evaluation.situation(spec);
         if let Some(remark) = outlook(decision, situation).remark(situation) {
@@ -150,10 +160,10 @@ fn continues_decision(problem: &ListedProblem<'_>, cause: &str) -> bool {
     notice.kind == NoticeKind::Overdue || notice.what == cause
 }
 
-fn rank_of(decision: &Decision) -> Rank {
+fn rank_of(decision: &Decision, harm: Option<Harm>) -> Rank {
     let is_operating =
         decision.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::InFlight { .. }));
-    if decision.is_overloaded() {
+    if decision.wanted == ScalingAction::Up && matches!(harm, Some(Harm::Overloaded { .. })) {
         Rank::Overload
     } else if is_operating {
         Rank::Operation

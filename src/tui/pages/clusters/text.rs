@@ -57,7 +57,8 @@ struct Problem {
 }
 
 fn worst_problem(context: &Context) -> Option<Problem> {
-    let mut all = connection_problem(context.cluster).into_iter().chain(problems(context));
+    let mut all =
+        connection_problem(context.cluster).into_iter().chain(problems(context, |_| true));
     let (level, text) = all.find(|(level, _)| *level > Level::Info)?;
     let (symbol, style) = context.theme().level(level);
     let line = context.highlight(vec![

@@ -19,7 +19,6 @@ use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::plural;
 use crate::model::policy::{Decision, Reason, Rule, ScalingAction};
 use crate::tui::export::Records;
-use crate::tui::harm::Harm;
 use crate::tui::overlays::auto_hint;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
@@ -73,7 +72,7 @@ impl Panel {
 fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
     let mut autoscaler = Autoscaler::new(context);
     if autoscaler.is_steady
-        && Harm::find(context).is_none()
+        && context.harm().is_none()
         && let Some(decision) = &context.cluster.decision
         && is_right(decision)
     {
@@ -107,7 +106,8 @@ fn is_right(decision: &Decision) -> bool {
 }
 
 fn problem_list(context: &Context) -> Panel {
-    let problems = connection_problem(context.cluster).into_iter().chain(problems(context));
+    let problems =
+        connection_problem(context.cluster).into_iter().chain(problems(context, |_| true));
     let problem = |(level, text): (_, String)| {
         let (symbol, style) = context.theme().level(level);
         let symbol = Span::styled(format!("{symbol} "), style);
