@@ -6,12 +6,12 @@
 use std::fmt;
 
 use super::Policy;
-use super::diagnosis::HARMLESS_ERROR_SHARE;
+use super::diagnosis::fails_more_than_on_good_days;
 use super::estimate::SharedLoad;
 use super::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
 use super::target::is_saturated;
 use super::uneven::{DropletWithJob, UnevenLoad, size_factor};
-use crate::model::cluster::{DropletId, FEW_ERRORS, Member, Metric, Observation, elapsed, plural};
+use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed, plural};
 
 const FULL_CPU_PERCENT: f64 = 100.0;
 
@@ -169,14 +169,13 @@ fn were_as_many_just_full(droplets: usize, observation: &Observation) -> bool {
         && droplets as f64 <= serving_before
 }
 
-/// Returns true if the newest responses are known, and have more than a few server errors.
+/// Returns true if the newest responses are known, and have more errors than the site always has.
 fn do_requests_fail(observation: &Observation, policy: &Policy) -> bool {
     let of_trial = observation.trial.as_ref().and_then(|trial| trial.since.last());
-    let of_cluster = observation.responses.as_ref().and_then(|responses| responses.last());
-    of_trial.or(of_cluster).is_some_and(|newest| {
+    let all = observation.responses.as_deref().unwrap_or_default();
+    of_trial.or(all.last()).is_some_and(|newest| {
         elapsed(newest.at, observation.at) <= policy.stale_after
-            && newest.server_errors >= FEW_ERRORS
-            && newest.error_share() > HARMLESS_ERROR_SHARE
+            && fails_more_than_on_good_days(newest, all)
     })
 }
 

@@ -233,3 +233,16 @@ async fn a_scale_down_that_was_decided_before_the_series_is_refused() {
     assert_eq!(bench.count(), 3);
     assert!(bench.down().await.outcome.unwrap().is_done(), "a person may still scale down");
 }
+
+#[tokio::test(start_paused = true)]
+async fn beside_a_backup_only_unusual_errors_stop_a_series() {
+    for (start, is_usual) in [("", true), ("from = '10m'", false)] {
+        let troubles = format!(
+            "[[workload.troubles]]\nkind = 'backup'\ndroplet = 'web-base'\n\
+             [[workload.troubles]]\nkind = 'database'\nfailing = 0.02\nwork = 1.0\n{start}"
+        );
+        let bench = busy_cluster(4, 30.0, &troubles).await;
+        let end = bench.roll_all(1).await;
+        assert_eq!(end.is_ok(), is_usual, "{end:?}");
+    }
+}

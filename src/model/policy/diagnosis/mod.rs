@@ -42,7 +42,7 @@ use steady::Steady;
 pub(crate) use text::{Report, Topic};
 pub(super) use visitors::Symptom;
 pub(crate) use visitors::{
-    CLEARLY_MORE, HARMLESS_ERROR_SHARE, RESPONSE_STEPS, is_far_slower, is_mostly_served,
+    CLEARLY_MORE, RESPONSE_STEPS, fails_more_than_on_good_days, is_far_slower, is_mostly_served,
     known_good_load,
 };
 use visitors::{Harm, VisitorTrial, Visitors};

@@ -125,13 +125,22 @@ pub(crate) fn is_far_slower(p95_ms: f64, usual_ms: f64) -> bool {
     p95_ms >= (usual_ms * SLOW_FACTOR).max(usual_ms + SLOW_MARGIN_MS)
 }
 
-/// Compares a sample with the best tenth of all, because a lasting overload would be usual.
-pub(super) fn is_as_on_good_days(newest: &Responses, all: &[Responses]) -> bool {
+/// Returns the best tenth of all samples, because a lasting overload would be usual.
+fn good_days(all: &[Responses]) -> Usual {
     let unknown = Usual { error_share: 0.0, errors: 0.0, p95_ms: None };
     let mut good = Usual::of(all, 10).unwrap_or(unknown);
     if good.error_share > MILD_ERROR_SHARE {
         good.error_share = 0.0;
     }
+    good
+}
+
+pub(crate) fn fails_more_than_on_good_days(newest: &Responses, all: &[Responses]) -> bool {
+    good_days(all).has_high_error_share(newest)
+}
+
+pub(super) fn is_as_on_good_days(newest: &Responses, all: &[Responses]) -> bool {
+    let good = good_days(all);
     !good.has_high_error_share(newest) && !good.is_slow(newest)
 }
 
