@@ -90,7 +90,7 @@ async fn feed(
         let request = request.borrow_and_update().clone();
         let cluster = state.cluster(request.cluster);
         if let Some(observation) = &cluster.observation {
-            let outliers = Outliers::of(observation, cluster.policy.stale_after);
+            let outliers = Outliers::of(observation, &cluster.policy);
             sampler.set_members(&observation.members, &request.urgent, &outliers);
         }
     }

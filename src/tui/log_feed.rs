@@ -67,7 +67,7 @@ async fn feed(
 fn choose_droplets<'a>(state: &'a AppState, request: &LogRequest) -> Option<Vec<&'a Droplet>> {
     let cluster = state.cluster(request.cluster);
     let observation = cluster.observation.as_deref()?;
-    let outliers = Outliers::of(observation, cluster.policy.stale_after);
+    let outliers = Outliers::of(observation, &cluster.policy);
     let droplets =
         outliers.sickest_first(&observation.members).into_iter().map(|member| &member.droplet);
     Some(droplets.filter(|droplet| request.droplet.is_none_or(|id| id == droplet.id)).collect())

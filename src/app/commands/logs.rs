@@ -120,7 +120,7 @@ async fn print_logs(
     console: Console,
 ) -> Result<Exit, Failure> {
     let follows = matches!(query.end, LogEnd::Never);
-    let outliers = Outliers::of(&observation, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy());
     let mut collector = Collector::new(Arc::new(subject.config().ssh.clone()), query);
     let mut printer = LogPrinter {
         console,

@@ -65,7 +65,7 @@ async fn choose_droplet(
 
 async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
     let observation = subject.observe_symptoms().await?;
-    let outliers = Outliers::of(&observation, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy());
     let mut members = outliers.sickest_first(&observation.members).into_iter();
     let Some(member) = members.find(|member| check_running(&member.droplet).is_ok()) else {
         return Err(Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"));

@@ -56,7 +56,7 @@ pub async fn run(args: &TopArgs, subject: Subject<'_>, console: Console) -> Resu
 
     let mut timeline = Timeline::default();
     let mut finished = BTreeMap::<DropletId, TopRow>::new();
-    let outliers = Outliers::of(&observation, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy());
     console.progress("Connecting …");
     // In a large cluster, each finished droplet makes room for another one.
     while finished.len() < observation.count() {
@@ -91,7 +91,7 @@ async fn watch(
         ));
         observation = subject.observe_symptoms().await?;
     }
-    let outliers = Outliers::of(&observation, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy());
 
     let mut timeline = Timeline::default();
     let mut later = pin!(refreshes(subject, &observation, console));

@@ -79,7 +79,7 @@ pub fn record_live(
                 anomalies.send_replace(live.describe_anomalies());
             } else {
                 // The state has changed, and with it perhaps the droplets.
-                let outliers = Outliers::of(observation, cluster.policy.stale_after);
+                let outliers = Outliers::of(observation, &cluster.policy);
                 sampler.set_members(&observation.members, &[], &outliers);
             }
         }

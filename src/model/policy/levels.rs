@@ -23,3 +23,6 @@ pub(crate) const NEVER_IDLE_PERCENT: f64 = 98.0;
 pub(crate) const CROWDED_SHARE: f64 = CROWDED_PERCENT / 100.0;
 pub(crate) const OVERLOADED_SHARE: f64 = OVERLOADED_PERCENT / 100.0;
 pub(crate) const FULL_SHARE: f64 = FULL_PERCENT / 100.0;
+
+/// A droplet stands out if it is this much busier than the others.
+pub(crate) const NOTABLE_EXCESS_PERCENT: f64 = 15.0;

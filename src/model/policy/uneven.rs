@@ -2,12 +2,10 @@
 //! requests, so the difference is a job of their own.
 
 use super::Policy;
+use super::levels::NOTABLE_EXCESS_PERCENT;
 use super::target::is_saturated;
 use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed};
 use crate::util::sort::Sort;
-
-/// Equal droplets differ by less than this.
-const LEAST_JOB_PERCENT: f64 = 15.0;
 
 /// A droplet's readings show its share of the traffic once it has run for this many steps.
 const SETTLING_STEPS: u32 = 5;
@@ -26,6 +24,7 @@ impl DropletWithJob {
 }
 
 pub(super) struct UnevenLoad<'a> {
+    /// The busiest comes last.
     pub with_jobs: Vec<DropletWithJob>,
     /// The other droplets whose CPU usage is known, and their mean.
     pub others: Vec<&'a Member>,
@@ -53,7 +52,7 @@ impl<'a> UnevenLoad<'a> {
         let mut others_sum = 0.0;
         for (member, percent) in usages {
             let requests_percent = median_percent * size_factor(&[median], &[member]);
-            if percent - requests_percent >= LEAST_JOB_PERCENT {
+            if percent - requests_percent >= NOTABLE_EXCESS_PERCENT {
                 with_jobs.push(DropletWithJob { id: member.droplet.id, percent, requests_percent });
             } else {
                 others.push(member);

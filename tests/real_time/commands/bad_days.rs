@@ -72,3 +72,14 @@ fn a_backtest_counts_the_overload_of_the_busiest_droplet() {
     assert!(report["actual"]["overloaded_s"].as_u64().unwrap() > 10_000, "{report}");
     assert_eq!(report["results"][0]["outcome"]["overloaded_s"], 0, "{report}");
 }
+
+#[test]
+fn ssh_chooses_the_droplet_that_status_names() {
+    let site = site(scenario(3, 0.4), 60, |world, _| {
+        let newest = world.droplets().map(|droplet| droplet.id).max().unwrap();
+        world.toggle_runaway(newest);
+    });
+
+    site.run("status -o text", 0).says("web003 ").says("runaway program");
+    site.run("ssh --dry-run -o text", 0).says("web003, the least healthy droplet: CPU");
+}

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::model::cluster::{
-    DropletId, Health, Member, Metric, Observation, elapsed, format_duration,
-};
+use crate::model::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration};
 use crate::util::sort::Sort;
 
 /// With fewer droplets, none of them is usual.
@@ -22,6 +20,7 @@ const MIN_RATIO: f64 = 4.0;
 const METRICS: [Metric; 2] = [Metric::Cpu, Metric::Memory];
 
 /// The droplets that differ from the others.
+#[derive(Debug, Clone)]
 pub struct Outliers(BTreeMap<DropletId, Oddity>);
 
 /// Why a droplet stands out.
@@ -57,21 +56,21 @@ impl fmt::Display for Symptom {
 impl Outliers {
     /// Compares the droplets at this time.
     pub fn new(members: &[Member], at: Timestamp, stale_after: Duration) -> Self {
-        Self::find_all(members, at, stale_after, &|member| member.droplet.created_at)
+        Self::find_all(members, at, stale_after, &|member| member.droplet.created_at, &|_| true)
     }
 
-    /// Like [`Self::new`], but silence counts from the boot.
-    pub(crate) fn of(observation: &Observation, stale_after: Duration) -> Self {
-        Self::find_all(&observation.members, observation.at, stale_after, &|member| {
-            observation.booted_at(member)
-        })
+    /// Adds a droplet, unless it already stands out for another reason.
+    pub(crate) fn add(&mut self, id: DropletId, oddity: Oddity) {
+        self.0.entry(id).or_insert(oddity);
     }
 
-    fn find_all(
+    /// Silence counts from `started_at`. A droplet only differs by a low value once it `is_settled`.
+    pub(crate) fn find_all(
         members: &[Member],
         at: Timestamp,
         stale_after: Duration,
         started_at: &dyn Fn(&Member) -> Timestamp,
+        is_settled: &dyn Fn(&Member) -> bool,
     ) -> Self {
         let usual: Vec<Usual> =
             METRICS.into_iter().filter_map(|metric| Usual::new(members, metric)).collect();
@@ -84,7 +83,9 @@ impl Outliers {
             if is_polled && elapsed(silent_since, at) > stale_after {
                 let silence = member.last_sample.map(|last| elapsed(last, at));
                 oddities.insert(member.droplet.id, Oddity::Silent(silence));
-            } else if let Some(oddity) = usual.iter().find_map(|usual| usual.compare(member)) {
+            } else if let Some(oddity) =
+                usual.iter().find_map(|usual| usual.compare(member, is_settled(member)))
+            {
                 oddities.insert(member.droplet.id, oddity);
             }
         }
@@ -156,9 +157,10 @@ impl Usual {
         Some(Self { metric, median: middle, distance })
     }
 
-    fn compare(&self, member: &Member) -> Option<Oddity> {
+    fn compare(&self, member: &Member, is_settled: bool) -> Option<Oddity> {
         let value = member.readings.get(&self.metric)?.value;
-        let is_far = (value - self.median).abs() > self.distance;
+        let is_far =
+            (value - self.median).abs() > self.distance && (is_settled || value > self.median);
         is_far.then_some(Oddity::Far(self.metric, value, self.median))
     }
 }

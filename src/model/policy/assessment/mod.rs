@@ -1,8 +1,9 @@
 //! The one judgement of a cluster that every output reads, so that none contradicts another. It
 //! follows from the diagnosis, costs no API request, and changes no decision.
 //!
-//! `harm` and `errors` say how the visitors are.
+//! `harm` and `errors` say how the visitors are, and `droplets` which droplet differs.
 
+mod droplets;
 mod errors;
 mod harm;
 
@@ -10,11 +11,13 @@ pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES};
 pub(crate) use harm::Harm;
 
 use super::diagnosis::{Diagnosis, Evidence};
+use crate::model::cluster::Outliers;
 
 #[derive(Debug)]
 pub(crate) struct Assessment {
     /// The worst that visitors are known to suffer.
     pub harm: Option<Harm>,
+    pub outliers: Outliers,
     harm_of_responses: Option<Harm>,
     /// For queue workers, full processors are normal.
     has_visitors: bool,
@@ -28,7 +31,8 @@ impl Assessment {
         let harm_of_responses = Harm::of_responses(diagnosis, evidence);
         let harm = Harm::worst(harm_of_responses, cpu_percent);
 
-        Self { harm, harm_of_responses, has_visitors }
+        let outliers = Outliers::of(observation, policy).with_busiest(diagnosis);
+        Self { harm, outliers, harm_of_responses, has_visitors }
     }
 
     /// Returns the harm by live metrics, which are minutes ahead of the API's.

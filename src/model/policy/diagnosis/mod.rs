@@ -237,7 +237,7 @@ impl Diagnosis {
             || self.metric_trials.iter().any(has_failed)
     }
 
-    fn busiest(&self) -> Option<&Busiest> {
+    pub(super) fn busiest(&self) -> Option<&Busiest> {
         if let Spread::Busiest(busiest) = &self.spread { Some(busiest) } else { None }
     }
 }

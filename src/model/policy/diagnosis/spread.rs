@@ -12,7 +12,9 @@ use super::{Evidence, mean, processor_share};
 use crate::model::cluster::{
     DropletId, Health, LoadSample, Member, Metric, RecordedReason, Role, elapsed, last, quantile,
 };
-use crate::model::policy::levels::{CROWDED_SHARE, FULL_SHARE, OVERLOADED_SHARE};
+use crate::model::policy::levels::{
+    CROWDED_SHARE, FULL_SHARE, NOTABLE_EXCESS_PERCENT, OVERLOADED_SHARE,
+};
 
 /// A younger droplet may still be warming up, or waiting for connections.
 const SETTLING_TIME: Duration = Duration::from_secs(8 * 60);
@@ -33,7 +35,7 @@ const LITTLE_WORK_SHARE: f64 = 0.3;
 const BUSY_BASE_SHARE: f64 = 0.7;
 const LEAST_EXCESS: f64 = 0.03;
 const HIDDEN_EXCESS: f64 = 0.1;
-const NOTABLE_EXCESS: f64 = 0.15;
+const NOTABLE_EXCESS: f64 = NOTABLE_EXCESS_PERCENT / 100.0;
 
 /// An overloaded droplet gets clones until it is expected at the first share. No removal takes it
 /// past the second. They are below the overload so that the count comes to rest.

@@ -26,7 +26,7 @@ use crate::config::column::Column;
 use crate::io::live::{Anomaly, Gauge, ProgramUsage};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{
-    Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, dollars, elapsed,
+    Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, dollars, elapsed, quantile,
 };
 use crate::model::findings::FindingKind;
 use crate::tui::export::Records;
@@ -64,8 +64,8 @@ impl<'a> DropletTable<'a> {
 
     fn sorted_by(context: &'a Context<'a>, column: Option<Column>) -> Self {
         let stale_after = context.cluster.policy.stale_after;
-        let outliers = match &context.cluster.observation {
-            Some(observation) => Outliers::of(observation, stale_after),
+        let outliers = match context.assessed() {
+            Some(assessed) => assessed.assessment.outliers.clone(),
             None => Outliers::new(&[], context.now, stale_after),
         };
         let mut members = order::listed(context);
@@ -355,11 +355,22 @@ impl<'a> DropletTable<'a> {
             // The row has a newer value than the mean that was compared, so that is left out.
             Some(Oddity::Far(metric, mean, median)) => {
                 let side = if mean > median { "high" } else { "low" };
-                format!("{} {side}, others {}", metric.title(), metric.format(median))
+                let others = self.median_of_others(member, metric).unwrap_or(median);
+                format!("{} {side}, others {}", metric.title(), metric.format(others))
             }
             Some(oddity) => oddity.text(),
             None => String::new(),
         }
+    }
+
+    /// Returns the median of what the other rows show.
+    fn median_of_others(&self, member: &Member, metric: Metric) -> Option<f64> {
+        let observation = self.context.cluster.observation.as_ref()?;
+        let others = observation.serving().filter(|other| other.droplet.id != member.droplet.id);
+        quantile(
+            others.filter_map(|other| Value::of_droplet(self.context, metric, other).get()),
+            50,
+        )
     }
 
     /// Returns its busiest program. Without a sample, returns the age of the API's values and the
