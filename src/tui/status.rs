@@ -1,5 +1,6 @@
 //! What is known of a cluster or a droplet, in a few words.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -14,7 +15,7 @@ use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::{Level, ListedProblem};
+use crate::model::findings::{Level, ListedProblem, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
@@ -115,45 +116,60 @@ impl Status {
     }
 
     fn of_running_cluster(context: &Context, members: &[Member]) -> Self {
-        let cluster = context.cluster;
-        let problems = context.problems();
-        let unhealthy = members
-            .iter()
-            .filter(|member| member.health == Health::Unhealthy && member.is_in_rotation())
-            .count();
+        // The header has room for one item, whose colour has to show any error.
+        let troubles = Self::troubles(context, members).into_iter();
+        let worst = troubles.min_by_key(|(rank, status)| (Reverse(status.level), *rank));
+        let is_outdated = outdated_for(context.cluster, context.now).is_some();
+        if let Some((_, status)) = worst
+            && (status.level == Level::Error || !is_outdated)
+        {
+            return status;
+        }
+        if is_outdated {
+            return Self::new(Level::Warning, "outdated");
+        }
+
         let healthy = members.iter().filter(|member| member.health == Health::Healthy).count();
         // In a configured cluster, the others may be starting or leaving.
-        let is_known_healthy = healthy == members.len() || (healthy > 0 && cluster.group.is_none());
+        let is_known_healthy =
+            healthy == members.len() || (healthy > 0 && context.cluster.group.is_none());
+        Self::new(Level::Done, if is_known_healthy { "healthy" } else { "running" })
+    }
 
-        // A count says less than this, so it never replaces it.
-        let is_too_small = needs_droplets(context) && (is_stuck(cluster) || problems.count() > 0);
+    /// Returns all that is wrong. Within a rank, what says more comes first.
+    fn troubles(context: &Context, members: &[Member]) -> Vec<(Rank, Self)> {
+        let cluster = context.cluster;
+        let problems = context.problems();
+        let level = if problems.has_error() { Level::Error } else { Level::Warning };
+        let mut troubles = Vec::new();
 
-        if let Some(harm @ Harm::Errors { .. }) = context.harm() {
-            Self::of_harm(harm)
-        } else if problems.has_error() && is_too_small {
-            Self::new(Level::Error, "too few droplets").or_short("too few")
-        } else if problems.has_error() {
-            Self::of_count(Level::Error, problems.count(), "problem")
-        } else if outdated_for(cluster, context.now).is_some() {
-            Self::new(Level::Warning, "outdated")
-        } else if let Some(trouble) = release_trouble(cluster) {
-            Self::new(Level::Warning, trouble).or_short("release")
-        } else if unhealthy > 0 {
-            Self::new(Level::Warning, format!("{unhealthy} unhealthy"))
-                .or_short(format!("{unhealthy} failing"))
-        } else if is_too_small {
-            Self::new(Level::Warning, "too few droplets").or_short("too few")
-        } else if let Some(harm) = context.harm() {
-            Self::of_harm(harm)
-        } else if problems.count() > 0 {
-            Self::of_count(Level::Warning, problems.count(), "warning")
-        } else if is_backing_off(cluster) {
-            Self::new(Level::Warning, "scaling failed").or_short("failed")
-        } else if !is_known_healthy {
-            Self::new(Level::Done, "running")
-        } else {
-            Self::new(Level::Done, "healthy")
+        if let Some(harm) = context.harm() {
+            troubles.push((Rank::Harm, Self::of_harm(harm)));
         }
+        if let Some(trouble) = release_trouble(cluster) {
+            troubles.push((Rank::Release, Self::new(Level::Warning, trouble).or_short("release")));
+        }
+        if needs_droplets(context) && (is_stuck(cluster) || problems.count() > 0) {
+            troubles.push((Rank::Hold, Self::new(level, "too few droplets").or_short("too few")));
+        }
+
+        let in_rotation = members.iter().filter(|member| member.is_in_rotation());
+        let unhealthy = in_rotation.filter(|member| member.health == Health::Unhealthy).count();
+        if unhealthy > 0 {
+            let status = Self::new(Level::Warning, format!("{unhealthy} unhealthy"));
+            troubles.push((Rank::Warning, status.or_short(format!("{unhealthy} failing"))));
+        }
+        if problems.count() > 0 {
+            let noun = if level == Level::Error { "problem" } else { "warning" };
+            troubles.push((Rank::of_problem(level), Self::of_count(level, problems.count(), noun)));
+        }
+        if is_backing_off(cluster) {
+            troubles.push((
+                Rank::Warning,
+                Self::new(Level::Warning, "scaling failed").or_short("failed"),
+            ));
+        }
+        troubles
     }
 
     /// Describes how a droplet is.

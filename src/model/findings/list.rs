@@ -5,7 +5,10 @@ use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 
-use super::{CertificateProblem, Finding, FindingGroup, Level, Notice, NoticeKind, group_findings};
+use super::{
+    CertificateProblem, Finding, FindingGroup, FindingKind, Level, Notice, NoticeKind, Rank,
+    group_findings,
+};
 use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
@@ -88,6 +91,14 @@ impl ListedProblem<'_> {
             Self::Certificate(certificate) => certificate.level,
             Self::Notice(notice) => notice.level,
         }
+    }
+
+    pub fn rank(&self) -> Rank {
+        let mut kinds = self.findings().iter().map(|finding| &finding.kind);
+        if kinds.any(|kind| matches!(kind, FindingKind::ServerErrors { .. })) {
+            return Rank::Harm;
+        }
+        Rank::of_problem(self.level())
     }
 
     pub fn text(&self) -> String {

@@ -15,6 +15,7 @@ mod kind;
 mod lasting;
 mod list;
 mod notice;
+mod rank;
 mod release;
 mod text;
 
@@ -27,6 +28,7 @@ pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
 pub(crate) use list::{ListedProblem, ProblemList};
 pub(crate) use notice::{Notice, NoticeKind};
+pub(crate) use rank::Rank;
 pub use release::ReleaseFinding;
 pub use text::{FindingGroup, group_findings};
 pub(crate) use text::{GONE, RESOLVED};

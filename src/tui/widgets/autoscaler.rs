@@ -1,5 +1,4 @@
-//! The news of a cluster, in this order: what visitors suffer, a release, an operation, what holds
-//! autoscaling back, and what happens next.
+//! The news of a cluster for the headline, in the order of their [`Rank`].
 
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use super::{PendingRelease, account, release_clock, release_steps, wrap};
 use crate::control::scaling::Outcome;
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{ReleaseState, elapsed};
-use crate::model::findings::{Finding, FindingKind, Level, group_findings};
+use crate::model::findings::{Finding, FindingKind, Level, Rank, group_findings};
 use crate::model::policy::{Decision, Harm};
 use crate::model::release::{NextStep, ReleaseProgress, Waiting};
 use crate::tui::connecting::describe_wait;
@@ -23,6 +22,7 @@ use crate::tui::health::is_release_in_doubt;
 use crate::tui::live::Live;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
+use crate::util::sort::Sort;
 use crate::util::text::capitalize;
 
 /// How long a failed operation stays visible.
@@ -30,19 +30,6 @@ const SHOW_FAILURE: Duration = Duration::from_secs(600);
 
 /// Warnings with more rows leave none for "No change".
 const MAX_ROWS_ABOVE_CALM: usize = 2;
-
-/// Where the title stands among the news.
-#[derive(Default, Clone, Copy, PartialEq, Eq)]
-enum Rank {
-    ReleaseStep,
-    Operation,
-    /// Autoscaling cannot do what is needed.
-    Held,
-    /// The number of droplets is about to change.
-    Next,
-    #[default]
-    Steady,
-}
 
 #[derive(Default, Clone)]
 pub struct Autoscaler {
@@ -94,7 +81,7 @@ impl Autoscaler {
             None => release_clock(context),
         };
         summary.release_clock = clock.unwrap_or_default();
-        if summary.rank != Rank::ReleaseStep {
+        if summary.rank != Rank::Release {
             summary.release = release_news(context);
         }
         if matches!(harm, Some(Harm::Errors { .. })) && !is_releasing(context) {
@@ -123,31 +110,32 @@ impl Autoscaler {
     }
 
     fn is_operating(&self) -> bool {
-        matches!(self.rank, Rank::ReleaseStep | Rank::Operation)
+        matches!(self.rank, Rank::Release | Rank::Operation)
     }
 
     /// Returns all news, the worst first. An item may be wider than a row.
     pub fn news(&self, width: u16) -> Vec<Line<'static>> {
         let mut news = self.urgent_news(width);
-        let errors = self.errors.clone();
-        let warnings = self.warnings.clone();
-        let title = vec![self.title_line(&self.reason)];
-        let lines = self.lines.clone();
-        let rows_of = |line: &Line| wrap(line, width.saturating_sub(2)).len();
-        let warning_rows: usize = warnings.iter().map(rows_of).sum();
-        let has_news = !news.is_empty() || !errors.is_empty() || warning_rows > MAX_ROWS_ABOVE_CALM;
+        let mut ranked =
+            vec![(Rank::Error, self.errors.clone()), (Rank::Warning, self.warnings.clone())];
 
-        news.extend(match self.rank {
-            Rank::ReleaseStep if self.is_rejection => [errors, warnings].concat(),
-            Rank::ReleaseStep | Rank::Operation => {
-                [errors, Vec::from_iter(self.reason_below(width)), warnings].concat()
-            }
-            Rank::Held => [title, lines, errors, warnings].concat(),
-            Rank::Next => [errors, title, lines, warnings].concat(),
+        if !self.is_operating() {
+            let rows_of = |line: &Line| wrap(line, width.saturating_sub(2)).len();
+            let warning_rows: usize = self.warnings.iter().map(rows_of).sum();
+            let has_news =
+                !news.is_empty() || !self.errors.is_empty() || warning_rows > MAX_ROWS_ABOVE_CALM;
+
             // "No change" is not worth a row that other news could use.
-            Rank::Steady if self.is_steady && has_news => [errors, warnings, lines].concat(),
-            Rank::Steady => [errors, warnings, title, lines].concat(),
-        });
+            if !(self.is_steady && has_news) {
+                ranked.push((self.rank, vec![self.title_line(&self.reason)]));
+            }
+            ranked.push((self.rank, self.lines.clone()));
+        } else if !self.is_rejection {
+            ranked.push((Rank::Change, Vec::from_iter(self.reason_below(width))));
+        }
+
+        ranked.stable_sort_by_key(|(rank, _)| *rank);
+        news.extend(ranked.into_iter().flat_map(|(_, lines)| lines));
         news
     }
 
@@ -157,7 +145,7 @@ impl Autoscaler {
 
         // The clock moves to the steps, where it is on the page of the release, too.
         let mut without_clock = Self { release_clock: String::new(), ..self.clone() };
-        if self.rank == Rank::ReleaseStep {
+        if self.rank == Rank::Release {
             without_clock.time.clear();
         }
         let mut news = without_clock.news(width);
@@ -193,7 +181,7 @@ impl Autoscaler {
     pub fn news_around(&self, release: Vec<Line<'static>>, width: u16) -> Vec<Line<'static>> {
         let mut news = Vec::from_iter(self.harm.clone());
         news.extend(release);
-        if self.rank == Rank::ReleaseStep {
+        if self.rank == Rank::Release {
             news.extend(self.waiting.clone());
         } else {
             news.extend(self.operation_news(width));
@@ -279,7 +267,7 @@ impl Autoscaler {
         let reason = rejection.unwrap_or_else(|| context.sentence(&running.reason(context)));
         Self {
             is_rejection,
-            rank: if running.is_release_step { Rank::ReleaseStep } else { Rank::Operation },
+            rank: if running.is_release_step { Rank::Release } else { Rank::Operation },
             time: running.time(context),
             reason,
             lines: running.steps(context),
@@ -296,7 +284,7 @@ impl Autoscaler {
         let effect = if is_only_watched { "" } else { "Nothing is scaled until it works again. " };
         let retry = format!("{effect}Next attempt at {}", clock(*retry_at, &context.options.zone));
         Some(Self {
-            rank: Rank::Held,
+            rank: Rank::Hold,
             reason: context.sentence(error),
             lines: vec![Line::styled(retry, context.theme().label)],
             ..Self::titled("No connection", context.theme().error)
@@ -315,11 +303,11 @@ impl Autoscaler {
         }
 
         let rank = if is_held {
-            Rank::Held
+            Rank::Hold
         } else if is_steady {
             Rank::Steady
         } else {
-            Rank::Next
+            Rank::Change
         };
         let is_steady = is_steady && cause.is_none();
         let line = match cause {

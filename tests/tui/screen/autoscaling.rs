@@ -130,7 +130,7 @@ fn a_machine_that_does_not_add_what_is_due_is_not_on() {
     let screen = after_samples(&[50.0, 100.0, 100.0, 100.0, 100.0], |_| {});
     screen.expect("AUTO OVERDUE");
     screen.expect("a scale-up has been due for 5m, but bastion has not acted");
-    screen.expect("too few droplets");
+    screen.expect("! overloaded");
 }
 
 #[test]

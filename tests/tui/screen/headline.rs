@@ -192,14 +192,14 @@ fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
 fn a_long_health_stands_apart_from_autoscaling_that_is_off() {
     let state = with_targets(Fixture::new(3).max(3).manual(), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
-    assert!(row(&screen, 0).ends_with("! too few    no auto"), "{}", screen.text());
+    assert!(row(&screen, 0).ends_with("! overload   no auto"), "{}", screen.text());
 }
 
 #[test]
 fn full_cpus_come_before_what_holds_autoscaling_back() {
     let state = with_targets(Fixture::new(3).max(3), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
-    assert!(row(&screen, 0).contains("! too few "), "{}", screen.text());
+    assert!(row(&screen, 0).contains("! overloaded "), "{}", screen.text());
     assert_eq!(row(&screen, 1), "Overloaded  CPU 100%");
     assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
 }

@@ -6,24 +6,10 @@ use crate::app::program::json::StatusValues;
 use crate::control::next::outlook;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
-use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind};
+use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind, Rank};
 use crate::model::policy::{Decision, Harm, Refusal, ScalingAction};
 use crate::model::release::{NextStep, ReleaseProgress, Rollout};
 use crate::util::sort::Sort;
-
-/// The order of the lines.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
-    Error,
-    Overload,
-    Release,
-    Operation,
-    /// The cluster needs droplets, and does not get them.
-    Hold,
-    Warning,
-    Next,
-    Note,
-}
 
 struct Item {
     rank: Rank,
@@ -68,7 +54,7 @@ impl News<'_> {
         if let Some(harm @ (Harm::Overloaded { .. } | Harm::Slow { .. })) =
             self.values.evaluation.assessment.harm
         {
-            self.add(Rank::Overload, &format!("{}: {}", harm.title(), harm.evidence()));
+            self.add(Rank::Harm, &format!("{}: {}", harm.title(), harm.evidence()));
         }
     }
 
@@ -83,7 +69,7 @@ impl News<'_> {
         let is_too_high = assessment.harm.and_then(Harm::error_percent).is_some();
         let share = Metric::Errors.format(errors.value);
         let text = format!("{}: {share} of all responses", Metric::Errors.title());
-        self.add(if is_too_high { Rank::Error } else { Rank::Note }, &text);
+        self.add(if is_too_high { Rank::Harm } else { Rank::Note }, &text);
     }
 
     fn add_decision_and_problems(&mut self) {
@@ -107,7 +93,7 @@ impl News<'_> {
                     rank = rank.min(Rank::Hold);
                 }
             } else {
-                others.push(Item { rank: rank_of_level(level), text: line });
+                others.push(Item { rank: problem.rank(), text: line });
             }
         }
         self.items.push(Item { rank, text });
@@ -137,7 +123,7 @@ impl News<'_> {
         let StatusValues { evaluation, spec, scales_here, .. } = self.values;
         let Evaluation { observation, decision, .. } = evaluation;
         if let Some(forecast) = decision.forecast {
-            self.add(Rank::Next, &format!("Forecast: {forecast}"));
+            self.add(Rank::Steady, &format!("Forecast: {forecast}"));
         }
 
         if !scales_here
@@ -164,20 +150,14 @@ fn rank_of(decision: &Decision, harm: Option<Harm>) -> Rank {
     let is_operating =
         decision.blocked_by.iter().any(|refusal| matches!(refusal, Refusal::InFlight { .. }));
     if decision.wanted == ScalingAction::Up && matches!(harm, Some(Harm::Overloaded { .. })) {
-        Rank::Overload
+        Rank::Harm
     } else if is_operating {
         Rank::Operation
     } else if decision.wanted == ScalingAction::Up && decision.action != ScalingAction::Up {
         Rank::Hold
+    } else if decision.action == ScalingAction::NoChange {
+        Rank::Steady
     } else {
-        Rank::Next
-    }
-}
-
-fn rank_of_level(level: Level) -> Rank {
-    match level {
-        Level::Error => Rank::Error,
-        Level::Warning => Rank::Warning,
-        Level::Info | Level::Done => Rank::Note,
+        Rank::Change
     }
 }
