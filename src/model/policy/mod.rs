@@ -26,7 +26,10 @@ mod trend;
 mod uneven;
 mod unknown_source;
 
-pub(crate) use assessment::{Assessment, ErrorLevel, Harm, LASTING_SAMPLES};
+pub(crate) use assessment::{
+    Assessment, Capacity, CapacitySource, CpuLine, CpuPoint, ErrorLevel, Fit, Harm,
+    LASTING_SAMPLES, format_estimate, format_rate,
+};
 pub use decide::decide;
 pub(crate) use decide::decide_after;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};

@@ -2,13 +2,21 @@
 //! follows from the diagnosis, costs no API request, and changes no decision.
 //!
 //! `harm` and `errors` say how the visitors are, and `droplets` which droplet differs.
+//! `capacity` says how much the cluster can take, from `traffic`, `processors` and `cpu_line`.
 
+mod capacity;
+mod cpu_line;
 mod droplets;
 mod errors;
 mod harm;
+mod processors;
+mod traffic;
 
+pub(crate) use capacity::{Capacity, CapacitySource, Fit};
+pub(crate) use cpu_line::{CpuLine, CpuPoint};
 pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES};
 pub(crate) use harm::Harm;
+pub(crate) use traffic::{format_estimate, format_rate};
 
 use super::diagnosis::{Diagnosis, Evidence};
 use crate::model::cluster::Outliers;
@@ -18,6 +26,8 @@ pub(crate) struct Assessment {
     /// The worst that visitors are known to suffer.
     pub harm: Option<Harm>,
     pub outliers: Outliers,
+    /// `None` without request counts, or if the droplets have been too idle to tell.
+    pub capacity: Option<Capacity>,
     harm_of_responses: Option<Harm>,
     /// For queue workers, full processors are normal.
     has_visitors: bool,
@@ -32,7 +42,8 @@ impl Assessment {
         let harm = Harm::worst(harm_of_responses, cpu_percent);
 
         let outliers = Outliers::of(observation, policy).with_busiest(diagnosis);
-        Self { harm, outliers, harm_of_responses, has_visitors }
+        let capacity = Capacity::estimate(diagnosis, evidence, harm.is_some());
+        Self { harm, outliers, capacity, harm_of_responses, has_visitors }
     }
 
     /// Returns the harm by live metrics, which are minutes ahead of the API's.

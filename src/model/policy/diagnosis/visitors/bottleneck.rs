@@ -31,6 +31,27 @@ impl Plateau {
     }
 }
 
+/// Returns the successes per second of the last plateau. If the site has served more at another
+/// time, that was an outage and no limit.
+pub(super) fn earlier_plateau(
+    highest_good_rate: Option<f64>,
+    timeline: &Timeline<'_>,
+) -> Option<f64> {
+    for trouble in timeline.troubles.iter().rev() {
+        if let Some(addition) = Addition::find_all(trouble, timeline).last()
+            && addition.before.is_failing()
+            && addition.effect() == Effect::None
+        {
+            let successes = timeline.steps_of(trouble).iter().map(|step| step.successes);
+            let most = successes.chain(highest_good_rate).fold(0.0, f64::max);
+            if most <= addition.before.successes * NOISE {
+                return Some(addition.before.successes);
+            }
+        }
+    }
+    None
+}
+
 /// Errors have jumped as droplets joined, and are still there.
 #[derive(Debug, Clone, Copy)]
 pub struct Backfire {

@@ -19,6 +19,7 @@ mod step;
 mod trial;
 mod trouble;
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 pub(super) use bottleneck::{Backfire, Plateau};
@@ -68,6 +69,11 @@ pub struct Visitors {
     pub known_good_load: Option<f64>,
     /// Whether there are clearly more now.
     pub has_load_risen: bool,
+    /// The most requests per second that the whole cluster has served without trouble.
+    pub highest_good_rate: Option<f64>,
+    /// The requests per second beyond which more droplets did not help, now or in the last hours.
+    pub shared_limit: Option<f64>,
+    pub troubled_periods: Vec<RangeInclusive<Timestamp>>,
 }
 
 /// A trouble that goes on, or has only just ended.
@@ -116,6 +122,7 @@ impl Visitors {
             visitors.plateau = Plateau::find(trouble, &timeline);
             visitors.backfire = Backfire::find(trouble, &timeline);
         }
+        visitors.remember(&timeline);
         if !has_targets {
             return visitors;
         }
@@ -136,6 +143,22 @@ impl Visitors {
         visitors.has_disproved_limit = limit::is_stored_one_disproved(&timeline);
         visitors.limit = learned.map(|learned| Limit::new(learned, &timeline));
         visitors
+    }
+
+    /// Keeps what the capacity needs to know of the past.
+    fn remember(&mut self, timeline: &Timeline<'_>) {
+        let steps = &timeline.steps;
+        let good_steps =
+            steps.iter().filter(|step| !step.is_in_trouble && is_mostly_served(&step.responses));
+        self.highest_good_rate = good_steps.map(|step| step.rate).reduce(f64::max);
+
+        self.shared_limit = match self.plateau {
+            Some(plateau) => Some(plateau.successes_per_second),
+            None => bottleneck::earlier_plateau(self.highest_good_rate, timeline),
+        };
+        for trouble in &timeline.troubles {
+            self.troubled_periods.push(steps[trouble.first].at..=steps[trouble.last].at);
+        }
     }
 
     /// Returns true if the responses show that droplets are too few, whatever their checks say.

@@ -1,0 +1,204 @@
+//! How many requests a cluster can take: the lowest of what the processors suggest, the learned
+//! limit, and a total beyond which more droplets did not help. It is an estimate, so it knows its
+//! source, and how much of it the site has shown.
+
+use serde::Serialize;
+
+use super::processors::Processors;
+use super::traffic::{Traffic, format_estimate, format_rate};
+use crate::model::cluster::plural;
+use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+
+/// From this share of the capacity on, a small rise makes requests fail.
+const TIGHT_SHARE: f64 = 0.92;
+
+/// Traffic that was served well vouches for this multiple of itself, which only allows for noise.
+const TESTED_FACTOR: f64 = 1.05;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum CapacitySource {
+    Cpu,
+    LearnedLimit,
+    SharedBottleneck,
+}
+
+/// How some droplets would cope with some traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fit {
+    /// The site has served as much, both in total and on each droplet.
+    Proven,
+    Untested,
+    /// It should fit, but visitors suffer already.
+    Doubtful,
+    Tight,
+    Overloaded,
+}
+
+/// A rate is in requests per second, and a load is the rate of each droplet.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Capacity {
+    pub traffic: Traffic,
+    pub serving: usize,
+    /// The highest rate at which visitors were fine.
+    tested_rate: Option<f64>,
+    tested_load: Option<f64>,
+    /// One of these two limits can be infinite.
+    full_load: f64,
+    shared_rate: f64,
+    load_source: CapacitySource,
+    pub do_visitors_suffer: bool,
+    pub(super) idle_percent: f64,
+}
+
+impl Capacity {
+    pub(super) fn estimate(
+        diagnosis: &Diagnosis,
+        evidence: Evidence<'_>,
+        do_visitors_suffer: bool,
+    ) -> Option<Self> {
+        let visitors = &diagnosis.visitors;
+        let traffic = Traffic::read(evidence)?;
+        let serving = evidence.observation.serving().count();
+
+        let processors = Processors::measure(diagnosis, evidence);
+        let by_cpu = processors.map_or(f64::INFINITY, |processors| processors.full_load);
+        let by_limit = diagnosis.learned_limit().map_or(f64::INFINITY, |limit| limit.load);
+        let full_load = by_cpu.min(by_limit);
+        // A total from the past says nothing about the droplets that serve now.
+        if serving == 0 || (full_load.is_infinite() && visitors.plateau.is_none()) {
+            return None;
+        }
+
+        let capacity = Self {
+            traffic,
+            serving,
+            tested_rate: visitors.highest_good_rate,
+            tested_load: visitors.known_good_load,
+            full_load,
+            shared_rate: visitors.shared_limit.unwrap_or(f64::INFINITY),
+            load_source: if by_limit < by_cpu {
+                CapacitySource::LearnedLimit
+            } else {
+                CapacitySource::Cpu
+            },
+            do_visitors_suffer,
+            idle_percent: processors.map_or(0.0, |processors| processors.idle_percent),
+        };
+        capacity.total().is_normal().then_some(capacity)
+    }
+
+    /// Returns the rate at which the serving droplets are full.
+    pub fn total(&self) -> f64 {
+        self.total_of(self.serving as f64)
+    }
+
+    pub fn total_of(&self, droplets: f64) -> f64 {
+        if droplets > 0.0 { (self.full_load * droplets).min(self.shared_rate) } else { 0.0 }
+    }
+
+    /// Returns the total, unless it would promise room while visitors suffer.
+    pub fn credible_total(&self) -> Option<f64> {
+        let is_refuted = self.do_visitors_suffer && self.total() * TIGHT_SHARE > self.traffic.rate;
+        if is_refuted { None } else { Some(self.total()) }
+    }
+
+    pub fn source(&self, droplets: usize) -> CapacitySource {
+        if self.shared_rate < self.full_load * droplets as f64 {
+            CapacitySource::SharedBottleneck
+        } else {
+            self.load_source
+        }
+    }
+
+    pub fn is_tested(&self, rate: f64, droplets: usize) -> bool {
+        self.tested_with(droplets).is_some_and(|tested| rate <= tested * TESTED_FACTOR)
+    }
+
+    /// Returns the highest rate that this many droplets are known to serve well.
+    pub fn tested_with(&self, droplets: usize) -> Option<f64> {
+        let tested = self.tested_rate?.min(self.tested_load? * droplets as f64);
+        if droplets >= self.serving && !self.do_visitors_suffer {
+            return Some(tested.max(self.traffic.rate.min(self.tested_rate?)));
+        }
+        Some(tested)
+    }
+
+    pub fn fit(&self, rate: f64, droplets: usize) -> Fit {
+        let total = self.total_of(droplets as f64);
+        if rate >= total {
+            Fit::Overloaded
+        } else if rate > total * TIGHT_SHARE {
+            Fit::Tight
+        } else if self.do_visitors_suffer {
+            Fit::Doubtful
+        } else if self.is_tested(rate, droplets) {
+            Fit::Proven
+        } else {
+            Fit::Untested
+        }
+    }
+
+    /// Returns `470/s of about 630/s`.
+    pub fn compare(&self, rate: f64, droplets: usize) -> String {
+        format!(
+            "{} of about {}",
+            format_rate(rate),
+            format_estimate(self.total_of(droplets as f64))
+        )
+    }
+
+    pub fn describe_source(&self, droplets: usize) -> &'static str {
+        match self.source(droplets) {
+            CapacitySource::Cpu => "estimated from the CPU",
+            CapacitySource::LearnedLimit => "by the learned limit",
+            CapacitySource::SharedBottleneck => "since more droplets did not help",
+        }
+    }
+
+    pub fn describe_room(&self) -> String {
+        let rate = self.traffic.rate;
+        if self.do_visitors_suffer {
+            return "No room while visitors suffer".to_owned();
+        }
+
+        let factor = self.total() / rate;
+        let room = match self.fit(rate, self.serving) {
+            Fit::Overloaded => return "No room for more traffic".to_owned(),
+            Fit::Tight => return "Hardly any room for more traffic".to_owned(),
+            _ if factor >= 10.0 => "Room for over 10 times the traffic".to_owned(),
+            _ if factor >= 3.0 => format!("Room for about {} times the traffic", factor.floor()),
+            _ => {
+                let percent = ((factor - 1.0) * 20.0).round() * 5.0;
+                format!("Room for about {percent}% more traffic")
+            }
+        };
+
+        match self.tested_with(self.serving) {
+            _ if self.is_tested(self.total(), self.serving) => room,
+            Some(tested) => format!("{room}, untested above {}", format_rate(tested)),
+            None => format!("{room}, untested"),
+        }
+    }
+
+    /// Returns the warning for a plan that leaves this many droplets, if they can hardly cope.
+    pub fn warning(&self, droplets: usize) -> Option<String> {
+        let risk = match self.fit(self.traffic.rate, droplets) {
+            Fit::Proven | Fit::Untested => return None,
+            Fit::Doubtful => {
+                return Some(
+                    "visitors suffer already, and fewer droplets may make that worse".to_owned(),
+                );
+            }
+            Fit::Tight => "responses may get slow",
+            Fit::Overloaded => "the cluster would be overloaded",
+        };
+        Some(format!(
+            "{risk}: requests are at {}, and {} can take about {} ({})",
+            format_rate(self.traffic.rate),
+            plural(droplets, "droplet"),
+            format_estimate(self.total_of(droplets as f64)),
+            self.describe_source(droplets)
+        ))
+    }
+}

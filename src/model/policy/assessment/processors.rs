@@ -1,0 +1,126 @@
+//! How many requests the processors of a droplet can take. All droplets get the same share, so the
+//! busiest one sets the limit.
+
+use std::collections::BTreeMap;
+
+use super::cpu_line::{CpuLine, CpuPoint};
+use super::traffic::rate_at;
+use crate::model::cluster::{DropletId, LoadSample, Metric, elapsed, last, quantile};
+use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::model::policy::levels::{FULL_PERCENT, NEARLY_FULL_PERCENT};
+
+/// Below these, the usage is mostly not that of the requests.
+const LEAST_PERCENT: f64 = 15.0;
+const LEAST_LOAD: f64 = 1.0;
+
+/// This many samples stand for the present, and fewer give no estimate.
+const RECENT_SAMPLES: usize = 3;
+
+/// A droplet may be booting or warming up for this many steps.
+const SETTLING_STEPS: u32 = 4;
+
+/// Requests have become more work if the last samples exceed the line by this factor.
+const HEAVIER: f64 = 1.1;
+
+/// Equal droplets differ by less than this.
+const LEAST_EXCESS_PERCENT: f64 = 4.0;
+
+/// Without evidence, a machine is assumed to be at most this many times slower than the others.
+const MAX_ASSUMED_SLOWNESS: f64 = 1.5;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Processors {
+    /// The requests per second for each droplet at which the busiest one is full.
+    pub full_load: f64,
+    pub idle_percent: f64,
+}
+
+impl Processors {
+    pub fn measure(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> Option<Self> {
+        // Requests that fail or wait are less work than those that are served.
+        let troubles = &diagnosis.visitors.troubled_periods;
+        let history = evidence.observation.history.iter();
+        let usages: Vec<Usage> = history
+            .filter(|sample| !troubles.iter().any(|period| period.contains(&sample.at)))
+            .filter_map(|sample| Usage::read(sample, evidence))
+            .collect();
+
+        let line = usual_line(&usages)?;
+        let droplets = usages.last()?.percents.keys();
+        let limits = droplets.filter_map(|id| usual_percent_when_full(*id, &usages));
+        let full_load = line.load_at(limits.fold(FULL_PERCENT, f64::min));
+        (full_load >= LEAST_LOAD).then_some(Self { full_load, idle_percent: line.percent_at(0.0) })
+    }
+}
+
+/// The CPU usage during one step, as if all droplets had the size of the smallest.
+struct Usage {
+    usual: CpuPoint,
+    percents: BTreeMap<DropletId, f64>,
+}
+
+impl Usage {
+    fn read(sample: &LoadSample, evidence: Evidence<'_>) -> Option<Self> {
+        let Evidence { observation, policy, past, .. } = evidence;
+        if sample.values.is_empty() || sample.serving < 1.0 {
+            return None;
+        }
+        let load = rate_at(sample.at, evidence)? / sample.serving;
+        let fewest_vcpus = observation.serving().map(|member| member.droplet.size.vcpus).min()?;
+        let settling_time = policy.metrics_step * SETTLING_STEPS + observation.preparation_time();
+
+        let mut percents = BTreeMap::new();
+        for member in observation.serving() {
+            let droplet = &member.droplet;
+            // A droplet that is full while visitors are fine runs a backup, which gives way to them.
+            if let Some(percent) =
+                past.series(droplet.id, Metric::Cpu).and_then(|cpu| cpu.at(sample.at))
+                && percent < NEARLY_FULL_PERCENT
+                && elapsed(observation.booted_at(member), sample.at) >= settling_time
+            {
+                let size = f64::from(droplet.size.vcpus.max(1)) / f64::from(fewest_vcpus.max(1));
+                percents.insert(droplet.id, percent * size);
+            }
+        }
+
+        let percent = quantile(percents.values().copied(), 50)?;
+        Some(Self { usual: CpuPoint { load, percent }, percents })
+    }
+}
+
+/// Returns the line of a usual droplet, unless the droplets have been too idle to tell.
+fn usual_line(usages: &[Usage]) -> Option<CpuLine> {
+    let is_telling = |point: &CpuPoint| point.percent >= LEAST_PERCENT && point.load >= LEAST_LOAD;
+    let points: Vec<CpuPoint> = usages.iter().map(|usage| usage.usual).collect();
+    if points.len() < RECENT_SAMPLES {
+        return None;
+    }
+
+    let recent = CpuPoint::median(last(&points, RECENT_SAMPLES))?;
+    let line = CpuLine::fit(points).filter(|line| is_telling(&line.busy));
+    let is_outdated =
+        line.is_none_or(|line| recent.percent > line.percent_at(recent.load) * HEAVIER);
+    if is_outdated && is_telling(&recent) {
+        return Some(CpuLine { busy: recent, idle_percent: None });
+    }
+    line
+}
+
+/// Returns how busy the others are when this droplet is full, if it is busier than they are.
+fn usual_percent_when_full(id: DropletId, usages: &[Usage]) -> Option<f64> {
+    // The usage of the others stands for the load here.
+    let while_busier = usages.iter().rev().map_while(|usage| {
+        let point = CpuPoint { load: usage.usual.percent, percent: *usage.percents.get(&id)? };
+        (point.percent - point.load >= LEAST_EXCESS_PERCENT).then_some(point)
+    });
+    let newest_first: Vec<CpuPoint> = while_busier.collect();
+    let now = CpuPoint::median(newest_first.get(..RECENT_SAMPLES)?)?;
+
+    // Only a change of the load tells a job from a slower machine. Until then, it is half of each.
+    let line = CpuLine::fit(newest_first)?;
+    let slowness = match line.idle_percent {
+        Some(_) => line.slope().max(1.0),
+        None => line.slope().midpoint(1.0).min(MAX_ASSUMED_SLOWNESS),
+    };
+    Some(now.load + (FULL_PERCENT - now.percent) / slowness)
+}
