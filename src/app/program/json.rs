@@ -16,7 +16,7 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, Member, Metric, Observation, Reading, Series, seconds_left,
 };
 use crate::model::findings::{CertificateProblem, ProblemList};
-use crate::model::policy::{Explanation, Policy, ScalingAction, Thresholds};
+use crate::model::policy::{Capacity, Explanation, Policy, ScalingAction, Thresholds};
 use crate::model::release::{ReleaseProgress, Rollout};
 
 /// The metrics of `scale.go`, with its names.
@@ -133,12 +133,23 @@ pub fn status(values: StatusValues<'_>) -> Value {
         "pauseRemaining": observation.pause().map_or(0, seconds_left),
         "decision": **decision,
         "diagnosis": evaluation.diagnosis.cause(decision),
+        "capacity": evaluation.assessment.capacity.and_then(capacity),
         "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
         "findings": values.problems().to_json(|text| command_flags.complete(text)),
         "release": release,
         "usage": usage,
         "at": observation.at,
     })
+}
+
+fn capacity(capacity: Capacity) -> Option<Value> {
+    let rounded = |rate: f64| number((rate * 10.0).round() / 10.0);
+    Some(json!({
+        "requestsPerSecond": rounded(capacity.traffic.rate),
+        "fullAt": rounded(capacity.credible_total()?),
+        "testedUpTo": capacity.tested_with(capacity.serving).map(rounded),
+        "source": capacity.source(capacity.serving),
+    }))
 }
 
 fn droplet_metrics(member: &Member) -> Map<String, Value> {

@@ -12,7 +12,7 @@ use crate::io::cloud::Usage;
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::findings::CertificateProblem;
-use crate::model::policy::Refusal;
+use crate::model::policy::{Capacity, Refusal};
 
 struct LabelledValue {
     /// The name and the text of each label. A family leaves out that of the cluster.
@@ -155,6 +155,12 @@ const PROBLEMS: Family<usize> = family(
     |count| one(*count as f64),
 );
 
+const CAPACITY: Family<Capacity> = family(
+    "dropscale_capacity_requests_per_second",
+    "An estimate of the requests per second that all serving droplets can take.",
+    |capacity| known(capacity.credible_total()),
+);
+
 /// A cluster whose last data is recent.
 struct CurrentCluster<'a> {
     state: &'a ClusterState,
@@ -261,6 +267,16 @@ fn render(usage: Option<&Usage>, all: &[&ClusterState], current: &[CurrentCluste
         problems.extend(label_with_cluster((PROBLEMS.samples)(&count), state));
     }
     write_family(&mut page, &PROBLEMS, &problems);
+
+    let mut capacities = Vec::new();
+    for CurrentCluster { state, settings, .. } in current {
+        if let Some(evaluation) = state.evaluation(settings)
+            && let Some(capacity) = &evaluation.assessment.capacity
+        {
+            capacities.extend(label_with_cluster((CAPACITY.samples)(capacity), state));
+        }
+    }
+    write_family(&mut page, &CAPACITY, &capacities);
     page
 }
 
@@ -359,7 +375,7 @@ mod tests {
         let of_clusters = ALWAYS.iter().chain(&CURRENT).map(|family| family.name);
         let names: BTreeSet<&str> = of_clusters
             .chain(PROCESS.iter().map(|family| family.name))
-            .chain([PROBLEMS.name])
+            .chain([PROBLEMS.name, CAPACITY.name])
             .collect();
         let dashboard = include_str!("../../../assets/grafana.json");
         let words = dashboard.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');

@@ -7,7 +7,7 @@ use crate::control::next::outlook;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
 use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind, Rank};
-use crate::model::policy::{Decision, Harm, Refusal, ScalingAction};
+use crate::model::policy::{Capacity, Decision, Harm, Refusal, ScalingAction, format_rate};
 use crate::model::release::{NextStep, ReleaseProgress, Rollout};
 use crate::util::sort::Sort;
 
@@ -29,6 +29,7 @@ pub fn news(values: StatusValues<'_>, style: Style) -> String {
     news.add_server_errors();
     news.add_decision_and_problems();
     news.add_release();
+    news.add_capacity();
     news.add_notes();
 
     news.items.stable_sort_by_key(|item| item.rank);
@@ -117,6 +118,21 @@ impl News<'_> {
         if let Some(running) = Rollout::running(observation, spec, policy) {
             self.add(rank, &running.current_advice());
         }
+    }
+
+    fn add_capacity(&mut self) {
+        let Some(capacity) = self.values.evaluation.assessment.capacity else { return };
+        let Capacity { traffic, serving, .. } = capacity;
+
+        let requests = match capacity.credible_total() {
+            Some(_) => format!(
+                "{}, {}",
+                capacity.compare(traffic.rate, serving),
+                capacity.describe_source(serving)
+            ),
+            None => format_rate(traffic.rate),
+        };
+        self.add(Rank::Steady, &format!("Requests: {requests}. {}", capacity.describe_room()));
     }
 
     fn add_notes(&mut self) {
