@@ -23,7 +23,7 @@ use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     DropletId, Metric, Observation, Role, format_duration, plural, start_sentence,
 };
-use crate::model::policy::{LoadEstimate, Policy, Refusal, RemainingLoad};
+use crate::model::policy::{Policy, Refusal};
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct UpArgs {
@@ -385,16 +385,7 @@ pub(super) fn add_time(
 /// Warns if the droplets that remain after a removal can hardly handle the current load.
 fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
     let Change::Down(Selection::Droplets(removed)) = &plan.change else { return None };
-    let observation = &evaluation.observation;
-    if !observation.serving().any(|member| removed.contains(&member.droplet.id)) {
-        return None;
-    }
-
-    let policy = &evaluation.policy;
-    if let Some(warning) = LoadEstimate::without(removed, observation, policy)?.overload_warning() {
-        return Some(warning);
-    }
-    RemainingLoad::without(removed, observation, policy)?.warning()
+    evaluation.assessment.removal_warning(removed, &evaluation.observation, &evaluation.policy)
 }
 
 /// Makes the commands that a plan suggests reach the session's cluster.

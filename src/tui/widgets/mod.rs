@@ -58,6 +58,7 @@ pub use value::Value;
 
 use super::Theme;
 use super::view::{Context, Target};
+use crate::model::policy::Fit;
 
 /// Without this, titles would have the style of the border.
 const TITLE: Style = Style::new().fg(Color::Reset).remove_modifier(Modifier::DIM);
@@ -241,6 +242,17 @@ fn split_long(word: &str, width: usize) -> Vec<String> {
 /// Returns a label and a value, aligned with others.
 pub fn fact<'a>(theme: &Theme, label: &'a str, value: impl Into<Span<'a>>) -> Line<'a> {
     Line::from(vec![Span::styled(format!("{label:<12}"), theme.label), value.into()])
+}
+
+/// Returns a comparison with the capacity, and its verdict. Only what the site has shown is green.
+pub(super) fn fit_span(text: &str, fit: Fit, theme: &Theme) -> Span<'static> {
+    match fit {
+        Fit::Proven => Span::styled(text.to_owned(), theme.ok),
+        Fit::Untested => Span::styled(format!("{text}, untested"), theme.text),
+        Fit::Doubtful => Span::styled("unknown during trouble", theme.label),
+        Fit::Tight => Span::styled(format!("{text}, tight"), theme.warning),
+        Fit::Overloaded => Span::styled(format!("{text}, overloaded"), theme.error),
+    }
 }
 
 /// Returns a key hint: ` u scale up `. Without a label, the next key has the same one.

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::processors::Processors;
 use super::traffic::{Traffic, format_estimate, format_rate};
-use crate::model::cluster::plural;
+use crate::model::cluster::{DropletId, plural};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 
 /// From this share of the capacity on, a small rise makes requests fail.
@@ -49,6 +49,8 @@ pub(crate) struct Capacity {
     load_source: CapacitySource,
     pub do_visitors_suffer: bool,
     pub(super) idle_percent: f64,
+    /// The droplet that is full before the others.
+    pub(super) busiest: Option<DropletId>,
 }
 
 impl Capacity {
@@ -83,6 +85,7 @@ impl Capacity {
                 CapacitySource::Cpu
             },
             do_visitors_suffer,
+            busiest: processors.and_then(|processors| processors.busiest),
             idle_percent: processors.map_or(0.0, |processors| processors.idle_percent),
         };
         capacity.total().is_normal().then_some(capacity)

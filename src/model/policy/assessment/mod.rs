@@ -3,6 +3,7 @@
 //!
 //! `harm` and `errors` say how the visitors are, and `droplets` which droplet differs.
 //! `capacity` says how much the cluster can take, from `traffic`, `processors` and `cpu_line`.
+//! `removal` applies that to a plan.
 
 mod capacity;
 mod cpu_line;
@@ -10,6 +11,7 @@ mod droplets;
 mod errors;
 mod harm;
 mod processors;
+mod removal;
 mod traffic;
 
 pub(crate) use capacity::{Capacity, CapacitySource, Fit};

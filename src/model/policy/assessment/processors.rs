@@ -33,6 +33,7 @@ pub(super) struct Processors {
     /// The requests per second for each droplet at which the busiest one is full.
     pub full_load: f64,
     pub idle_percent: f64,
+    pub busiest: Option<DropletId>,
 }
 
 impl Processors {
@@ -46,10 +47,20 @@ impl Processors {
             .collect();
 
         let line = usual_line(&usages)?;
-        let droplets = usages.last()?.percents.keys();
-        let limits = droplets.filter_map(|id| usual_percent_when_full(*id, &usages));
-        let full_load = line.load_at(limits.fold(FULL_PERCENT, f64::min));
-        (full_load >= LEAST_LOAD).then_some(Self { full_load, idle_percent: line.percent_at(0.0) })
+        let mut busiest = None;
+        let mut full_percent = FULL_PERCENT;
+        for &id in usages.last()?.percents.keys() {
+            if let Some(percent) = usual_percent_when_full(id, &usages)
+                && percent < full_percent
+            {
+                busiest = Some(id);
+                full_percent = percent;
+            }
+        }
+
+        let full_load = line.load_at(full_percent);
+        let idle_percent = line.percent_at(0.0);
+        (full_load >= LEAST_LOAD).then_some(Self { full_load, idle_percent, busiest })
     }
 }
 

@@ -13,11 +13,11 @@ use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Sele
 use crate::model::cluster::{
     Cost, DropletId, Member, Metric, dollars, format_duration, plural, short_list,
 };
-use crate::model::policy::{LoadEstimate, Refusal, RemainingLoad, ScalingAction, ScalingMode};
+use crate::model::policy::{Capacity, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode};
 use crate::tui::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
 use crate::tui::view::Context;
-use crate::tui::widgets::Value;
+use crate::tui::widgets::{Value, fit_span};
 
 /// More droplets than this are not drawn one by one.
 const MAX_SYMBOLS: usize = 20;
@@ -34,6 +34,7 @@ pub struct Text<'a> {
     proposal: &'a Proposal<'a>,
     context: &'a Context<'a>,
     load: Option<LoadEstimate>,
+    capacity: Option<Capacity>,
 }
 
 impl<'a> Text<'a> {
@@ -48,11 +49,26 @@ impl<'a> Text<'a> {
             }
             _ => None,
         };
-        Self { proposal, context, load }
+
+        let mut capacity = None;
+        if proposal.plan().is_some()
+            && let Some(assessed) = context.assessed()
+        {
+            capacity =
+                assessed.assessment.capacity_without(leaving_now(proposal).unwrap_or_default());
+        }
+        Self { proposal, context, load, capacity }
+    }
+
+    fn fit(&self) -> Option<Fit> {
+        let capacity = self.capacity?;
+        Some(capacity.fit(capacity.traffic.rate, self.proposal.serving_after()))
     }
 
     pub fn is_dangerous(&self) -> bool {
-        self.proposal.removed() > 0 && self.load.is_some_and(|load| load.is_overloaded())
+        let is_overloaded = self.fit() == Some(Fit::Overloaded)
+            || self.load.is_some_and(|load| load.is_overloaded());
+        self.proposal.removed() > 0 && is_overloaded
     }
 
     /// Returns the lines up to the names of the droplets.
@@ -60,6 +76,7 @@ impl<'a> Text<'a> {
         let mut lines = vec![self.number(), Line::default()];
         match &self.proposal.step {
             Step::Change(plan) => {
+                lines.extend(self.expected_requests());
                 lines.extend(self.expected_load());
                 lines.extend(self.price());
                 lines.extend(self.names(plan));
@@ -164,15 +181,34 @@ impl<'a> Text<'a> {
         }
     }
 
+    fn expected_requests(&self) -> Option<Line<'static>> {
+        let capacity = self.capacity?;
+        let fit = self.fit()?;
+        // Neither the visitors nor the row of the load may contradict a promise of room.
+        let is_overloaded = self.load.is_some_and(|load| load.is_overloaded());
+        if fit == Fit::Doubtful || (is_overloaded && fit != Fit::Overloaded) {
+            return None;
+        }
+
+        let droplets = self.proposal.serving_after();
+        let text = capacity.compare(capacity.traffic.rate, droplets);
+        let source = self.remark(capacity.describe_source(droplets));
+        Some(self.row("Requests", vec![fit_span(&text, fit, self.context.theme()).bold(), source]))
+    }
+
     fn expected_load(&self) -> Option<Line<'static>> {
         let load = self.load?;
         let LoadEstimate { metric, after, needed, .. } = load;
         let theme = self.context.theme();
         let about = format!("about {}", metric.format(after));
+        let is_proven =
+            self.context.harm().is_none() && self.fit().is_none_or(|fit| fit == Fit::Proven);
         let result = if load.is_overloaded() {
             Span::styled("overloaded", theme.error)
+        } else if load.is_fine() {
+            Span::styled(about, if is_proven { theme.ok } else { theme.text })
         } else {
-            Span::styled(about, if load.is_fine() { theme.ok } else { theme.busy })
+            Span::styled(about, theme.busy)
         };
         let remark = match needed {
             Some(needed) if !load.is_fine() => {
@@ -181,11 +217,22 @@ impl<'a> Text<'a> {
             _ => self.describe_basis(metric),
         };
 
-        let current = Value::of_cluster(self.context, metric).text();
+        let current = self.current_value(metric);
         let stays = current == metric.format(after) && !load.is_overloaded();
         let before = if stays { "stays at ".to_owned() } else { format!("{current} → ") };
         let label = self.context.sentence(metric.title());
         Some(self.row(&label, vec![before.into(), result.bold(), self.remark(&remark)]))
+    }
+
+    /// Right after a scaling, the headline quotes what is expected instead of the last sample.
+    fn current_value(&self, metric: Metric) -> String {
+        if let Some(decision) = &self.context.cluster.decision
+            && let Some(rule) = decision.rules.iter().find(|rule| rule.metric == metric)
+            && let Some(expected) = rule.need.and_then(|need| need.expected(decision))
+        {
+            return format!("{} expected", metric.format(expected));
+        }
+        Value::of_cluster(self.context, metric).text()
     }
 
     /// Says so if the current value was measured before the number of droplets changed.
@@ -289,11 +336,14 @@ impl<'a> Text<'a> {
 
     /// Warns of a load that is close to an overload, which the table would name itself.
     fn tight_load(&self) -> Option<String> {
+        if self.is_dangerous() {
+            return None;
+        }
+
         let cluster = self.context.cluster;
-        let observation = cluster.observation.as_ref()?;
-        let load =
-            RemainingLoad::without(leaving_now(self.proposal)?, observation, &cluster.policy)?;
-        if load.is_overloaded() { None } else { load.warning() }
+        let leaving = leaving_now(self.proposal)?;
+        let assessment = &self.context.assessed()?.assessment;
+        assessment.removal_warning(leaving, cluster.observation.as_ref()?, &cluster.policy)
     }
 
     fn advice(&self) -> Vec<Line<'static>> {
@@ -344,7 +394,7 @@ impl<'a> Text<'a> {
                 Some(needed) if needed > serving => {
                     Some(format!("{who} will add droplets again{when}."))
                 }
-                Some(_) if serving >= other_minimum => None,
+                Some(_) if serving >= other_minimum && !self.is_dangerous() => None,
                 _ => Some(format!("{who} may add droplets again{when}.")),
             };
         }

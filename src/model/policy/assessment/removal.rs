@@ -1,0 +1,48 @@
+//! What a removal would mean, for the scale dialog and the plans of `scale` and `down`.
+
+use super::{Assessment, Capacity, CapacitySource, Fit};
+use crate::model::cluster::{DropletId, Observation};
+use crate::model::policy::{LoadEstimate, Policy, RemainingLoad};
+
+impl Assessment {
+    /// Returns the capacity for a plan in which these droplets leave. A busy droplet takes its
+    /// work with it, so the processors of the others are a question for [`RemainingLoad`].
+    pub fn capacity_without(&self, leaving: &[DropletId]) -> Option<Capacity> {
+        let capacity = self.capacity?;
+        let is_busiest_leaving = capacity.busiest.is_some_and(|id| leaving.contains(&id));
+        if is_busiest_leaving && capacity.source(capacity.serving) == CapacitySource::Cpu {
+            return None;
+        }
+        Some(capacity)
+    }
+
+    /// Warns if the droplets that remain can hardly handle the current load.
+    pub fn removal_warning(
+        &self,
+        leaving: &[DropletId],
+        observation: &Observation,
+        policy: &Policy,
+    ) -> Option<String> {
+        let staying =
+            observation.serving().filter(|member| !leaving.contains(&member.droplet.id)).count();
+        if staying == observation.serving().count() {
+            return None;
+        }
+
+        let capacity = self.capacity_without(leaving);
+        if let Some(capacity) = capacity
+            && capacity.fit(capacity.traffic.rate, staying) == Fit::Overloaded
+        {
+            return capacity.warning(staying);
+        }
+        if let Some(load) = LoadEstimate::without(leaving, observation, policy)
+            && load.is_overloaded()
+        {
+            return load.overload_warning();
+        }
+        if let Some(warning) = capacity.and_then(|capacity| capacity.warning(staying)) {
+            return Some(warning);
+        }
+        RemainingLoad::without(leaving, observation, policy)?.warning()
+    }
+}
