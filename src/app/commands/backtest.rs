@@ -22,11 +22,13 @@ use crate::control::backtest::report::{
     BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, ReportRow, assumed_capacity,
 };
 use crate::control::backtest::savings::{assumed_policy, mean_price};
-use crate::control::backtest::{ReplayOutcome, Traffic, chart};
-use crate::control::observe::{Imbalance, PastLoad, PastTraffic, read_traffic};
+use crate::control::backtest::{Bottlenecks, ReplayOutcome, Traffic, chart};
+use crate::control::observe::{PastLoad, PastTraffic, read_traffic};
 use crate::io::trace::{self, Trace, TraceOptions, TraceSource, TraceUnit};
 use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
-use crate::model::policy::{ForecastMode, Policy, Refusal, capped_cpu_targets};
+use crate::model::policy::{
+    ForecastMode, Past, Policy, Refusal, capped_cpu_targets, diagnose, format_rate,
+};
 
 #[derive(Debug, Clone, Args)]
 pub struct BacktestArgs {
@@ -72,9 +74,16 @@ const MIN_KNOWN: Duration = Duration::from_secs(3600);
 /// The part of the API's history that is read to measure what a droplet can handle.
 const MEASURED_PERIOD: Duration = Duration::from_secs(12 * 3600);
 
+/// What the cluster has shown of its traffic and its droplets.
+#[derive(Default)]
+struct Measured {
+    past: PastTraffic,
+    bottlenecks: Bottlenecks,
+}
+
 struct Backtest {
     report: Report,
-    imbalance: Imbalance,
+    bottlenecks: Bottlenecks,
 }
 
 pub async fn run(
@@ -83,14 +92,23 @@ pub async fn run(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let Backtest { report, imbalance } = if let Some(file) = &args.trace {
+    let Backtest { report, bottlenecks } = if let Some(file) = &args.trace {
         replay_file(file, args, global, environment, console).await?
     } else {
         let opened = Box::pin(Opened::find(Lookup::Cluster, global, environment, console)).await?;
         replay_cluster(args, opened.subject()).await?
     };
-    console.show(|| report.to_json(), || text(&report, &imbalance, console.style))?;
+    console
+        .show(|| document(&report, &bottlenecks), || text(&report, &bottlenecks, console.style))?;
     Ok(Exit::Done)
+}
+
+fn document(report: &Report, bottlenecks: &Bottlenecks) -> serde_json::Value {
+    let mut document = report.to_json();
+    if let Some(limit) = &bottlenecks.limit {
+        document["capacity"]["learned_limit"] = limit.load.into();
+    }
+    document
 }
 
 /// Replays the cluster's own traffic.
@@ -100,7 +118,7 @@ async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Bac
     } else {
         LEARNING_PERIOD
     };
-    let (observation, PastLoad { traffic: past, imbalance }) =
+    let (observation, Measured { past, bottlenecks }) =
         observe(subject, DAY * args.days + learning).await?;
 
     let (policy, price) = match subject {
@@ -125,8 +143,9 @@ async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Bac
     let (earlier, traffic) = split(past.requests.samples(), args.days);
     let traffic = require_enough_traffic(traffic)?;
     let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
-    let report = Report::with_imbalance(input, &imbalance, &args.targets, subject.spec(), &policy);
-    Ok(Backtest { report, imbalance })
+    let report =
+        Report::with_bottlenecks(input, &bottlenecks, &args.targets, subject.spec(), &policy);
+    Ok(Backtest { report, bottlenecks })
 }
 
 fn require_enough_traffic(traffic: Option<Traffic>) -> Result<Traffic, Failure> {
@@ -174,15 +193,16 @@ async fn replay_file(
         policy.forecast = ForecastMode::Off;
     }
 
-    let (price, PastLoad { traffic: past, imbalance }) = if has_config {
+    let (price, Measured { past, bottlenecks }) = if has_config {
         read_droplets(Session::open(global, environment, console), console).await
     } else {
-        (None, PastLoad::default())
+        (None, Measured::default())
     };
     let input =
         BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
-    let report = Report::with_imbalance(input, &imbalance, &args.targets, &cluster.spec, &policy);
-    Ok(Backtest { report, imbalance })
+    let report =
+        Report::with_bottlenecks(input, &bottlenecks, &args.targets, &cluster.spec, &policy);
+    Ok(Backtest { report, bottlenecks })
 }
 
 /// Returns the traffic of a file's last days, or why it cannot be replayed.
@@ -255,32 +275,42 @@ fn start_of_last(period: Duration, samples: &[Sample]) -> usize {
 async fn observe(
     subject: Subject<'_>,
     range: Duration,
-) -> Result<(Observation, PastLoad), Failure> {
+) -> Result<(Observation, Measured), Failure> {
     let with_health = false;
     let observation = subject.read(with_health).await?;
-    let past = read_traffic(subject.client(), &observation, subject.spec(), range).await?;
-    Ok((observation, past))
+    let PastLoad { traffic, imbalance } =
+        read_traffic(subject.client(), &observation, subject.spec(), range).await?;
+
+    let mut bottlenecks = Bottlenecks { imbalance, limit: None };
+    if let Subject::Cluster(session) = subject {
+        let spec = session.spec();
+        let ignores_errors = session.settings.of(&spec.name).ignores_errors;
+        let diagnosis =
+            diagnose(&observation, spec, session.policy(), Past::UNKNOWN, ignores_errors);
+        bottlenecks.limit = diagnosis.learned_limit().cloned();
+    }
+    Ok((observation, Measured { past: traffic, bottlenecks }))
 }
 
 /// Returns the price of a droplet and what it can handle, if the cluster can be read.
 async fn read_droplets(
     session: Result<Session, Failure>,
     console: Console,
-) -> (Option<Price>, PastLoad) {
+) -> (Option<Price>, Measured) {
     let observed = match session {
         Ok(session) => observe(Subject::Cluster(&session), MEASURED_PERIOD).await,
         Err(failure) => Err(failure),
     };
     match observed {
         // The cluster's number of droplets has nothing to do with the file.
-        Ok((observation, mut past)) => {
-            past.traffic.healthy = Series::default();
-            (price(&observation), past)
+        Ok((observation, mut measured)) => {
+            measured.past.healthy = Series::default();
+            (price(&observation), measured)
         }
         Err(failure) => {
             let error = failure.message.unwrap_or_default();
             console.warn(&format!("cannot read the price and the capacity of a droplet: {error}"));
-            (None, PastLoad::default())
+            (None, Measured::default())
         }
     }
 }
@@ -314,7 +344,7 @@ fn input(
     }
 }
 
-fn text(report: &Report, imbalance: &Imbalance, style: Style) -> String {
+fn text(report: &Report, bottlenecks: &Bottlenecks, style: Style) -> String {
     let traffic = &report.input.traffic;
     let time = |at: Timestamp| at.strftime("%Y-%m-%d %H:%M").to_string();
     let cluster = style.paint(Ink::Strong, &safe(&report.cluster, style));
@@ -325,11 +355,11 @@ fn text(report: &Report, imbalance: &Imbalance, style: Style) -> String {
         let _ = writeln!(text, "\n{advice}");
     }
     if let Some(row) = report.main_row() {
-        text += &chart_section(row, &report.input, imbalance, style);
+        text += &chart_section(row, &report.input, bottlenecks, style);
     }
 
     for (title, notes) in
-        [("Measured", measured(report, imbalance)), ("Estimated", estimated(report))]
+        [("Measured", measured(report, bottlenecks)), ("Estimated", estimated(report, bottlenecks))]
     {
         let _ = writeln!(text, "\n{}", style.paint(Ink::Strong, title));
         text.extend(notes.into_iter().map(|note| format!("  {}\n", safe(&note, style))));
@@ -341,7 +371,7 @@ fn text(report: &Report, imbalance: &Imbalance, style: Style) -> String {
 fn chart_section(
     row: &ReportRow,
     input: &BacktestInput,
-    imbalance: &Imbalance,
+    bottlenecks: &Bottlenecks,
     style: Style,
 ) -> String {
     let title = style.paint(Ink::Strong, &row.title);
@@ -352,7 +382,7 @@ fn chart_section(
     let columns = chart::columns_with(
         traffic,
         droplets.capacity,
-        imbalance,
+        bottlenecks,
         &row.outcome.serving,
         chart::WIDTH,
     );
@@ -428,7 +458,7 @@ fn sole_cpu_target(row: &ReportRow) -> Option<f64> {
     if targets.len() == 1 { targets.get(&Metric::Cpu).copied() } else { None }
 }
 
-fn measured(report: &Report, imbalance: &Imbalance) -> Vec<String> {
+fn measured(report: &Report, bottlenecks: &Bottlenecks) -> Vec<String> {
     let BacktestInput { traffic, unit, capacity_origin, .. } = &report.input;
     let every = format_duration(traffic.resolution);
     let mut notes = vec![match unit {
@@ -450,8 +480,8 @@ fn measured(report: &Report, imbalance: &Imbalance) -> Vec<String> {
     if let CapacityOrigin::Measured(cpu) = capacity_origin {
         notes.push(format!("CPU usage of the current droplets: {cpu:.0}% at busy times."));
     }
-    if let Some(name) = &imbalance.droplet {
-        let percent = imbalance.busiest_share(0.5) * 100.0;
+    if let Some(name) = &bottlenecks.imbalance.droplet {
+        let percent = bottlenecks.imbalance.busiest_share(0.5) * 100.0;
         notes.push(format!(
             "{name} needs {percent:.0}% CPU when the others use 50%, so it is overloaded first."
         ));
@@ -459,16 +489,31 @@ fn measured(report: &Report, imbalance: &Imbalance) -> Vec<String> {
     notes
 }
 
-fn estimated(report: &Report) -> Vec<String> {
+fn estimated(report: &Report, bottlenecks: &Bottlenecks) -> Vec<String> {
     let BacktestInput { droplets, capacity_origin, .. } = &report.input;
     let origin = match capacity_origin {
         CapacityOrigin::Given => "from --capacity",
         CapacityOrigin::Measured(_) => "from requests and CPU usage",
         CapacityOrigin::Assumed => "so that `max` droplets are half busy at the peak",
     };
+    let by_cpu = Metric::Requests.format(droplets.capacity);
+    let (capacity, overload) = match &bottlenecks.limit {
+        Some(limit) if limit.load < droplets.capacity => (
+            format!(
+                "A droplet can handle {} by the learned limit, and its CPU {by_cpu} ({origin}).",
+                format_rate(limit.load)
+            ),
+            "Overloaded means that a droplet is beyond that limit, or more than 90% busy.",
+        ),
+        _ => (
+            format!("A droplet can handle {by_cpu} ({origin})."),
+            "Overloaded means that a droplet is more than 90% busy.",
+        ),
+    };
+
     let mut notes = vec![
-        format!("A droplet can handle {} ({origin}).", Metric::Requests.format(droplets.capacity)),
-        "Overloaded means that a droplet is more than 90% busy.".to_owned(),
+        capacity,
+        overload.to_owned(),
         format!(
             "A new droplet serves after {}s, and a removal takes {}s. No operation fails.",
             replay::START_TIME.as_secs(),

@@ -4,9 +4,8 @@ use std::fmt::Write;
 
 use jiff::Timestamp;
 
-use super::outcome::OVERLOAD;
+use super::Bottlenecks;
 use super::traffic::Traffic;
-use crate::control::observe::Imbalance;
 
 /// The width of the chart without its labels.
 pub const WIDTH: usize = 72;
@@ -31,14 +30,14 @@ pub fn columns(
     serving: &[Option<usize>],
     count: usize,
 ) -> Vec<Option<ChartColumn>> {
-    columns_with(traffic, capacity, &Imbalance::default(), serving, count)
+    columns_with(traffic, capacity, &Bottlenecks::default(), serving, count)
 }
 
-/// Like [`columns`], if one droplet is busier than the others.
+/// Like [`columns`], with a busier droplet or a learned limit.
 pub(crate) fn columns_with(
     traffic: &Traffic,
     capacity: f64,
-    imbalance: &Imbalance,
+    bottlenecks: &Bottlenecks,
     serving: &[Option<usize>],
     count: usize,
 ) -> Vec<Option<ChartColumn>> {
@@ -46,7 +45,7 @@ pub(crate) fn columns_with(
         .rates
         .iter()
         .zip(serving)
-        .map(|(rate, serving)| column_of_tick(*rate, *serving, capacity, imbalance))
+        .map(|(rate, serving)| column_of_tick(*rate, *serving, capacity, bottlenecks))
         .collect();
 
     let first_tick = |column: usize| column * ticks.len() / count;
@@ -57,14 +56,14 @@ fn column_of_tick(
     rate: Option<f64>,
     serving: Option<usize>,
     capacity: f64,
-    imbalance: &Imbalance,
+    bottlenecks: &Bottlenecks,
 ) -> Option<ChartColumn> {
     let busy = rate? / capacity;
     let serving = serving? as f64;
     Some(ChartColumn {
         busy,
         serving,
-        is_overloaded: imbalance.busiest_share(busy / serving) > OVERLOAD,
+        is_overloaded: bottlenecks.is_overloaded(rate? / serving, capacity),
     })
 }
 

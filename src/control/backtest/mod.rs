@@ -2,6 +2,7 @@
 //! decisions come from the same code as those of `auto`. How droplets behave is a model: see
 //! [`replay`]. Pure functions without I/O or clock.
 
+mod bottlenecks;
 pub mod chart;
 pub mod cluster;
 mod outcome;
@@ -10,5 +11,6 @@ pub mod report;
 pub(crate) mod savings;
 mod traffic;
 
+pub(crate) use bottlenecks::Bottlenecks;
 pub use outcome::ReplayOutcome;
 pub use traffic::Traffic;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::Bottlenecks;
 use super::replay::{Count, Droplets};
 use super::traffic::{TICK, Traffic, duration};
-use crate::control::observe::Imbalance;
 use crate::model::cluster::Price;
 
 /// Droplets that are busier than this count as overloaded.
@@ -47,14 +47,14 @@ impl ReplayOutcome {
         ticks: &[Count],
         changes: Option<usize>,
     ) -> Self {
-        Self::with_imbalance(traffic, droplets, &Imbalance::default(), ticks, changes)
+        Self::with_bottlenecks(traffic, droplets, &Bottlenecks::default(), ticks, changes)
     }
 
     /// Like [`Self::new`]. The cluster is overloaded as soon as its busiest droplet is.
-    pub(crate) fn with_imbalance(
+    pub(crate) fn with_bottlenecks(
         traffic: &Traffic,
         droplets: Droplets,
-        imbalance: &Imbalance,
+        bottlenecks: &Bottlenecks,
         ticks: &[Count],
         changes: Option<usize>,
     ) -> Self {
@@ -69,8 +69,7 @@ impl ReplayOutcome {
             };
             serving.push(Some(count.serving));
             billed.push(count.billed);
-            if imbalance.busiest_share(rate / (droplets.capacity * count.serving as f64)) > OVERLOAD
-            {
+            if bottlenecks.is_overloaded(rate / count.serving as f64, droplets.capacity) {
                 overloaded += 1;
                 if count.is_at_maximum {
                     overloaded_at_maximum += 1;

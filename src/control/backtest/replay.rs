@@ -11,8 +11,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::traffic::{TICK, Traffic, duration};
-use super::{ReplayOutcome, cluster};
-use crate::control::observe::Imbalance;
+use super::{Bottlenecks, ReplayOutcome, cluster};
 use crate::model::cluster::{
     CloneSpec, ClusterSpec, DropletId, Estimate, LoadSample, Marker, Metric, Observation, Price,
     Role, Sample, Scope, Series,
@@ -109,19 +108,19 @@ pub fn replay(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> ReplayOutcome {
-    replay_with(traffic, earlier, droplets, &Imbalance::default(), spec, policy)
+    replay_with(traffic, earlier, droplets, &Bottlenecks::default(), spec, policy)
 }
 
-/// Like [`replay`], if one droplet is busier than the others.
+/// Like [`replay`], with a busier droplet or a learned limit.
 pub(super) fn replay_with(
     traffic: &Traffic,
     earlier: &[Sample],
     droplets: Droplets,
-    imbalance: &Imbalance,
+    bottlenecks: &Bottlenecks,
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> ReplayOutcome {
-    let mut replay = Replay::new(traffic, droplets, imbalance, spec, policy);
+    let mut replay = Replay::new(traffic, droplets, bottlenecks, spec, policy);
     if policy.forecast != ForecastMode::Off {
         let start = replay.observation.at;
         let earlier = earlier.iter().take_while(|sample| sample.at <= start);
@@ -142,7 +141,7 @@ pub(super) fn replay_with(
         }
         ticks.push(replay.count());
     }
-    ReplayOutcome::with_imbalance(traffic, droplets, imbalance, &ticks, Some(changes))
+    ReplayOutcome::with_bottlenecks(traffic, droplets, bottlenecks, &ticks, Some(changes))
 }
 
 /// How many droplets there are during a tick.
@@ -172,7 +171,7 @@ enum ReplayedOperation {
 
 struct Replay<'a> {
     droplets: Droplets,
-    imbalance: &'a Imbalance,
+    bottlenecks: &'a Bottlenecks,
     /// The CPU usage of each droplet, if they differ.
     usages: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     spec: ClusterSpec,
@@ -192,7 +191,7 @@ impl<'a> Replay<'a> {
     fn new(
         traffic: &Traffic,
         droplets: Droplets,
-        imbalance: &'a Imbalance,
+        bottlenecks: &'a Bottlenecks,
         spec: &ClusterSpec,
         policy: &'a Policy,
     ) -> Self {
@@ -209,7 +208,7 @@ impl<'a> Replay<'a> {
 
         Self {
             droplets,
-            imbalance,
+            bottlenecks,
             usages: BTreeMap::new(),
             policy,
             observation: cluster::observe(&spec, start, count, droplets.price),
@@ -266,7 +265,12 @@ impl<'a> Replay<'a> {
 
     /// Adds a tick to the current step. A complete step becomes a sample.
     fn measure_tick(&mut self, rate: Option<f64>, tick_end: Timestamp) {
-        self.step.add(rate, self.observation.members.len(), self.droplets.capacity, self.imbalance);
+        self.step.add(
+            rate,
+            self.observation.members.len(),
+            self.droplets.capacity,
+            self.bottlenecks,
+        );
         if self.step.ticks == TICKS_PER_STEP {
             let completed = std::mem::take(&mut self.step);
             self.record_usages(&completed, tick_end);
@@ -275,7 +279,7 @@ impl<'a> Replay<'a> {
     }
 
     fn record_usages(&mut self, step: &ReplayStep, at: Timestamp) {
-        if self.imbalance.droplet.is_none() {
+        if self.bottlenecks.imbalance.droplet.is_none() {
             return;
         }
         for member in &self.observation.members {
@@ -334,9 +338,14 @@ impl<'a> Replay<'a> {
         }
 
         let past = Past { droplets: &self.usages, records: &[] };
-        // A replay has neither responses nor a stored limit, so `scale_on_errors` changes nothing.
+        // A replay has no responses, so `scale_on_errors` changes nothing.
         let ignores_errors = false;
-        let diagnosis = diagnose(&self.observation, &self.spec, &policy, past, ignores_errors);
+        let mut diagnosis = diagnose(&self.observation, &self.spec, &policy, past, ignores_errors);
+        if let Some(limit) = &self.bottlenecks.limit
+            && !policy.targets.is_empty()
+        {
+            diagnosis.assume_limit(limit, &self.observation, &policy);
+        }
         let decision = decide_after(&diagnosis, &self.observation, &self.spec, &policy);
         match decision.action {
             ScalingAction::NoChange => return false,
@@ -426,14 +435,14 @@ struct ReplayStep {
 }
 
 impl ReplayStep {
-    fn add(&mut self, rate: Option<f64>, serving: usize, capacity: f64, imbalance: &Imbalance) {
+    fn add(&mut self, rate: Option<f64>, serving: usize, capacity: f64, bottlenecks: &Bottlenecks) {
         self.ticks += 1;
         let Some(rate) = rate else { return };
         let serving = serving as f64;
         let load = rate / (capacity * serving);
         self.known += 1;
         self.serving += serving;
-        let busiest = imbalance.busiest_share(load);
+        let busiest = bottlenecks.imbalance.busiest_share(load);
         self.cpu += load.min(1.0) + (busiest.min(1.0) - load.min(1.0)) / serving;
         self.busiest_cpu += busiest.min(1.0);
         self.usual_cpu += load.min(1.0);
@@ -462,10 +471,10 @@ mod tests {
             |step: i64| Sample { at: Timestamp::from_second(step * 120).unwrap(), value: 100.0 };
         let traffic = Traffic::new(&(0..720).map(sample).collect::<Vec<_>>()).unwrap();
         let droplets = Droplets { capacity: 100.0, price: None };
-        let imbalance = Imbalance::default();
+        let bottlenecks = Bottlenecks::default();
         let spec = ClusterSpec::watched("", Timing::default());
         let policy = Policy { forecast: ForecastMode::Full, ..Policy::default() };
-        let mut replay = Replay::new(&traffic, droplets, &imbalance, &spec, &policy);
+        let mut replay = Replay::new(&traffic, droplets, &bottlenecks, &spec, &policy);
         // Decisions would only make the test slow.
         replay.next_decision = Timestamp::MAX;
 

@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 
 use super::chart::{ChartColumn, columns};
 use super::replay::{self, Count, Droplets, replay_with, replayable};
-use super::{ReplayOutcome, Traffic};
-use crate::control::observe::Imbalance;
+use super::{Bottlenecks, ReplayOutcome, Traffic};
 use crate::io::trace::TraceUnit;
 use crate::model::cluster::{ClusterSpec, Metric, Sample, Series, elapsed};
 use crate::model::policy::{ForecastMode, Policy, Thresholds};
@@ -74,13 +73,13 @@ pub fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
 impl Report {
     /// Replays the traffic with each of these CPU targets, and with the configured policy.
     pub fn new(input: BacktestInput, targets: &[f64], spec: &ClusterSpec, policy: &Policy) -> Self {
-        Self::with_imbalance(input, &Imbalance::default(), targets, spec, policy)
+        Self::with_bottlenecks(input, &Bottlenecks::default(), targets, spec, policy)
     }
 
-    /// Like [`Self::new`], if one droplet is busier than the others.
-    pub(crate) fn with_imbalance(
+    /// Like [`Self::new`], with a busier droplet or a learned limit.
+    pub(crate) fn with_bottlenecks(
         input: BacktestInput,
-        imbalance: &Imbalance,
+        bottlenecks: &Bottlenecks,
         targets: &[f64],
         spec: &ClusterSpec,
         policy: &Policy,
@@ -102,14 +101,14 @@ impl Report {
                     &input.traffic,
                     &input.earlier,
                     input.droplets,
-                    imbalance,
+                    bottlenecks,
                     spec,
                     &compared,
                 ),
                 policy: compared,
             });
         }
-        Self { cluster: spec.name.clone(), actual: input.actual(imbalance), input, rows, ignored }
+        Self { cluster: spec.name.clone(), actual: input.actual(bottlenecks), input, rows, ignored }
     }
 
     /// Returns the most interesting row: the configured one, or the one in the middle.
@@ -238,7 +237,7 @@ impl BacktestInput {
     }
 
     /// Returns what the cluster really did, if its number of droplets is known.
-    fn actual(&self, imbalance: &Imbalance) -> Option<ReplayOutcome> {
+    fn actual(&self, bottlenecks: &Bottlenecks) -> Option<ReplayOutcome> {
         let samples = self.healthy.samples();
         let first = samples.first()?;
 
@@ -254,7 +253,13 @@ impl BacktestInput {
             let serving = newest.value as usize;
             counts.push(Count { serving, billed: serving, is_at_maximum: false });
         }
-        Some(ReplayOutcome::with_imbalance(&self.traffic, self.droplets, imbalance, &counts, None))
+        Some(ReplayOutcome::with_bottlenecks(
+            &self.traffic,
+            self.droplets,
+            bottlenecks,
+            &counts,
+            None,
+        ))
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::replay::Droplets;
 use super::report::{BacktestInput, CapacityOrigin, Report};
-use super::{ReplayOutcome, Traffic};
+use super::{Bottlenecks, ReplayOutcome, Traffic};
 use crate::control::observe::PastLoad;
 use crate::model::cluster::{
     ClusterSpec, Cost, Metric, Observation, Price, Timing, dollars, format_duration,
@@ -84,10 +84,11 @@ impl Savings {
             capacity_origin: CapacityOrigin::Measured(capacity.measured_at),
             healthy: past.healthy,
         };
+        let bottlenecks = Bottlenecks { imbalance, limit: None };
         let spec = ClusterSpec::watched("", Timing::default());
         // Without further targets, the assumed policy is the only row.
         let mut report =
-            Report::with_imbalance(input, &imbalance, &[], &spec, &assumed_policy(observation));
+            Report::with_bottlenecks(input, &bottlenecks, &[], &spec, &assumed_policy(observation));
         let row = report.rows.pop().ok_or(NoEstimate::NoCapacity)?;
         let monthly = row.outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?;
 

@@ -16,7 +16,7 @@ use crate::model::cluster::{
     ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series,
     Source,
 };
-use crate::util::sort::Sort;
+use crate::model::policy::{CpuLine, CpuPoint};
 
 /// The most requests for one series. For three weeks, the API then returns every sample.
 const MAX_WINDOWS: u32 = 38;
@@ -198,14 +198,7 @@ fn count_serving(
     is_unchanged.then(|| observation.serving().count())
 }
 
-/// The load of an average droplet at one time.
-struct DropletLoad {
-    requests: f64,
-    cpu: f64,
-}
-
-/// Estimates what a droplet can handle. Only the busiest quarter of the samples counts: in the
-/// others, work that does not come from requests has too much weight.
+/// Estimates the rate of requests at which the CPU usage of a droplet would reach 100%.
 fn estimate_capacity(
     requests: &Series,
     cpu: &BTreeMap<Timestamp, Vec<f64>>,
@@ -218,23 +211,12 @@ fn estimate_capacity(
             && let Some(rate) = requests.at(at)
         {
             let mean_cpu = usages.iter().sum::<f64>() / usages.len() as f64;
-            loads.push(DropletLoad { requests: rate / droplets as f64, cpu: mean_cpu });
+            loads.push(CpuPoint { load: rate / droplets as f64, percent: mean_cpu });
         }
     }
 
-    loads.stable_sort_by(|left, right| right.requests.total_cmp(&left.requests));
-    let busiest_quarter = &loads[..loads.len().div_ceil(4)];
-    extrapolate_capacity(busiest_quarter)
-}
-
-/// The capacity is the rate of requests at which the CPU usage would reach 100%.
-fn extrapolate_capacity(loads: &[DropletLoad]) -> Option<Capacity> {
-    let total_requests: f64 = loads.iter().map(|load| load.requests).sum();
-    let total_cpu: f64 = loads.iter().map(|load| load.cpu).sum();
-    (total_requests > 0.0 && total_cpu > 0.0).then(|| Capacity {
-        requests: total_requests / total_cpu * 100.0,
-        measured_at: total_cpu / loads.len() as f64,
-    })
+    let line = CpuLine::fit(loads)?;
+    Some(Capacity { requests: line.load_at(100.0), measured_at: line.busy.percent })
 }
 
 #[cfg(test)]
@@ -266,7 +248,7 @@ mod tests {
         let cpu =
             (0..).zip(rates).map(|(i, rate)| (at(i), vec![2.0 + 0.98 * rate / 2.0; 2])).collect();
         let measured = estimate_capacity(&requests, &cpu, |_| Some(2)).unwrap();
-        assert!((99.0..=100.0).contains(&measured.requests), "{measured:?}");
+        assert!((measured.requests - 100.0).abs() < 0.1, "{measured:?}");
         assert_eq!(estimate_capacity(&requests, &cpu, |_| None), None);
     }
 }

@@ -83,3 +83,22 @@ fn ssh_chooses_the_droplet_that_status_names() {
     site.run("status -o text", 0).says("web003 ").says("runaway program");
     site.run("ssh --dry-run -o text", 0).says("web003, the least healthy droplet: CPU");
 }
+
+#[test]
+fn a_learned_limit_counts_in_status_plans_and_backtests() {
+    let site = site(scenario(2, 0.4), 60, |_, _| {});
+    let backtest = || site.run("backtest --targets 60 --capacity 100 -o json", 0).document;
+    let hours =
+        |report: &serde_json::Value| report["results"][0]["outcome"]["droplet_hours"].as_f64();
+    let without_limit = backtest();
+
+    site.api.store_limit();
+    let report = backtest();
+    assert_eq!(report["capacity"]["requests_per_second"], 100.0);
+    assert_eq!(report["capacity"]["learned_limit"], 45.0);
+    assert!(hours(&report) > hours(&without_limit), "{report}");
+    site.run("backtest -o text", 0).says("can handle 45/s by the learned limit");
+
+    assert_eq!(site.run("status -o json", 0).document["capacity"]["fullAt"], 135);
+    site.run("scale 2 --dry-run -o text", 0).says("2 droplets can take about 90/s");
+}

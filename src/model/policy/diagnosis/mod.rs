@@ -205,6 +205,16 @@ impl Diagnosis {
         self.visitors.limit.as_ref().map(|limit| &limit.learned)
     }
 
+    /// Lets a backtest follow a limit, although it has no responses to learn from.
+    pub fn assume_limit(
+        &mut self,
+        learned: &LearnedLimit,
+        observation: &Observation,
+        policy: &Policy,
+    ) {
+        self.visitors.limit = Some(visitors::Limit::for_backtest(learned, observation, policy));
+    }
+
     /// Returns true if a stored limit has ended, or was replaced or disproved.
     pub fn has_dropped(&self, stored: &LearnedLimit) -> bool {
         if stored.until <= self.at {

@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::lesson::{Lesson, load_of_failed_removal};
 use super::step::{CLEARLY_MORE, NOISE, Step};
 use super::{Evidence, MEMORY, Timeline};
-use crate::model::cluster::{Certainty, LearnedLimit, Metric, elapsed, quantile};
+use crate::model::cluster::{Certainty, LearnedLimit, Metric, Observation, elapsed, quantile};
+use crate::model::policy::Policy;
 use crate::model::policy::levels::CROWDED_PERCENT;
 use crate::model::policy::target::round_up;
 
@@ -51,6 +52,30 @@ impl Limit {
             learned,
             rate: recent_rate(timeline),
             cpu_percent,
+        }
+    }
+
+    /// In a backtest, no failing request confirms the limit or adds droplets far above it. So it
+    /// counts as confirmed, and higher traffic is answered step by step.
+    pub fn for_backtest(
+        learned: &LearnedLimit,
+        observation: &Observation,
+        policy: &Policy,
+    ) -> Self {
+        let patience = policy.stabilization_down + policy.metrics_step * 2;
+        let newest_first = observation.history.iter().rev();
+        let rates = newest_first
+            .take_while(|sample| elapsed(sample.at, observation.at) <= patience)
+            .filter_map(|sample| {
+                Some(sample.values.get(&Metric::Requests)?.value * sample.serving)
+            });
+        let most_rate = learned.load * observation.count() as f64 * CLEARLY_MORE;
+
+        Self {
+            learned: LearnedLimit { certainty: Certainty::Confirmed, ..learned.clone() },
+            rate: rates.reduce(f64::max).map(|rate| rate.min(most_rate)),
+            is_probed: false,
+            cpu_percent: None,
         }
     }
 

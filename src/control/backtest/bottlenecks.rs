@@ -1,0 +1,19 @@
+//! What overloads a modelled cluster before the mean of its processors does.
+
+use super::outcome::OVERLOAD;
+use crate::control::observe::Imbalance;
+use crate::model::cluster::LearnedLimit;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Bottlenecks {
+    pub imbalance: Imbalance,
+    pub limit: Option<LearnedLimit>,
+}
+
+impl Bottlenecks {
+    /// Both numbers are requests per second for each droplet.
+    pub fn is_overloaded(&self, load: f64, capacity: f64) -> bool {
+        self.imbalance.busiest_share(load / capacity) > OVERLOAD
+            || self.limit.as_ref().is_some_and(|limit| load > limit.load)
+    }
+}
