@@ -2,7 +2,8 @@
 //! value from here.
 
 use super::explain::{NAME_WIDTH, first_fitting};
-use super::forecast::planned_limit;
+use super::forecast::{SETTLED_AFTER, planned_limit};
+use super::quiet::new_clones_stay_until;
 use super::stepwise::NO_SAY;
 use super::target::{PEAK_ALLOWANCE, hidden_load, is_saturated, round_up};
 use super::trend::Trend;
@@ -45,6 +46,20 @@ impl Decision {
             Some(need) => need.format_value(self),
             None => rule.metric.format_mean(rule.value?, rule.margin),
         })
+    }
+}
+
+/// Says why a full forecast removes nothing yet, and for how long.
+pub(crate) fn explain_wait(observation: Option<&Observation>) -> String {
+    let Some(observation) = observation else {
+        return format!("new clones stay for {}", format_duration(SETTLED_AFTER));
+    };
+    match new_clones_stay_until(observation) {
+        Some(until) => {
+            let minutes = elapsed(observation.at, until).as_secs().div_ceil(60).max(1);
+            format!("new clones stay for {minutes}m more")
+        }
+        None => "the request count is late".to_owned(),
     }
 }
 
@@ -123,7 +138,9 @@ impl Need {
 
     pub(super) fn explain(&self, decision: &Decision, observation: Option<&Observation>) -> String {
         match decision.wanted {
-            ScalingAction::NoChange if self.is_shared() => self.explain_count(decision),
+            ScalingAction::NoChange if self.is_shared() => {
+                self.explain_count(decision, observation)
+            }
             ScalingAction::NoChange => self.explain_step(decision),
             ScalingAction::Up | ScalingAction::Down => self.explain_change(decision, observation),
         }
@@ -245,7 +262,7 @@ impl Need {
     }
 
     /// Explains why the count stays.
-    fn explain_count(&self, decision: &Decision) -> String {
+    fn explain_count(&self, decision: &Decision, observation: Option<&Observation>) -> String {
         let measured = self.measured(decision);
         let target = self.metric.format(self.target);
         let without_target = |ending: &str| first_fitting([format!("{measured}{ending}")]);
@@ -279,7 +296,7 @@ impl Need {
                     Some(later) => {
                         without_target(&format!(", but {later} droplets may be needed soon"))
                     }
-                    None => without_target(", but it is too early to scale down"),
+                    None => without_target(&format!(", but {}", explain_wait(observation))),
                 };
             }
             if !is_rise_unconfirmed {
@@ -340,7 +357,7 @@ impl Need {
         if self.value < calm_below {
             return first_fitting([
                 format!("{measured}, scaling down if it stays below {limit}"),
-                format!("{measured}, too early to scale down"),
+                format!("{measured} has to stay low"),
             ]);
         }
         let condition = format!("{measured} must fall below {limit}");

@@ -73,7 +73,7 @@ const MIN_SPIKE_RISE: f64 = 0.2;
 /// for 80% CPU tolerates 85%.
 pub(super) const TOLERANCE: f64 = 0.06;
 /// Nothing is removed until the newest clone is this old.
-const SETTLED_AFTER: Duration = Duration::from_secs(16 * 60);
+pub(super) const SETTLED_AFTER: Duration = Duration::from_secs(16 * 60);
 
 /// What is expected to be needed.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]

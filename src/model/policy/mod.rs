@@ -39,6 +39,7 @@ pub(crate) use diagnosis::{
 };
 pub(crate) use estimate::{LoadEstimate, LoadLevel};
 pub(crate) use explain::Explanation;
+pub(crate) use explain_need::explain_wait;
 pub(crate) use forecast::capped_cpu_targets;
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};

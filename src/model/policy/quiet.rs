@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use super::decide::refusals_down;
+use super::forecast::SETTLED_AFTER;
 use super::stepwise::NO_SAY;
 use super::{Decision, ForecastMode, Need, Policy, Reason, Refusal, ScalingAction};
 use super::{stepwise, target};
@@ -74,4 +75,12 @@ impl Decision {
         };
         (busy_at < need.at).then_some(busy_at)
     }
+}
+
+/// Returns until when a full forecast removes nothing, because a clone is new.
+pub(super) fn new_clones_stay_until(observation: &Observation) -> Option<Timestamp> {
+    let clones =
+        observation.members.iter().filter(|member| Some(member.droplet.id) != observation.base);
+    let newest = clones.map(|clone| clone.droplet.created_at).max()?;
+    newest.checked_add(SETTLED_AFTER).ok().filter(|until| *until > observation.at)
 }

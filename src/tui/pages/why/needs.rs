@@ -7,7 +7,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::Panel;
 use crate::model::cluster::{elapsed, plural};
-use crate::model::policy::{Decision, ForecastMode, Need, Reason, Rule, Vote};
+use crate::model::policy::{Decision, ForecastMode, Need, Reason, Rule, Vote, explain_wait};
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
@@ -100,7 +100,7 @@ fn describe_target(rule: &Rule) -> Option<String> {
 }
 
 /// Returns what a metric needs beyond its newest sample.
-fn reserve_rows(decision: &Decision, need: &Need) -> Vec<Row<'static>> {
+fn reserve_rows(context: &Context, decision: &Decision, need: &Need) -> Vec<Row<'static>> {
     let mut rows = Vec::new();
     if need.forecast.is_none() && need.droplets > need.plain_count() {
         rows.push(Row::new(
@@ -117,7 +117,7 @@ fn reserve_rows(decision: &Decision, need: &Need) -> Vec<Row<'static>> {
             Some(forecast) if forecast.later.is_some() => {
                 Row::new("Later", "may be needed soon".to_owned(), kept)
             }
-            Some(_) => Row::new("Kept", "too early to scale down".to_owned(), kept),
+            Some(_) => Row::new("Kept", explain_wait(context.cluster.observation.as_deref()), kept),
             None => Row::new(
                 "Recently",
                 format!("needed {} ago", age(elapsed(need.recent_at, decision.at))),
@@ -164,7 +164,7 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
         decision.rules.iter().map(|rule| metric_row(context, decision, rule)).collect();
     let needs = decision.rules.iter().filter_map(|rule| rule.need).filter(Need::is_shared);
     if let Some(highest) = needs.max_by_key(|need| (need.recent, need.droplets)) {
-        rows.extend(reserve_rows(decision, &highest));
+        rows.extend(reserve_rows(context, decision, &highest));
     }
     rows.extend(forecast_row(context, decision));
     if let Some(floor) =
