@@ -10,7 +10,7 @@ use crate::model::cluster::{
 };
 
 /// How far the expected mean must stay from the scale-up threshold for a droplet to be removed.
-const PROJECTION_MARGIN: f64 = 0.1;
+pub(super) const PROJECTION_MARGIN: f64 = 0.1;
 
 /// A member's reading of a metric, unless it is too old.
 pub(super) fn fresh_reading(

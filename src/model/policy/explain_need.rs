@@ -31,6 +31,11 @@ impl Decision {
         of_needs.chain(self.forecast).max_by_key(|forecast| forecast.droplets)
     }
 
+    /// Returns true if the forecast also decides about removals.
+    pub(super) fn has_full_forecast(&self) -> bool {
+        self.rules.iter().filter_map(|rule| rule.need).any(|need| need.forecast.is_some())
+    }
+
     /// Returns the busiest metric whose load the droplets share, or else any: `CPU 25%, target 60%`.
     pub(crate) fn quote_load(&self) -> String {
         let needs = self.rules.iter().filter_map(|rule| rule.need);

@@ -3,21 +3,26 @@
 //!
 //! `harm` and `errors` say how the visitors are, and `droplets` which droplet differs.
 //! `capacity` says how much the cluster can take, from `traffic`, `processors` and `cpu_line`.
-//! `removal` applies that to a plan.
+//! `removal` applies that to a plan. `ruler` finds the next change, with `what_if` and `hold`.
 
 mod capacity;
 mod cpu_line;
 mod droplets;
 mod errors;
 mod harm;
+mod hold;
 mod processors;
 mod removal;
+mod ruler;
 mod traffic;
+mod what_if;
 
 pub(crate) use capacity::{Capacity, CapacitySource, Fit};
 pub(crate) use cpu_line::{CpuLine, CpuPoint};
 pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES};
 pub(crate) use harm::Harm;
+pub(crate) use hold::{Hold, HoldEnd};
+pub(crate) use ruler::{Ruler, Side};
 pub(crate) use traffic::{format_estimate, format_rate};
 
 use super::diagnosis::{Diagnosis, Evidence};

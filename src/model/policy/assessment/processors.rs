@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
+
 use super::cpu_line::{CpuLine, CpuPoint};
 use super::traffic::rate_at;
-use crate::model::cluster::{DropletId, LoadSample, Metric, elapsed, last, quantile};
+use crate::model::cluster::{DropletId, LoadSample, Member, Metric, elapsed, last, quantile};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 use crate::model::policy::levels::{FULL_PERCENT, NEARLY_FULL_PERCENT};
 
@@ -72,13 +74,12 @@ struct Usage {
 
 impl Usage {
     fn read(sample: &LoadSample, evidence: Evidence<'_>) -> Option<Self> {
-        let Evidence { observation, policy, past, .. } = evidence;
+        let Evidence { observation, past, .. } = evidence;
         if sample.values.is_empty() || sample.serving < 1.0 {
             return None;
         }
         let load = rate_at(sample.at, evidence)? / sample.serving;
         let fewest_vcpus = observation.serving().map(|member| member.droplet.size.vcpus).min()?;
-        let settling_time = policy.metrics_step * SETTLING_STEPS + observation.preparation_time();
 
         let mut percents = BTreeMap::new();
         for member in observation.serving() {
@@ -87,7 +88,7 @@ impl Usage {
             if let Some(percent) =
                 past.series(droplet.id, Metric::Cpu).and_then(|cpu| cpu.at(sample.at))
                 && percent < NEARLY_FULL_PERCENT
-                && elapsed(observation.booted_at(member), sample.at) >= settling_time
+                && is_settled(member, sample.at, evidence)
             {
                 let size = f64::from(droplet.size.vcpus.max(1)) / f64::from(fewest_vcpus.max(1));
                 percents.insert(droplet.id, percent * size);
@@ -97,6 +98,13 @@ impl Usage {
         let percent = quantile(percents.values().copied(), 50)?;
         Some(Self { usual: CpuPoint { load, percent }, percents })
     }
+}
+
+/// Returns true if a droplet's sample shows its share of the requests, and not its start.
+pub(super) fn is_settled(member: &Member, at: Timestamp, evidence: Evidence<'_>) -> bool {
+    let Evidence { observation, policy, .. } = evidence;
+    let settling_time = policy.metrics_step * SETTLING_STEPS + observation.preparation_time();
+    elapsed(observation.booted_at(member), at) >= settling_time
 }
 
 /// Returns the line of a usual droplet, unless the droplets have been too idle to tell.

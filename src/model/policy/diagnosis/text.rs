@@ -19,7 +19,7 @@ use crate::model::cluster::{
     format_duration, plural, short_list,
 };
 use crate::model::policy::explain::NAME_WIDTH;
-use crate::model::policy::{Decision, Explanation, Reason, ScalingAction};
+use crate::model::policy::{Decision, Explanation, Hold, HoldEnd, Reason, ScalingAction};
 use crate::util::advice;
 use crate::util::text::fit_name;
 
@@ -86,6 +86,25 @@ impl Diagnosis {
             why,
             ignores_load: matches!(basis, Basis::Harm | Basis::Outage | Basis::ErroredBalancer),
         })
+    }
+
+    /// Returns what keeps all droplets, however low the load gets.
+    pub fn hold(&self) -> Option<Hold> {
+        if self.series_hold.is_some() {
+            return Some(Hold::new("not during a series", HoldEnd::Open));
+        }
+        if let Some(harm) = &self.visitors.harm
+            && let Some(end) = harm.hold_ends_at
+        {
+            if harm.has_ended {
+                return Some(Hold::new(
+                    "not until visitors have stayed fine for a few samples",
+                    HoldEnd::Open,
+                ));
+            }
+            return Some(Hold::new("not while visitors suffer", HoldEnd::Latest(end)));
+        }
+        Some(Hold::new("not during a possible outage", HoldEnd::Latest(self.outage?.hold_ends_at)))
     }
 
     pub fn cause(&self, decision: &Decision) -> Cause {
