@@ -12,7 +12,7 @@ use super::widgets::Value;
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::Metric;
-use crate::model::policy::{Assessment, Harm};
+use crate::model::policy::{Assessment, Capacity, Harm};
 
 /// While the display is frozen, the header shows a newer state than the page.
 const STATES_OF_CLUSTER: usize = 2;
@@ -73,6 +73,13 @@ impl Context<'_> {
             return None;
         }
         Some(Arc::clone(&self.assessed()?.assessment))
+    }
+
+    /// Returns the capacity, unless its data is outdated.
+    pub(super) fn capacity(&self) -> Option<Capacity> {
+        let mut capacity = self.current_assessment()?.capacity?;
+        capacity.do_visitors_suffer |= self.harm().is_some();
+        Some(capacity)
     }
 
     /// Returns the worst harm that current data shows.

@@ -33,8 +33,6 @@ pub struct Chart<'a> {
     theme: &'a Theme,
     area: Rect,
     pub graph: Graph,
-    /// The columns at the right end that are after the present.
-    future: u16,
 }
 
 impl<'a> Chart<'a> {
@@ -43,26 +41,12 @@ impl<'a> Chart<'a> {
         let scale = SCALE_WIDTH.min(inner.width);
         let values =
             Rect { x: inner.x + scale, width: inner.width.saturating_sub(scale + 1), ..inner };
-        Self { theme: context.theme(), area, graph: Graph::new(values, context.options), future: 0 }
+        Self { theme: context.theme(), area, graph: Graph::new(values, context.options) }
     }
 
-    /// Leaves a share of the width to the future.
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a share of the width"
-    )]
-    pub fn with_future(self, share: f64) -> Self {
-        Self { future: (f64::from(self.graph.area.width) * share).ceil() as u16, ..self }
-    }
-
-    pub fn past_area(&self) -> Rect {
-        Rect { width: self.graph.area.width.saturating_sub(self.future), ..self.graph.area }
-    }
-
-    /// Returns the number of past values that fit.
+    /// Returns the number of values that fit.
     pub fn capacity(&self) -> usize {
-        usize::from(self.past_area().width) * usize::from(self.graph.values_per_column())
+        self.graph.capacity().into()
     }
 
     /// Draws the panel, with a dotted line at each of the `guides`.
@@ -92,7 +76,7 @@ impl<'a> Chart<'a> {
         heading.name.len() + note.width() + 3 <= self.room_beside_value(heading)
     }
 
-    fn room_beside_value(&self, heading: &Heading) -> usize {
+    pub fn room_beside_value(&self, heading: &Heading) -> usize {
         usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1)
     }
 

@@ -1,8 +1,10 @@
 //! Draws values as a filled area: braille with two values per column, or blocks with one. Every
 //! chart and sparkline uses it.
 
+use std::collections::BTreeMap;
+
 use ratatui::buffer::Buffer;
-use ratatui::layout::{Position, Rect};
+use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
 
 use crate::tui::Options;
@@ -177,46 +179,59 @@ impl Graph {
         if self.is_braille { braille(left_dots[left] | right_dots[right]) } else { BLOCKS[left] }
     }
 
-    /// Draws only the upper edge of a curve, in front of what is there.
-    pub fn draw_line(self, buffer: &mut Buffer, curve: &Curve) {
-        let mut previous_position = None;
-        let mut dots = 0;
-        for (index, value) in curve.values.iter().enumerate() {
-            let Some(value) = *value else { continue };
-            let share = value / curve.top;
-            let position = Position::new(self.x_of(index), self.y_of(share));
-            if !self.area.contains(position) {
-                continue;
-            }
-            let Some(cell) = buffer.cell_mut(position) else { continue };
+    /// Draws values as a line of steps. It only takes empty cells, and so cuts no holes in an area.
+    pub fn draw_steps(self, buffer: &mut Buffer, values: &[Option<f64>], top: f64, style: Style) {
+        if self.area.is_empty() {
+            return;
+        }
+        let steps_per_row = self.steps_per_row();
+        let level_at = |index: usize| Some(height(values[index]? / top, self.steps()) - 1);
 
-            // Two values can share a braille character, which then has the dots of both.
-            if previous_position != Some(position) {
-                dots = 0;
-            }
-            previous_position = Some(position);
-            let symbol = if self.is_braille {
-                dots |= self.top_dot(index, share);
-                braille(dots)
-            } else {
-                '─'
-            };
+        // The keys are columns, and rows from the bottom. Two values share a braille character.
+        let mut symbols = BTreeMap::<(u16, usize), char>::new();
+        for index in 0..values.len() {
+            let Some(level) = level_at(index) else { continue };
+            let previous = level_at(index.saturating_sub(1)).unwrap_or(level);
 
-            cell.reset();
-            cell.set_char(symbol).set_style((curve.style)(index, value));
+            for step in level.min(previous)..=level.max(previous) {
+                let row = step / steps_per_row;
+                let symbol = symbols.entry((self.x_of(index), row)).or_insert(braille(0));
+                *symbol = if self.is_braille {
+                    let side = DOTS[index % DOTS.len()];
+                    let dot = side[step % steps_per_row + 1] ^ side[step % steps_per_row];
+                    braille(u32::from(*symbol) | dot)
+                } else {
+                    step_symbol(row, previous / steps_per_row, level / steps_per_row)
+                };
+            }
+        }
+
+        for ((x, row), symbol) in symbols {
+            let y = self.area.bottom() - 1 - u16::try_from(row).unwrap_or(0);
+            if let Some(cell) = buffer.cell_mut((x, y))
+                && cell.symbol() == " "
+            {
+                cell.set_char(symbol).set_style(style);
+            }
         }
     }
 
-    /// Returns the bit of the single braille dot at which a value ends.
-    fn top_dot(self, index: usize, share: f64) -> u32 {
-        let side = DOTS[index % DOTS.len()];
-        let dots_below = height(share, self.steps()).saturating_sub(1) % self.steps_per_row();
-        side[dots_below + 1] ^ side[dots_below]
+    /// Returns how a line of steps looks.
+    pub fn line_symbol(self) -> &'static str {
+        if self.is_braille { "⠒⠒" } else { "──" }
     }
+}
 
-    /// Returns how an area looks, and a line.
-    pub fn legend_symbols(self) -> [&'static str; 2] {
-        if self.is_braille { ["⣿", "⠒"] } else { ["█", "─"] }
+/// Returns the character in one row of a step between two rows, which count from the bottom.
+fn step_symbol(row: usize, from: usize, to: usize) -> char {
+    let rises = to > from;
+    match (row == from, row == to) {
+        (true, true) => '─',
+        (false, false) => '│',
+        (true, false) if rises => '╯',
+        (true, false) => '╮',
+        (false, true) if rises => '╭',
+        (false, true) => '╰',
     }
 }
 

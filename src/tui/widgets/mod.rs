@@ -26,7 +26,7 @@ pub mod value;
 pub use advice::{command_style, highlight_commands, shorten};
 pub use autoscaler::Autoscaler;
 pub use chart::{Chart, Heading};
-pub use charts::{ChartSubject, Charts, describe_limits, needed_droplets};
+pub use charts::{ChartSubject, Charts, describe_limits};
 pub use cursor::TimeCursor;
 pub use droplets::{
     ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address,

@@ -2,6 +2,7 @@
 //! limit, and a total beyond which more droplets did not help. It is an estimate, so it knows its
 //! source, and how much of it the site has shown.
 
+use jiff::Timestamp;
 use serde::Serialize;
 
 use super::processors::Processors;
@@ -48,6 +49,8 @@ pub(crate) struct Capacity {
     shared_rate: f64,
     load_source: CapacitySource,
     pub do_visitors_suffer: bool,
+    /// The start of the trouble that goes on.
+    pub troubled_since: Option<Timestamp>,
     pub(super) idle_percent: f64,
     /// The droplet that is full before the others.
     pub(super) busiest: Option<DropletId>,
@@ -72,6 +75,7 @@ impl Capacity {
             return None;
         }
 
+        let trouble = if diagnosis.has_harm() { visitors.troubled_periods.last() } else { None };
         let capacity = Self {
             traffic,
             serving,
@@ -85,6 +89,7 @@ impl Capacity {
                 CapacitySource::Cpu
             },
             do_visitors_suffer,
+            troubled_since: trouble.map(|period| *period.start()),
             busiest: processors.and_then(|processors| processors.busiest),
             idle_percent: processors.map_or(0.0, |processors| processors.idle_percent),
         };

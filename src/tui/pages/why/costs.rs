@@ -1,6 +1,7 @@
 //! Whether autoscaling is worth it: the droplets of the known past, their cost, and that of always
 //! having the most.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -8,11 +9,12 @@ use ratatui::text::{Line, Span};
 
 use super::Panel;
 use crate::control::backtest::savings::mean_price;
-use crate::model::cluster::{Sample, dollars, elapsed};
+use crate::model::cluster::{Sample, Series, dollars, elapsed};
+use crate::model::policy::target::droplets_at_target;
 use crate::tui::format::{age, at_least};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
-use crate::tui::widgets::{Period, fact, needed_droplets, value};
+use crate::tui::widgets::{Period, fact, value};
 
 /// A time during which the number of droplets did not change.
 struct Stretch {
@@ -91,6 +93,26 @@ fn cost_lines(
         Span::styled(format!("{peak_label:<12}{}/mo", dollars(peak_cost)), theme.label).into(),
         fact(theme, "Saved", Span::styled(saved, theme.ok)),
     ]
+}
+
+/// Returns how many droplets would have kept all metrics at their targets.
+fn needed_droplets(context: &Context) -> Series {
+    let policy = &context.cluster.policy;
+    let mut needed = BTreeMap::new();
+    for metric in policy.targets.keys() {
+        // The API forgets the metrics of deleted droplets.
+        let recorded = context.recorded.and_then(|past| past.replay.means.get(metric));
+        let series = recorded.or_else(|| value::series(context.cluster, *metric, None));
+        for sample in series.into_iter().flat_map(Series::samples) {
+            if let Some(serving) = value::serving_at(context.cluster, sample.at)
+                && let Some(count) = droplets_at_target(policy, *metric, sample.value, serving)
+            {
+                let highest = needed.entry(sample.at).or_insert(count);
+                *highest = count.max(*highest);
+            }
+        }
+    }
+    Series::new(needed.into_iter().map(|(at, value)| Sample { at, value }))
 }
 
 /// Says for how long the droplets were clearly too few, as far as the metrics go back.

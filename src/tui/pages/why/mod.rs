@@ -23,8 +23,8 @@ use crate::tui::overlays::auto_hint;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{
-    Autoscaler, Charts, TimeCursor, draw_headline, headline_rows, indented, note, panel, rows_of,
-    scrollbar, wrap,
+    Autoscaler, ChartSubject, Charts, TimeCursor, draw_headline, headline_rows, indented, note,
+    panel, rows_of, scrollbar, wrap,
 };
 
 /// From this width on, two panels are in a row.
@@ -271,8 +271,9 @@ impl View for WhyPage {
         let [chart, rest] =
             Layout::vertical([Constraint::Length(chart_rows), Constraint::Fill(1)]).areas(below);
         if !chart.is_empty() {
-            let past_area = Charts::new(context).demand(frame, chart);
-            self.cursor.place(context, past_area);
+            let subject = ChartSubject::traffic(context).unwrap_or(ChartSubject::Droplets);
+            let values = Charts::new(context).draw(frame, chart, subject);
+            self.cursor.place(context, values);
         }
         self.draw_panels(frame, rest, context, panels);
     }

@@ -1,8 +1,7 @@
 //! The charts of the API's samples. Those of a page share their period and their cursor.
 
-mod demand;
+mod requests;
 
-pub use demand::needed_droplets;
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -209,6 +208,12 @@ impl<'a> Charts<'a> {
 
     fn total(&self, frame: &mut Frame, chart: &Chart, metric: Metric) {
         let context = self.context;
+        if metric == Metric::Requests
+            && let Some(capacity) = context.capacity()
+        {
+            return self.requests(frame, chart, &capacity);
+        }
+
         let calm = self.context.theme().calm;
         let series = value::total(context.cluster, metric);
         let current =

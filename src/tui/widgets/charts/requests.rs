@@ -1,0 +1,78 @@
+//! The requests, below a line of steps for what the droplets of each moment could take.
+
+use ratatui::Frame;
+use ratatui::style::Stylize;
+use ratatui::text::Span;
+
+use super::Charts;
+use crate::model::cluster::{Busy, Metric};
+use crate::model::policy::{Capacity, format_estimate, format_rate};
+use crate::tui::widgets::chart::round_up;
+use crate::tui::widgets::graph::highest;
+use crate::tui::widgets::{Chart, Curve, Heading, end_with, value};
+
+/// Above this multiple of the highest traffic, the line would flatten the traffic.
+const MAX_LINE_FACTOR: f64 = 3.0;
+
+impl Charts<'_> {
+    pub(super) fn requests(&self, frame: &mut Frame, chart: &Chart, capacity: &Capacity) {
+        let theme = self.context.theme();
+        let series = value::total(self.context.cluster, Metric::Requests);
+        let rates = self.period.values(&series, chart.capacity(), Busy::High);
+        let limits = self.limits(chart, capacity, highest(&rates) * MAX_LINE_FACTOR);
+        let top = round_up(highest(&rates).max(highest(&limits)).max(1.0) * 1.05);
+
+        let now = Span::styled(format_rate(capacity.traffic.rate), theme.calm).bold();
+        let value = self.value(chart, Some(&series), Metric::Requests, now);
+        let mut heading =
+            Heading { name: "Requests", value, note: Span::styled(self.note, theme.label) };
+        if self.cursor.is_none()
+            && let Some(total) = capacity.credible_total()
+        {
+            self.add_total(&mut heading, chart, total);
+        }
+        if self.note.is_empty() && limits.iter().any(Option::is_some) {
+            let legend = format!("{} what the droplets can take", chart.graph.line_symbol());
+            heading.note = Span::styled(legend, theme.capacity);
+        }
+
+        let style = &|index: usize, _| {
+            let is_beyond = limits[index].is_some() && rates[index] > limits[index];
+            if is_beyond { theme.warning } else { theme.calm }
+        };
+        self.finish(frame, chart, heading, &Curve { values: &rates, top, style }, &[]);
+        chart.graph.draw_steps(frame.buffer_mut(), &limits, top, theme.capacity);
+    }
+
+    /// Returns the capacity along the chart, where it is at most `most`.
+    fn limits(&self, chart: &Chart, capacity: &Capacity, most: f64) -> Vec<Option<f64>> {
+        let mut counts =
+            self.period.counts(&self.context.cluster.history.serving, chart.capacity());
+        if self.ends_now {
+            counts = end_with(counts, Some(capacity.serving as f64));
+        }
+
+        let totals = counts.into_iter().map(|count| Some(capacity.total_of(count?)));
+        let mut limits: Vec<Option<f64>> =
+            totals.map(|total| total.filter(|total| *total <= most)).collect();
+
+        // The line ends where visitors have begun to suffer below it.
+        if capacity.credible_total().is_none() {
+            let since = capacity.troubled_since.unwrap_or(self.period.end);
+            let column = self.period.column_of(since, limits.len()).unwrap_or(0);
+            limits[column..].fill(None);
+        }
+        limits
+    }
+
+    /// Adds "of about 630/s", or as much of that as fits.
+    fn add_total(&self, heading: &mut Heading, chart: &Chart, total: f64) {
+        let theme = self.context.theme();
+        let total = Span::styled(format_estimate(total), theme.capacity).bold();
+        let room =
+            chart.room_beside_value(heading).saturating_sub(heading.name.len() + total.width());
+        if let Some(words) = [" of about ", " of "].into_iter().find(|words| words.len() <= room) {
+            heading.value.extend([Span::styled(words, theme.label), total]);
+        }
+    }
+}
