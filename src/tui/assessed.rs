@@ -1,7 +1,7 @@
 //! Keeps the assessment of each cluster until its data changes. Many parts of a frame read it, and
 //! it takes too long to work out for each of them.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::widgets::Value;
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::Metric;
-use crate::model::policy::{Assessment, Capacity, Harm};
+use crate::model::policy::{Assessment, Capacity, Harm, Ruler};
 
 /// While the display is frozen, the header shows a newer state than the page.
 const STATES_OF_CLUSTER: usize = 2;
@@ -26,6 +26,7 @@ pub(super) struct Assessed {
     pub assessment: Arc<Assessment>,
     /// A group that is only watched has none.
     pub evaluation: Option<Evaluation>,
+    ruler: OnceCell<Option<Ruler>>,
 }
 
 impl Assessed {
@@ -36,7 +37,14 @@ impl Assessed {
             Some(evaluation) => Arc::clone(&evaluation.assessment),
             None => Arc::new(Assessment::new(&evidence.diagnose(), evidence)),
         };
-        Some(Self { cluster: cluster.clone(), assessment, evaluation })
+        Some(Self { cluster: cluster.clone(), assessment, evaluation, ruler: OnceCell::new() })
+    }
+
+    pub fn ruler(&self, settings: &SharedSettings) -> Option<&Ruler> {
+        let Evaluation { decision, diagnosis, .. } = self.evaluation.as_ref()?;
+        let evidence = self.cluster.evidence(settings)?;
+        let capacity = self.assessment.capacity.as_ref();
+        self.ruler.get_or_init(|| Ruler::new(capacity, decision, diagnosis, evidence)).as_ref()
     }
 
     fn is_of(&self, cluster: &ClusterState) -> bool {

@@ -49,12 +49,11 @@ fn one_number_leads_to_the_count_everywhere() {
     let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
     for text in [
         "4 droplets are right  CPU 50%, target 60%, needs 4 droplets",
-        "▲ 5  CPU above 60%",
-        "▼ 3  CPU below 45%",
+        "▲ 5 above 60%",
+        "below 45% for 10m ▼ 3",
     ] {
         screen.expect(text);
     }
-    screen.expect("(about 180 req/s) for");
     assert_eq!(screen.text().matches("50%, target 60%").count(), 2);
     screen.keys("i");
     screen.expect("╭ CPU 50%");
@@ -136,16 +135,13 @@ fn what_does_not_fit_is_scrolled_to() {
 }
 
 #[test]
-fn the_threshold_that_applies_stands_beside_the_target() {
+fn room_for_peaks_moves_the_mark_below_the_target() {
     let steady = with_target(&[(4.0, 50.0); 10], |_| {});
-    steady.expect_absent("adds above");
+    steady.expect("▲ 5 above 60%");
 
     let with_peaks = with_target(&[(4.0, 40.0); 10], |decision| {
         let need = decision.rules.iter_mut().find_map(|rule| rule.need.as_mut()).unwrap();
         need.peak = Some(80.0);
     });
-    let text = with_peaks.text();
-    let (_, rest) = text.split_once("target 60%, adds above ").unwrap_or_else(|| panic!("{text}"));
-    let threshold = rest.split_whitespace().next().unwrap();
-    with_peaks.expect(&format!("CPU above {threshold}"));
+    with_peaks.expect("▲ 5 above 45%");
 }

@@ -54,15 +54,13 @@ pub(crate) struct Floor {
     pub droplets: usize,
     /// In a few words.
     pub why: &'static str,
-    /// Whether it stays however low the load gets.
-    pub ignores_load: bool,
 }
 
 impl Diagnosis {
     pub fn floor(&self, decision: &Decision) -> Option<Floor> {
         if self.deciding_hold(decision).is_some() {
             let droplets = decision.current;
-            return Some(Floor { droplets, why: "kept for a series", ignores_load: true });
+            return Some(Floor { droplets, why: "kept for a series" });
         }
 
         let Adjustment { droplets, basis } = self.adjustment(&decision.rules, decision.current)?;
@@ -81,11 +79,7 @@ impl Diagnosis {
             Basis::Noise => "room for noise",
             Basis::OnlyDroplet | Basis::Trial(_) | Basis::Bottleneck => return None,
         };
-        Some(Floor {
-            droplets,
-            why,
-            ignores_load: matches!(basis, Basis::Harm | Basis::Outage | Basis::ErroredBalancer),
-        })
+        Some(Floor { droplets, why })
     }
 
     /// Returns what keeps all droplets, however low the load gets.

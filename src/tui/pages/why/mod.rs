@@ -1,9 +1,10 @@
 //! Why the cluster has this many droplets, what would change that, and what autoscaling saves. It
 //! also lists all problems.
 
-mod conditions;
 mod costs;
 mod needs;
+mod ruler;
+mod what_if;
 
 use ratatui::Frame;
 use ratatui::buffer::Buffer;
@@ -27,7 +28,8 @@ use crate::tui::widgets::{
     panel, rows_of, scrollbar, wrap,
 };
 
-/// From this width on, two panels are in a row.
+/// From these widths on, two panels are in a row: those with short lines, and all of them.
+const MEDIUM: u16 = 80;
 const WIDE: u16 = 110;
 
 /// The border and the padding of a panel.
@@ -69,7 +71,7 @@ impl Panel {
 }
 
 /// Returns the verdict and its reason, and what a running operation is doing.
-fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
+fn headline(context: &Context, width: u16, rows: u16) -> Vec<Line<'static>> {
     let mut autoscaler = Autoscaler::new(context);
     if autoscaler.is_steady
         && context.harm().is_none()
@@ -85,7 +87,15 @@ fn headline(context: &Context, width: u16) -> Vec<Line<'static>> {
     autoscaler.errors.clear();
     autoscaler.warnings.clear();
     autoscaler.is_steady = false;
-    autoscaler.news(width)
+
+    let mut news = autoscaler.news(width);
+    if let Some(capacity) = context.capacity()
+        && !capacity.do_visitors_suffer
+        && news.len() < rows.into()
+    {
+        news.push(capacity.describe_room().into());
+    }
+    news
 }
 
 /// Returns true if the droplets that serve are known to be enough.
@@ -126,49 +136,49 @@ fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
 
 /// Returns the panels below the chart, with their places on a page of any height.
 fn arrange(context: &Context, Rect { width, height, .. }: Rect) -> Vec<Panel> {
-    let is_wide = width >= WIDE;
-    let left_width = if is_wide { width * 5 / 8 } else { width };
-    let right_width = if is_wide { width - left_width } else { width };
-
+    let text_width = |width: u16| width.saturating_sub(AROUND_TEXT);
+    let half = if width >= WIDE { width * 9 / 16 } else { (width / 2).saturating_sub(1) };
     let mut panels = Vec::new();
-    for [left, right] in panel_pairs(context, left_width, right_width, height) {
-        if is_wide && !left.lines.is_empty() && !right.lines.is_empty() {
-            let y = total_height(&panels);
-            let mut left = left.placed(0, y, left_width);
-            let mut right = right.placed(left_width, y, right_width);
-            let tallest = left.place.height.max(right.place.height);
-            left.place.height = tallest;
-            right.place.height = tallest;
-            panels.extend([left, right]);
+    add_row(&mut panels, [problem_list(context), Panel::default()], width, width);
+
+    if let Some(decision) = &context.cluster.decision {
+        let ruler = ruler::panel(context, decision, text_width(width));
+        add_row(&mut panels, [ruler, Panel::default()], width, width);
+
+        let needs = needs::panel(context, decision, text_width(half));
+        let fits_half = needs.lines.iter().all(|line| line.width() <= text_width(half).into());
+        if width >= MEDIUM && fits_half && context.capacity().is_some() {
+            let what_if = what_if::panel(context, text_width(width - half));
+            add_row(&mut panels, [needs, what_if], half, width);
         } else {
-            for panel in [left, right].into_iter().filter(|panel| !panel.lines.is_empty()) {
-                panels.push(panel.placed(0, total_height(&panels), width));
-            }
+            let needs = needs::panel(context, decision, text_width(width));
+            let what_if = what_if::panel(context, text_width(width));
+            add_row(&mut panels, [what_if, needs], width, width);
         }
     }
+
+    let left_width = if width >= WIDE { half } else { width };
+    let changes = last_changes(context, (height / 8).max(3), text_width(left_width));
+    add_row(&mut panels, [changes, costs::panel(context)], left_width, width);
     panels
 }
 
-/// Returns the panels that are side by side on a wide page.
-fn panel_pairs(
-    context: &Context,
-    left_width: u16,
-    right_width: u16,
-    height: u16,
-) -> Vec<[Panel; 2]> {
-    let left_text = left_width.saturating_sub(AROUND_TEXT);
-    let right_text = right_width.saturating_sub(AROUND_TEXT);
-
-    let mut pairs = vec![[problem_list(context), Panel::default()]];
-    if let Some(decision) = &context.cluster.decision {
-        pairs.push([
-            needs::panel(context, decision, left_text),
-            conditions::panel(context, decision, right_text),
-        ]);
+/// Adds two panels side by side, or one below the other if the left one has the whole width.
+fn add_row(panels: &mut Vec<Panel>, [left, right]: [Panel; 2], left_width: u16, width: u16) {
+    if left_width == width || left.lines.is_empty() || right.lines.is_empty() {
+        for panel in [left, right].into_iter().filter(|panel| !panel.lines.is_empty()) {
+            panels.push(panel.placed(0, total_height(panels), width));
+        }
+        return;
     }
-    let change_count = (height / 6).max(3);
-    pairs.push([last_changes(context, change_count, left_text), costs::panel(context)]);
-    pairs
+
+    let y = total_height(panels);
+    let mut left = left.placed(0, y, left_width);
+    let mut right = right.placed(left_width, y, width - left_width);
+    let tallest = left.place.height.max(right.place.height);
+    left.place.height = tallest;
+    right.place.height = tallest;
+    panels.extend([left, right]);
 }
 
 fn total_height(panels: &[Panel]) -> u16 {
@@ -258,13 +268,13 @@ impl View for WhyPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let headline = headline(context, indented(area).width);
+        let headline = headline(context, indented(area).width, headline_rows(area));
         let panels = arrange(context, area);
         let below = draw_headline(frame, area, context, headline_rows(area), &headline);
 
         // The panels scroll if they need more than the chart leaves.
         let chart_rows = match area.height {
-            MIN_HEIGHT_WITH_TALL_CHART.. => below.height * 2 / 5,
+            MIN_HEIGHT_WITH_TALL_CHART.. => below.height / 3,
             MIN_HEIGHT_WITH_CHART.. => MIN_CHART,
             _ => 0,
         };

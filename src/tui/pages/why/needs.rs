@@ -79,24 +79,12 @@ fn demand<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Demand<
 
 fn metric_row<'a>(context: &Context, decision: &Decision, rule: &'a Rule) -> Row<'a> {
     let value = decision.format_value(rule).unwrap_or_else(|| UNKNOWN.to_owned());
-    let detail = match describe_target(rule) {
-        Some(target) => format!("{value}, {target}"),
+    let detail = match rule.target {
+        Some(target) => format!("{value}, target {}", rule.metric.format(target)),
         None => value,
     };
     let demand = demand(context, decision, rule);
     Row { label: rule.metric.title(), detail, demand }
-}
-
-/// Names the target, and the value that really adds a droplet if peaks or the forecast move it.
-fn describe_target(rule: &Rule) -> Option<String> {
-    let target = rule.metric.format(rule.target?);
-    let shared = rule.need.filter(Need::is_shared);
-    match shared.map(|need| rule.metric.format(need.ceiling())) {
-        Some(threshold) if threshold != target => {
-            Some(format!("target {target}, adds above {threshold}"))
-        }
-        _ => Some(format!("target {target}")),
-    }
 }
 
 /// Returns what a metric needs beyond its newest sample.
