@@ -21,7 +21,7 @@ fn stall(from: u32, until: u32) -> Trouble {
 
 #[test]
 fn a_stalled_database_keeps_the_droplets_and_gets_one_trial() {
-    let words = "The droplets use less CPU for each, and may be waiting for a database";
+    let words = "the droplets may be waiting for a database: 40% of the requests fail";
     assert_counts(&Day::new(6, 70.0, 45).with(stall(4, 40)), &[6, 7], words);
 }
 
@@ -103,7 +103,7 @@ fn a_hanging_mount_is_named_and_adds_two_droplets_at_most() {
             .with(Trouble::between(Kind::Hang, 3, 20).on("web001"));
         for (driver, outcome) in outcomes(&day) {
             assert!(outcome.counts().iter().all(|count| *count <= 5), "{outcome}");
-            assert!(driver == Driver::Timer || outcome.says("web001 has Load"), "{outcome}");
+            assert!(driver == Driver::Timer || outcome.says("a mount: it has Load"), "{outcome}");
         }
     }
 }
@@ -157,7 +157,7 @@ fn the_end_of_a_flood_is_no_outage_but_vanished_traffic_may_be() {
     assert!(flood.minutes[109].droplets <= 3, "{flood}");
 
     let outage = Day::new(6, 70.0, 50).with_step(2, -380.0);
-    assert_counts(&outage, &[6], "That may be an outage");
+    assert_counts(&outage, &[6], "this may be an outage");
 }
 
 #[test]

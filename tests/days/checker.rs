@@ -77,7 +77,7 @@ fn check_cause(day: &Day, Statement { minute, level, text }: &Statement) -> Opti
         ("waiting for a database", |kind| {
             matches!(kind, Kind::FailingDatabase(_) | Kind::SlowDatabase | Kind::Throughput { .. })
         }),
-        ("Connections", |kind| kind == Kind::Sticky),
+        ("connections may stay", |kind| kind == Kind::Sticky),
         ("your domain", |kind| {
             matches!(kind, Kind::Backup | Kind::Sticky | Kind::Job(_) | Kind::Hang)
         }),

@@ -35,7 +35,7 @@ fn a_busy_base_droplet_is_named_and_adds_no_clone() {
     let site = site(scenario(1, 0.03), 30, World::toggle_runaway);
     for (line, code) in [("status -o text", 0), ("status -o json", 0), ("doctor -o json", 1)] {
         site.run(line, code)
-            .says("so your domain may still point at it")
+            .says("your domain may still point at base")
             .says("the domain at the load balancer");
     }
 

@@ -84,6 +84,9 @@ impl Diagnosis {
 
     /// Returns what keeps all droplets, however low the load gets.
     pub fn hold(&self) -> Option<Hold> {
+        if self.errored_balancer.is_some() {
+            return Some(Hold::new("not while the load balancer has an error", HoldEnd::Open));
+        }
         if self.series_hold.is_some() {
             return Some(Hold::new("not during a series", HoldEnd::Open));
         }
@@ -197,6 +200,16 @@ impl Diagnosis {
         {
             return balancer.describe_error();
         }
+        if let Basis::Trial(index) = basis
+            && decision.wanted == ScalingAction::Down
+            && let Some(MetricTrial { metric, value, .. }) = self.metric_trials.get(index)
+        {
+            return format!(
+                "another droplet did not help: {} {}",
+                metric.title(),
+                metric.format(*value)
+            );
+        }
         if basis == Basis::SmallSteps {
             return self.describe_small_steps();
         }
@@ -294,7 +307,7 @@ impl Diagnosis {
             topic: Topic::Load,
             needs_attention: false,
             evidence: format!(
-                "requests fell from {} to {}, far below the usual. That may be an outage",
+                "this may be an outage: requests fell from {} to {}, far below the usual",
                 Metric::Requests.format(outage.rate_before),
                 Metric::Requests.format(outage.rate)
             ),
@@ -310,7 +323,8 @@ impl Diagnosis {
         let metric = busiest.metric;
         let name = fit_name(&busiest.name, NAME_WIDTH);
         let usage = format!("{} {}", metric.title(), metric.format(busiest.value));
-        let compared = |guess| format!("{}. It may {guess}", compare(busiest));
+        let others = metric.format(busiest.others_value);
+        let compared = |guess| format!("{name} may {guess}: it has {usage}, the others {others}");
         let find_program = "find the busy program with `dropscale top`";
         let is_kept = decision.wanted == ScalingAction::NoChange;
 
@@ -328,7 +342,7 @@ impl Diagnosis {
             Work::Own { are_others_idle: true } if busiest.is_base() && busiest.is_lasting => {
                 Report {
                     evidence: format!(
-                        "{name} is busy ({usage}) beside idle clones, so your domain may still point at it"
+                        "your domain may still point at {name}: it is busy ({usage}) beside idle clones"
                     ),
                     advice: format!(
                         "point the domain at the load balancer ({}), and check for an old AAAA record. \
@@ -388,12 +402,12 @@ impl Diagnosis {
     fn report_metric_trial(&self, trial: &MetricTrial) -> Report {
         let measured = format!("{} {}", trial.metric.title(), trial.metric.format(trial.value));
         let (guess, advice) = match trial.metric {
-            Metric::Memory => ("A program may be leaking", "find it with `dropscale top`"),
-            _ => ("The cause may be elsewhere", "check what the droplets share"),
+            Metric::Memory => ("a program may be leaking", "find it with `dropscale top`"),
+            _ => ("the cause may be elsewhere", "check what the droplets share"),
         };
         let evidence = match &trial.step {
             TrialStep::Running { name } => format!("{measured}, and {name} is on trial"),
-            _ => format!("{measured}, and another droplet did not help. {guess}"),
+            _ => format!("{guess}: {measured}, and another droplet did not help"),
         };
 
         let is_running = matches!(trial.step, TrialStep::Running { .. });
@@ -495,7 +509,7 @@ fn report_only_droplet(droplet: &OnlyDroplet) -> Report {
         topic: Topic::Load,
         needs_attention: false,
         evidence: format!(
-            "{name} has {} {}, but visitors are fine. It may be running a backup",
+            "{name} may be running a backup: it has {} {}, but visitors are fine",
             metric.title(),
             metric.format(*value)
         ),
@@ -516,7 +530,7 @@ fn report_uneven(uneven: &Uneven) -> Report {
         topic: Topic::Load,
         needs_attention: true,
         evidence: format!(
-            "{}, but {}. Connections may stay on the busy ones, or bypass the load balancer",
+            "connections may stay on some droplets, or bypass the load balancer: {}, but {}",
             group(&uneven.busy, uneven.busy_value),
             group(&uneven.idle, uneven.idle_value)
         ),

@@ -20,7 +20,9 @@ impl Diagnosis {
         let is_stall = self.is_stall();
         let mut evidence = self.describe_harm(harm);
         if is_stall {
-            evidence += ". The droplets use less CPU for each, and may be waiting for a database";
+            evidence = format!(
+                "the droplets may be waiting for a database: {evidence}. Each request takes less CPU"
+            );
         }
         let effect = match harm.hold_ends_at {
             Some(end) => format!(
@@ -49,27 +51,21 @@ impl Diagnosis {
         let symptom = match (harm.symptom, harm.has_ended) {
             (Symptom::Errors, true) => return "requests failed a moment ago".to_owned(),
             (Symptom::SlowResponses, true) => return "responses were slow a moment ago".to_owned(),
-            (Symptom::Errors, false) => "requests fail".to_owned(),
+            (Symptom::Errors, false) => {
+                format!("{:.0}% of the requests fail", harm.error_share * 100.0)
+            }
             (Symptom::SlowResponses, false) => {
                 format!("responses take {}", time.unwrap_or_default())
             }
         };
 
-        let Some(known_good) = self.visitors.known_good_load else {
-            if harm.symptom == Symptom::Errors {
-                return format!("{:.0}% of the requests fail", harm.error_share * 100.0);
-            }
-            return symptom;
-        };
-        let (load, good) = (format_load(harm.load), format_load(known_good));
-        let comparison = if harm.load > known_good && load != good {
-            format!("and were fine up to {good}/s")
-        } else {
-            format!("although {good}/s were fine")
-        };
+        let Some(known_good) = self.visitors.known_good_load else { return symptom };
+
+        let load = format_load(harm.load);
+        let good = format_load(known_good);
         first_fitting([
-            format!("{symptom} at {load}/s for each droplet, {comparison}"),
-            format!("{symptom} at {load}/s each, {comparison}"),
+            format!("{symptom}; each droplet gets {load}/s ({good}/s was fine)"),
+            format!("{symptom}; each droplet gets {load}/s"),
         ])
     }
 
@@ -158,22 +154,27 @@ impl Diagnosis {
 
     pub(super) fn report_limit(&self, limit: &Limit) -> Report {
         let mut evidence = format!(
-            "your application seems full at {} requests a second",
+            "your application seems full at {} requests a second per droplet",
             format_load(limit.learned.load)
         );
         if let Some(percent) = limit.cpu_percent {
             evidence = format!("{evidence}, at {percent:.0}% CPU");
         }
 
-        let planned = format_load(limit.planned_load());
+        let margin = (1.0 - limit.planned_load() / limit.learned.load) * 100.0;
         let action = if limit.is_probed {
             "lets the load exceed that by 10% off-peak, to see if it still holds".to_owned()
         } else if limit.learned.is_confirmed() {
-            format!("plans for {planned}/s on each droplet")
+            format!("adds droplets to stay {margin:.0}% below that")
         } else {
-            format!("removes no droplet beyond {planned}/s on each")
+            format!("only removes a droplet if the others stay {margin:.0}% below that")
         };
         let target = format_load(limit.planned_load() / self.requests_allowance);
+        let mut advice = format!("set `target.requests = {target}` to make that permanent");
+        if self.requests_allowance > 1.0 {
+            advice += " (it is lower because the forecast exceeds a target by up to half)";
+        }
+
         Report {
             cause: Cause::Traffic,
             droplet: None,
@@ -181,7 +182,7 @@ impl Diagnosis {
             needs_attention: false,
             evidence,
             effect: format!("Autoscaling {action}."),
-            advice: format!("set `target.requests = {target}` to make that permanent"),
+            advice,
         }
     }
 

@@ -292,11 +292,11 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     let mut screen = Screen::with(state, options, (120, 36));
     for key in ["i", "w"] {
         screen.keys(key);
-        screen.expect("requests fail at 35/s for each droplet, although 44/s were fine");
-        screen.expect("for at most 5h 5");
+        screen.expect("40% of the requests fail; each droplet gets 35/s (44/s was fine)");
+        screen.expect("5h 5");
     }
     screen.expect("kept during trouble");
-    screen.expect("not for a low load");
+    screen.expect("not while visitors suffer, until");
 }
 
 /// Returns the state of the service's cluster, and the overview that shows it.

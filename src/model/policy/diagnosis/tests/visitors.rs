@@ -25,8 +25,8 @@ fn a_stall_keeps_all_droplets_although_the_requests_fall() {
     assert_eq!(story.desired(), 7);
     assert_eq!(
         story.cause(),
-        "requests fail at 19/s for each droplet, although 55/s were fine. The droplets use less \
-         CPU for each, and may be waiting for a database"
+        "the droplets may be waiting for a database: 40% of the requests fail; each droplet gets \
+         19/s (55/s was fine). Each request takes less CPU"
     );
 }
 
@@ -55,7 +55,7 @@ fn a_database_is_only_named_if_each_response_takes_less_cpu() {
 fn a_load_above_the_known_good_one_gets_droplets_whatever_the_cpu_says() {
     let story = known_good().overloaded(1, 186.0, 36.0 / 186.0);
     assert_eq!(story.desired(), 5);
-    assert_eq!(story.cause(), "requests fail at 62/s for each droplet, and were fine up to 45/s");
+    assert_eq!(story.cause(), "19% of the requests fail; each droplet gets 62/s (45/s was fine)");
     assert_eq!(
         known_good().fine(1, 170.0).desired(),
         3,
@@ -166,7 +166,9 @@ fn one_overload_teaches_a_limit_that_only_keeps_droplets() {
     let limit = story.limit().unwrap();
     assert!((limit.load - 50.0).abs() < 0.01 && !limit.is_confirmed(), "{limit:?}");
     assert_eq!(story.desired(), 5);
-    assert!(story.says("your application seems full at 50 requests a second, at 50% CPU"));
+    assert!(
+        story.says("your application seems full at 50 requests a second per droplet, at 50% CPU")
+    );
     assert!(story.says("set `target.requests = 42`"));
 
     assert_eq!(story.clone().fine(1, 245.0).desired(), 5);
