@@ -410,7 +410,7 @@ fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
     let theme = context.theme();
     let state = Autoscaling::of(context.cluster);
     if form == ModeForm::Bare && matches!(state, Autoscaling::Ran { .. }) {
-        return format!(" {}", state.describe(context)).into();
+        return " auto ran".into();
     }
     if form == ModeForm::Bare && state == Autoscaling::Off {
         return " no auto".into();

@@ -15,7 +15,7 @@ use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::{Level, ListedProblem, Rank};
+use crate::model::findings::{FindingKind, Level, ListedProblem, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
@@ -186,6 +186,13 @@ impl Status {
             return Self::new(Level::Info, present_participle(phase.phase, is_removed));
         }
 
+        if cluster.observation.as_ref().is_some_and(|seen| seen.is_set_aside(member)) {
+            return Self::new(Level::Warning, "stuck");
+        }
+        Self::of_stage(member)
+    }
+
+    pub fn of_stage(member: &Member) -> Self {
         let stage = |level| Self::new(level, member.stage_word());
         match member.stage() {
             Stage::InService => match member.health {
@@ -250,6 +257,13 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
     (age > limit.max(Duration::from_secs(5))).then_some(age)
 }
 
+/// Returns true if a problem only says that stuck droplets are unfinished. Their failure says why.
+fn repeats_failure(problem: &ListedProblem, cluster: &ClusterState) -> bool {
+    let is_only_stuck = cluster.observation.as_ref().is_some_and(|seen| seen.is_only_stuck());
+    let kind = problem.findings().first().map(|finding| &finding.kind);
+    is_only_stuck && matches!(kind, Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved))
+}
+
 /// Returns the reason why the cluster cannot be read.
 pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
     let ConnectionState::Failing { error, .. } = &cluster.connection else { return None };
@@ -270,6 +284,7 @@ pub(super) fn problems(
     };
 
     let problems = context.problems();
-    let shown = problems.iter().filter(|problem| is_shown(problem));
+    let shown =
+        problems.iter().filter(|problem| is_shown(problem) && !repeats_failure(problem, cluster));
     shown.map(|problem| (problem.level(), problem.text_below(&cause))).collect()
 }

@@ -458,6 +458,13 @@ fn rejection(context: &Context) -> Option<String> {
 fn last_failure(context: &Context) -> Option<Line<'static>> {
     let operation = context.cluster.operation.as_deref()?;
     let Some(Outcome::Failed(text)) = &operation.outcome else { return None };
+    // A stuck droplet is among the problems, with the same cause.
+    let stuck =
+        context.cluster.observation.as_ref().map(|seen| seen.set_aside()).unwrap_or_default();
+    if operation.droplets().any(|id| stuck.iter().any(|member| member.droplet.id == id)) {
+        return None;
+    }
+
     let ended_at = operation.ended_at.filter(|at| elapsed(*at, context.now) < SHOW_FAILURE)?;
     let (symbol, style) = context.theme().level(Level::Error);
     let when = clock(ended_at, &context.options.zone);

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dropscale::cluster::{Estimate, LoadSample, Marker, Metric, Responses, Sample, Series};
+use dropscale::findings::findings;
 use dropscale::policy::{Policy, decide};
+use dropscale::scaling::Outcome;
 use jiff::SignedDuration;
 
 use super::live::{batches, incident};
@@ -202,4 +204,26 @@ fn full_cpus_come_before_what_holds_autoscaling_back() {
     assert!(row(&screen, 0).contains("! overloaded "), "{}", screen.text());
     assert_eq!(row(&screen, 1), "Overloaded  CPU 100%");
     assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
+}
+
+#[test]
+fn a_stuck_droplet_is_called_so_and_has_one_row_in_the_headline() {
+    let mut screen = Screen::new(Fixture::new(4).scaling_down());
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        let at = seen.at.as_second();
+        let failure =
+            format!("dropscale-failed:web:finish:{at}:{at}:{at}:1:api:delete:1003:500:Error");
+        seen.members[0].droplet.tags.push(failure);
+        cluster.findings = Arc::new(findings(seen, &cluster.spec, &cluster.policy));
+
+        let operation = Arc::make_mut(cluster.operation.as_mut().unwrap());
+        operation.outcome = Some(Outcome::Failed("cannot delete web003".to_owned()));
+        operation.ended_at = Some(seen.at);
+    });
+
+    screen.expect("! stuck");
+    screen.expect("cannot delete web003 (ID 1003)");
+    assert_eq!(screen.text().matches("web003").count(), 2, "{}", screen.text());
 }

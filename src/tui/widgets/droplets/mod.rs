@@ -566,11 +566,14 @@ pub fn droplet_records(context: &Context) -> Records {
 
 fn exported_value(table: &DropletTable, member: &Member, column: Column) -> serde_json::Value {
     let context = table.context;
+    let is_stuck =
+        context.cluster.observation.as_ref().is_some_and(|seen| seen.is_set_aside(member));
     let droplet = &member.droplet;
     match column {
         Column::Name => json!(droplet.name),
         // Scripts that read the export expect the word that version 0.2.0 used.
         Column::Status if member.is_finishing() => json!("draining"),
+        Column::Status if is_stuck => json!(Status::of_stage(member).text),
         Column::Status => json!(Status::of_droplet(member, context.cluster).text),
         Column::Role => json!(member.role),
         Column::Metric(metric) => json!(Value::of_droplet(context, metric, member).get()),
