@@ -58,7 +58,8 @@ impl View for LargeChart {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Down, "next metric"),
-            (KeyAction::Left, "cursor"),
+            (KeyAction::Left, ""),
+            (KeyAction::Right, "cursor"),
             (KeyAction::ShorterRange, ""),
             (KeyAction::LongerRange, "time range"),
             (KeyAction::Export, "save"),

@@ -167,16 +167,15 @@ pub fn panel(context: &Context) -> Panel {
             format!("{:<12}", bill.month.strftime("%b bill").to_string()),
             theme.label,
         );
-        let amounts = format!("{so_far} so far, {forecast} by its end");
+        let mut amounts = format!("{so_far} so far, {forecast} by its end");
+        if bill.load_balancer.is_some() {
+            amounts += ", with the load balancer";
+        }
         lines.push(Line::from(vec![label, amounts.into()]));
     }
     if let Some(cost) = cluster.policy.max_monthly_cost {
         lines.push(fact(theme, "Spending", format!("at most ${cost}/mo")));
     }
 
-    let has_balancer = cluster.bill.is_some_and(|bill| bill.load_balancer.is_some());
-    Panel {
-        note: if has_balancer { "bill with load balancer" } else { "" }.to_owned(),
-        ..Panel::new(&title, lines)
-    }
+    Panel::new(&title, lines)
 }

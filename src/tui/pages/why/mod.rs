@@ -228,8 +228,10 @@ impl View for WhyPage {
         vec![
             (KeyAction::Limits, "limits"),
             auto_hint(context.cluster),
+            (KeyAction::Up, ""),
             (KeyAction::Down, "scroll"),
-            (KeyAction::Left, "cursor"),
+            (KeyAction::Left, ""),
+            (KeyAction::Right, "cursor"),
             (KeyAction::ShorterRange, ""),
             (KeyAction::LongerRange, "time range"),
             (KeyAction::Export, "save"),
