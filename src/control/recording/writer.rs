@@ -55,6 +55,7 @@ pub struct Recorder {
     /// The local time at the start, which no later change of a clock affects.
     started_at: i64,
     started: Instant,
+    waits_for_disk: bool,
 }
 
 impl Recorder {
@@ -69,7 +70,13 @@ impl Recorder {
             losses: Arc::default(),
             started_at: Timestamp::now().as_second(),
             started: Instant::now(),
+            waits_for_disk: false,
         }
+    }
+
+    /// Waits for the disk instead of losing entries. In virtual time, any disk is too slow.
+    pub(crate) fn lossless(self) -> Self {
+        Self { waits_for_disk: true, ..self }
     }
 
     pub fn key(&self, cluster: &str, account: Option<&str>) -> RecordingKey {
@@ -93,7 +100,7 @@ impl Recorder {
         self.losses.batches.load(Ordering::Relaxed)
     }
 
-    /// Never blocks. `now` is the server's time.
+    /// Only blocks if it is [lossless](Self::lossless). `now` is the server's time.
     pub(super) fn append(&self, key: RecordingKey, now: i64, entries: Entries) {
         if entries.is_empty() {
             return;
@@ -104,6 +111,7 @@ impl Recorder {
         let batch = Batch { key, now: now.min(local_now), entries };
 
         let is_queued = match self.thread.get_or_init(|| self.start_thread()) {
+            Some(thread) if self.waits_for_disk => thread.send_or_wait(batch),
             Some(thread) => thread.send(batch),
             None => false,
         };
@@ -116,6 +124,13 @@ impl Recorder {
     pub fn flush(&self, longest: Duration) {
         if let Some(Some(thread)) = self.thread.get() {
             thread.flush(longest);
+        }
+    }
+
+    /// Waits until all entries are written.
+    pub(crate) fn finish(&self) {
+        if let Some(Some(thread)) = self.thread.get() {
+            thread.finish();
         }
     }
 

@@ -60,7 +60,7 @@ pub fn run(
     let scenario = Scenario::named_or_file(&args.scenario)?;
     let mut cluster = cluster(&scenario)?;
     let (recording, world) = prepare(args, &scenario, &mut cluster, console)?;
-    let recorder = recording.as_ref().map(|recording| recording.recorder("interface"));
+    let recorder = recording.as_ref().map(|recording| Arc::new(recording.recorder("interface")));
     let hooks: Arc<dyn Hooks> = match recorder.clone() {
         Some(recorder) => Arc::new(DemoHooks { world: world.clone(), recorder }),
         None => Arc::new(Processes),
@@ -158,7 +158,7 @@ fn prepare(
             Err(_) => return without_past(None),
         };
 
-        let recorder = recording.recorder("service");
+        let recorder = Arc::new(recording.recorder("service").lossless());
         let past = prologue.simulate(scenario, args.seed, cluster.clone(), recorder, &mut signals);
         let world = Box::pin(past).await?;
         Ok((Some(recording), world))

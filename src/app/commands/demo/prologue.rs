@@ -27,7 +27,6 @@ use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World}
 
 const MINUTE: Duration = Duration::from_secs(60);
 const LIMITS: RecordingLimits = RecordingLimits { hours: 24, bytes: 20_000_000, reserve_bytes: 0 };
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The course of a failure, in ticks.
 pub struct Prologue {
@@ -71,8 +70,8 @@ impl DemoRecording {
         TempDir::with_prefix("dropscale-demo-").map(Self)
     }
 
-    pub fn recorder(&self, run: &str) -> Arc<Recorder> {
-        Arc::new(Recorder::new(self.0.path(), "demo", run, LIMITS))
+    pub fn recorder(&self, run: &str) -> Recorder {
+        Recorder::new(self.0.path(), "demo", run, LIMITS)
     }
 }
 
@@ -95,7 +94,7 @@ impl Prologue {
         }
         // After a signal the recording's folder is deleted, and a later write would create it
         // again.
-        recorder.flush(FLUSH_TIMEOUT);
+        recorder.finish();
         if signals.was_received {
             return Err(Failure::new(Exit::Failed, "stopped"));
         }
@@ -167,8 +166,6 @@ impl Prologue {
                     world.set_unhealthy(failing_clone, true);
                 }
             });
-            // The disk works in real time.
-            recorder.flush(FLUSH_TIMEOUT);
         }
         handle.stop(Duration::ZERO).await;
     }
@@ -248,10 +245,10 @@ mod tests {
         let scenario = Scenario::named(DEFAULT_SCENARIO).unwrap();
         let cluster = cluster(&scenario).unwrap();
         let recording = DemoRecording::new().unwrap();
-        let recorder = recording.recorder("service");
+        let recorder = Arc::new(recording.recorder("service").lossless());
         let world = SHOP.create_world(&scenario, 1, opens_at).unwrap();
         SHOP.serve(&world, cluster.clone(), Arc::clone(&recorder), opens_at).await;
-        recorder.flush(MINUTE * 5);
+        recorder.finish();
 
         let clock = Arc::clone(world.clock());
         let cloud = Arc::new(SimulatedCloud::new(world, Arc::clone(&clock)));
