@@ -279,9 +279,8 @@ impl StateRecorder {
                     recorded.ended = Some((kind.key.to_owned(), outcome.text().to_owned()));
                 }
                 // These are about the process, not about the cluster.
-                EventKind::Autoscaling { .. }
-                | EventKind::AutoscalingRefused(_)
-                | EventKind::Recommendation { is_autoscaling: false, .. } => continue,
+                EventKind::Autoscaling { .. } | EventKind::AutoscalingRefused(_) => continue,
+                kind if kind.is_outlook() => continue,
                 _ => {}
             }
             entries.push((at, RecordedEntry::Event(recorded)));

@@ -179,6 +179,13 @@ impl EventKind {
         }
     }
 
+    /// Returns true if it only says what autoscaling would do, or what it is waiting for. The
+    /// headline has that for as long as it applies, so lists of events leave it out.
+    pub(crate) fn is_outlook(&self) -> bool {
+        let Self::Recommendation { decision, is_autoscaling } = self else { return false };
+        !is_autoscaling || !decision.blocked_by.iter().any(is_worth_logging)
+    }
+
     /// Returns true if it is only logged with `-v`, because it requires no action.
     fn is_detail(&self) -> bool {
         match self {

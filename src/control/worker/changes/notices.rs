@@ -69,7 +69,8 @@ impl ReportedNotices {
                 return true;
             }
 
-            if reported.level >= Level::Warning {
+            let is_deleted = droplet.is_some_and(|id| observation.member(id).is_none());
+            if reported.level >= Level::Warning && !is_deleted {
                 let text = describe_end(cause, reported.name.as_deref());
                 events.push(EventKind::FindingResolved { droplet, text });
             }

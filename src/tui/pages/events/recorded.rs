@@ -34,10 +34,7 @@ pub fn all_events(context: &Context) -> Vec<Event> {
 /// Like [`all_events`], with at most this many recorded ones.
 pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let mut events: Vec<Event> = context.cluster.all_events().map(Cow::into_owned).collect();
-    // The headline has the advice, for as long as it applies.
-    events.retain(|event| {
-        !matches!(event.kind, EventKind::Recommendation { is_autoscaling: false, .. })
-    });
+    events.retain(|event| !event.kind.is_outlook());
     let Some(replay) = context.recorded.map(|past| &past.replay) else { return events };
 
     let operations = replay.events.iter().filter(|event| event.operation.is_some());

@@ -325,7 +325,7 @@ async fn a_slightly_busier_droplet_is_not_the_reason_for_keeping_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_of_a_notice_names_a_droplet_that_has_left() {
+async fn a_deleted_droplet_gets_no_later_news() {
     let job = "base = 170.0, troubles = [{ kind = 'job', cpu = 0.55, droplet = 'web002' }]";
     let night = Night::new(&SCENARIO.replace("base = 170.0", job), CONFIG, 1);
     night.pass(25).await;
@@ -333,7 +333,8 @@ async fn the_end_of_a_notice_names_a_droplet_that_has_left() {
 
     let (cluster, _) = overview(&night);
     let texts: Vec<String> = cluster.events.iter().map(Event::text).collect();
-    assert!(texts.iter().any(|text| text == "web002 no longer stands out"), "{texts:#?}");
+    assert!(texts.iter().any(|text| text.starts_with("web002 may have other work")), "{texts:#?}");
+    assert!(!texts.iter().any(|text| text.contains("no longer stands out")), "{texts:#?}");
 }
 
 #[tokio::test(start_paused = true)]
