@@ -30,7 +30,7 @@ use crate::io::hook::SharedSettings;
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
 use crate::model::findings::Level;
-use crate::model::findings::{CertificateProblem, ProblemList};
+use crate::model::findings::{Notice, ProblemList};
 
 /// A page or an overlay.
 pub trait View {
@@ -196,7 +196,7 @@ impl<'a> Context<'a> {
         ProblemList::new(&cluster.findings, self.certificate_problems(), notices)
     }
 
-    fn certificate_problems(&self) -> &'a [CertificateProblem] {
+    fn certificate_problems(&self) -> &'a [Notice] {
         self.review().map_or(&[], |review| &review.certificates)
     }
 

@@ -15,7 +15,7 @@ use crate::io::cloud::Usage;
 use crate::model::cluster::{
     ClusterSpec, DropletId, Member, Metric, Observation, Reading, Series, seconds_left,
 };
-use crate::model::findings::{CertificateProblem, ProblemList};
+use crate::model::findings::{Notice, ProblemList};
 use crate::model::policy::{Capacity, Explanation, Policy, ScalingAction, Thresholds};
 use crate::model::release::{ReleaseProgress, Rollout};
 
@@ -90,7 +90,7 @@ pub struct StatusValues<'a> {
     pub usage: Usage,
     /// Flags to append to suggested commands, so that they reach the same cluster.
     pub command_flags: &'a ClusterFlags,
-    pub certificates: &'a [CertificateProblem],
+    pub certificates: &'a [Notice],
     /// Whether this program acts on the decision.
     pub scales_here: bool,
 }

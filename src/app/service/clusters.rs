@@ -21,7 +21,7 @@ use crate::control::worker::{
 };
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{ClusterSpec, elapsed};
-use crate::model::findings::CertificateProblem;
+use crate::model::findings::Notice;
 
 /// How long operations may take to release their locks when the service stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -54,7 +54,7 @@ impl Running {
         Arc::clone(&self.handle.state.borrow())
     }
 
-    pub fn certificate_problems(&self) -> Vec<CertificateProblem> {
+    pub fn certificate_problems(&self) -> Vec<Notice> {
         documents::certificate_problems(&self.config, &self.reviews)
     }
 

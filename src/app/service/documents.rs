@@ -16,7 +16,7 @@ use crate::control::worker::{
     AppState, ClusterState, ConnectionState, Evaluation, EventKind, Reviews,
 };
 use crate::io::hook::SharedSettings;
-use crate::model::findings::CertificateProblem;
+use crate::model::findings::Notice;
 
 pub const NOT_READ: &str = "the cluster was not read yet. Try again in a few seconds";
 pub const STOPPED: &str = "dropscale was stopped. The next run finishes the operation";
@@ -54,10 +54,7 @@ pub async fn print(
     }
 }
 
-pub fn certificate_problems(
-    config: &Config,
-    reviews: &watch::Receiver<Reviews>,
-) -> Vec<CertificateProblem> {
+pub fn certificate_problems(config: &Config, reviews: &watch::Receiver<Reviews>) -> Vec<Notice> {
     let reviews = reviews.borrow();
     let review = reviews.get(&config.cluster().spec.name);
     review.map(|review| review.certificates.clone()).unwrap_or_default()
@@ -75,7 +72,7 @@ fn refreshed_at(cluster: &ClusterState) -> Option<Timestamp> {
 pub fn status(
     config: &Config,
     state: &AppState,
-    certificates: &[CertificateProblem],
+    certificates: &[Notice],
     settings: &SharedSettings,
 ) -> Result<Value, String> {
     let cluster = &state.clusters[0];
@@ -96,7 +93,7 @@ pub fn status(
 pub async fn auto(
     config: &Config,
     states: &mut watch::Receiver<Arc<AppState>>,
-    certificates: &[CertificateProblem],
+    certificates: &[Notice],
     settings: &SharedSettings,
 ) -> Result<Value, String> {
     let state = Arc::clone(&states.borrow());

@@ -11,7 +11,7 @@ use crate::control::worker::{AppState, ClusterState, ConnectionState};
 use crate::io::cloud::Usage;
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Metric, Observation};
-use crate::model::findings::CertificateProblem;
+use crate::model::findings::Notice;
 use crate::model::policy::{Capacity, Refusal};
 
 struct LabelledValue {
@@ -164,7 +164,7 @@ const CAPACITY: Family<Capacity> = family(
 /// A cluster whose last data is recent.
 struct CurrentCluster<'a> {
     state: &'a ClusterState,
-    certificates: Vec<CertificateProblem>,
+    certificates: Vec<Notice>,
     settings: SharedSettings,
 }
 
@@ -358,8 +358,7 @@ mod tests {
         Arc::make_mut(&mut cluster.policy).scale_up.insert(Metric::Requests, 50.0);
         let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
         observation.load_balancer.as_mut().unwrap().forwards_http = false;
-        let certificate =
-            CertificateProblem { level: Level::Warning, what: String::new(), solution: "" };
+        let certificate = Notice::about_certificate(Level::Warning, String::new(), "");
 
         let current = CurrentCluster {
             state: &cluster,

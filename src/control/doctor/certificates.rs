@@ -6,8 +6,7 @@ use super::{Diagnosis, Topic};
 use crate::control::observe::CertificateWatch;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::Observation;
-use crate::model::findings::{CertificateProblem, Level};
-use crate::util::text::capitalize;
+use crate::model::findings::Level;
 
 pub(crate) async fn check_certificates(
     client: &Client,
@@ -15,7 +14,7 @@ pub(crate) async fn check_certificates(
 ) -> Vec<Diagnosis> {
     let mut watch = CertificateWatch::default();
     let problems = watch.check(client, observation).await;
-    let mut found: Vec<Diagnosis> = problems.into_iter().map(explain).collect();
+    let mut found: Vec<Diagnosis> = problems.into_iter().map(Diagnosis::of_notice).collect();
 
     if let Some(error) = watch.error() {
         found.push(Diagnosis::new(
@@ -27,10 +26,4 @@ pub(crate) async fn check_certificates(
         ));
     }
     found
-}
-
-fn explain(problem: CertificateProblem) -> Diagnosis {
-    let CertificateProblem { level, what, solution } = problem;
-    let consequence = "Browsers refuse the whole site without a valid certificate.";
-    Diagnosis::new(level, Topic::LoadBalancer, what, consequence, capitalize(solution))
 }

@@ -26,9 +26,10 @@ impl Diagnosis {
         let solution = capitalize(&notice.solution);
         let topic = match notice.kind {
             NoticeKind::Diagnosis(_) if notice.droplet.is_some() => Topic::Droplet,
-            NoticeKind::Diagnosis(_) | NoticeKind::Trial | NoticeKind::ErroredBalancer => {
-                Topic::LoadBalancer
-            }
+            NoticeKind::Diagnosis(_)
+            | NoticeKind::Trial
+            | NoticeKind::Certificate
+            | NoticeKind::ErroredBalancer => Topic::LoadBalancer,
             NoticeKind::UntriedSnapshot => Topic::Snapshot,
             NoticeKind::Overdue | NoticeKind::Failure(_) | NoticeKind::OverdueCreation => {
                 Topic::Cluster

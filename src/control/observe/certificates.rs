@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use crate::io::cloud::digitalocean::Client;
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{Certificate, Observation};
-use crate::model::findings::CertificateProblem;
+use crate::model::findings::Notice;
 
 const INTERVAL: Duration = Duration::from_secs(6 * 3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(3600);
@@ -46,11 +46,7 @@ impl KnownCertificate {
 
 impl CertificateWatch {
     /// Reads what is due. The client has just read the load balancer of the observation.
-    pub async fn check(
-        &mut self,
-        client: &Client,
-        observation: &Observation,
-    ) -> Vec<CertificateProblem> {
+    pub async fn check(&mut self, client: &Client, observation: &Observation) -> Vec<Notice> {
         let ids = match &observation.load_balancer {
             Some(balancer) => client.balancer_details(&balancer.id).certificate_ids,
             None => BTreeSet::new(),
@@ -67,7 +63,7 @@ impl CertificateWatch {
 
         self.known
             .values()
-            .filter_map(|known| CertificateProblem::find(known.certificate.as_ref()?, now))
+            .filter_map(|known| Notice::of_certificate(known.certificate.as_ref()?, now))
             .collect()
     }
 

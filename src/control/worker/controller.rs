@@ -23,9 +23,7 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
-use crate::model::findings::{
-    CertificateProblem, Finding, Notice, ProblemList, findings, other_limits,
-};
+use crate::model::findings::{Finding, Notice, ProblemList, findings, other_limits};
 use crate::model::policy::{
     Assessment, Decision, Diagnosis, Evidence, Explanation, ForecastMode, Past, Policy, Reason,
     Refusal, ScalingAction, ScalingMode, decide_after,
@@ -62,7 +60,7 @@ impl Evaluation {
     pub(crate) fn problems<'a>(
         &'a self,
         spec: &ClusterSpec,
-        certificates: &'a [CertificateProblem],
+        certificates: &'a [Notice],
         scales_here: bool,
     ) -> ProblemList<'a> {
         ProblemList::new(&self.findings, certificates, self.listed_notices(spec, scales_here))

@@ -15,7 +15,7 @@ use crate::control::observe::{
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Observation, elapsed};
-use crate::model::findings::CertificateProblem;
+use crate::model::findings::Notice;
 use crate::model::release::{SnapshotRetention, SnapshotUses};
 
 const SNAPSHOT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(900);
@@ -25,7 +25,7 @@ pub(crate) type Reviews = Arc<BTreeMap<String, Review>>;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Review {
-    pub certificates: Vec<CertificateProblem>,
+    pub certificates: Vec<Notice>,
     pub has_sticky_sessions: bool,
     /// Only with `release.keep_snapshots`.
     pub snapshots: Option<(SnapshotRetention, Result<SnapshotUses, SnapshotUsesError>)>,

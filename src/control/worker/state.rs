@@ -20,7 +20,7 @@ use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord,
     Series, Unit,
 };
-use crate::model::findings::{CertificateProblem, Finding, ProblemList};
+use crate::model::findings::{Finding, Notice, ProblemList};
 use crate::model::policy::{
     Assessment, Decision, Diagnosis, Evidence, Explanation, Past, Policy, Refusal,
 };
@@ -266,7 +266,7 @@ impl ClusterState {
     /// Returns what is wrong. Certificates are read apart from the control loop.
     pub(crate) fn problems<'a>(
         &'a self,
-        certificates: &'a [CertificateProblem],
+        certificates: &'a [Notice],
         settings: &SharedSettings,
     ) -> ProblemList<'a> {
         let notices = self

@@ -1,12 +1,10 @@
-//! Certificates that need a person. [`super::FindingKind`] is released, so they have a type of
-//! their own.
+//! Certificates that need a person.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde_json::{Value, json};
 
-use super::Level;
+use super::{Level, Notice, NoticeKind};
 use crate::model::cluster::{Certificate, elapsed, format_duration, plural};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -20,15 +18,8 @@ const MANAGED_NOTICE: Duration = DAY.saturating_mul(20);
 
 const URGENT: Duration = DAY.saturating_mul(7);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CertificateProblem {
-    pub level: Level,
-    pub what: String,
-    pub solution: &'static str,
-}
-
-impl CertificateProblem {
-    pub fn find(certificate: &Certificate, now: Timestamp) -> Option<Self> {
+impl Notice {
+    pub fn of_certificate(certificate: &Certificate, now: Timestamp) -> Option<Self> {
         let time_left = certificate.expires_at.map(|at| elapsed(now, at));
         let notice = if certificate.is_managed { MANAGED_NOTICE } else { NOTICE };
         let expires_soon = time_left.is_some_and(|left| left <= notice);
@@ -42,26 +33,19 @@ impl CertificateProblem {
         } else {
             "upload a new one, and select it in the load balancer's forwarding rules"
         };
-        Some(Self {
-            level: if is_urgent { Level::Error } else { Level::Warning },
-            what: describe(certificate, now),
-            solution,
-        })
+        let level = if is_urgent { Level::Error } else { Level::Warning };
+        Some(Self::about_certificate(level, describe(certificate, now), solution))
     }
 
-    pub fn text(&self) -> String {
-        format!("{}: {}", self.what, self.solution)
-    }
-
-    /// Returns it with the fields of a [`super::Finding`].
-    pub fn to_json(&self) -> Value {
-        json!({
-            "level": self.level,
-            "text": self.text(),
-            "droplet": null,
-            "is_wasted": false,
-            "monthly": null,
-        })
+    pub fn about_certificate(level: Level, what: String, solution: &str) -> Self {
+        Self {
+            kind: NoticeKind::Certificate,
+            level,
+            droplet: None,
+            what,
+            consequence: "Browsers refuse the whole site without a valid certificate.".to_owned(),
+            solution: solution.to_owned(),
+        }
     }
 }
 
@@ -125,7 +109,7 @@ mod tests {
             (-24, false, false, "Error: expired on 2026-11-30"),
         ] {
             let expires_at = Some(now + jiff::SignedDuration::from_hours(hours));
-            let found = CertificateProblem::find(
+            let found = Notice::of_certificate(
                 &Certificate { name: "a".to_owned(), expires_at, is_managed, has_failed },
                 now,
             );

@@ -11,8 +11,7 @@ use crate::model::policy::Limits;
 /// A problem of a cluster or droplet.
 ///
 /// This enum is released and cannot grow, because other programs match on all of its variants. A
-/// new finding is a `NoticeKind` in `findings::notice`, or has a type of its own if it needs more
-/// than an observation, as `CertificateProblem` does.
+/// new finding is a `NoticeKind` in `findings::notice`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FindingKind {
     /// Something could not be found or read.

@@ -5,10 +5,7 @@ use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 
-use super::{
-    CertificateProblem, Finding, FindingGroup, FindingKind, Level, Notice, NoticeKind, Rank,
-    group_findings,
-};
+use super::{Finding, FindingGroup, FindingKind, Level, Notice, NoticeKind, Rank, group_findings};
 use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
@@ -17,16 +14,11 @@ pub(crate) struct ProblemList<'a>(Vec<ListedProblem<'a>>);
 /// One line of the list.
 pub(crate) enum ListedProblem<'a> {
     Findings(FindingGroup<'a>),
-    Certificate(&'a CertificateProblem),
     Notice(Notice),
 }
 
 impl<'a> ProblemList<'a> {
-    pub fn new(
-        findings: &'a [Finding],
-        certificates: &'a [CertificateProblem],
-        notices: Vec<Notice>,
-    ) -> Self {
+    pub fn new(findings: &'a [Finding], certificates: &'a [Notice], notices: Vec<Notice>) -> Self {
         // A failure says why a droplet is unfinished, so it comes before that finding.
         let (failures, notices): (Vec<Notice>, Vec<Notice>) =
             notices.into_iter().partition(|notice| matches!(notice.kind, NoticeKind::Failure(_)));
@@ -34,7 +26,7 @@ impl<'a> ProblemList<'a> {
         let mut problems = Vec::new();
         problems.extend(failures.into_iter().map(ListedProblem::Notice));
         problems.extend(group_findings(findings).into_iter().map(ListedProblem::Findings));
-        problems.extend(certificates.iter().map(ListedProblem::Certificate));
+        problems.extend(certificates.iter().cloned().map(ListedProblem::Notice));
         problems.extend(notices.into_iter().map(ListedProblem::Notice));
         problems.stable_sort_by_key(|problem| Reverse(problem.level()));
         Self(problems)
@@ -70,7 +62,6 @@ impl<'a> ProblemList<'a> {
                         documents.push(document);
                     }
                 }
-                ListedProblem::Certificate(certificate) => documents.push(certificate.to_json()),
                 ListedProblem::Notice(notice) => documents.push(json!({
                     "level": notice.level,
                     "text": complete(&notice.text()),
@@ -88,7 +79,6 @@ impl ListedProblem<'_> {
     pub fn level(&self) -> Level {
         match self {
             Self::Findings(group) => group.level(),
-            Self::Certificate(certificate) => certificate.level,
             Self::Notice(notice) => notice.level,
         }
     }
@@ -104,7 +94,6 @@ impl ListedProblem<'_> {
     pub fn text(&self) -> String {
         match self {
             Self::Findings(group) => group.text(),
-            Self::Certificate(certificate) => certificate.text(),
             Self::Notice(notice) => notice.text(),
         }
     }
@@ -113,7 +102,6 @@ impl ListedProblem<'_> {
     pub fn what(&self) -> String {
         match self {
             Self::Findings(group) => group.what(),
-            Self::Certificate(certificate) => certificate.what.clone(),
             Self::Notice(notice) => notice.what.clone(),
         }
     }
@@ -122,14 +110,14 @@ impl ListedProblem<'_> {
     pub fn text_below(&self, cause: &str) -> String {
         match self {
             Self::Notice(notice) => notice.text_below(cause),
-            Self::Findings(_) | Self::Certificate(_) => self.text(),
+            Self::Findings(_) => self.text(),
         }
     }
 
     pub fn findings(&self) -> &[&Finding] {
         match self {
             Self::Findings(group) => group.findings(),
-            Self::Certificate(_) | Self::Notice(_) => &[],
+            Self::Notice(_) => &[],
         }
     }
 }

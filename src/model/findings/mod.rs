@@ -2,8 +2,9 @@
 //!
 //! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
 //! `release` has all three for releases, and `end` knows when a problem is over. These types are
-//! released and cannot grow, so newer findings are in `notice`, `failure` and `certificate`.
-//! `list` merges them for every output. `lasting` has the words for messages that are read later.
+//! released and cannot grow, so every other problem is a `notice`, as in `failure` and `certificate`.
+//! `list` merges them for every output, and `rank` orders them among the other news.
+//! `lasting` has the words for messages that are read later.
 
 mod certificate;
 mod check;
@@ -19,7 +20,6 @@ mod rank;
 mod release;
 mod text;
 
-pub(crate) use certificate::CertificateProblem;
 pub use check::{findings, other_limits};
 pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};

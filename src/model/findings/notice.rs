@@ -13,6 +13,8 @@ use crate::util::text::capitalize;
 pub(crate) enum NoticeKind {
     /// The load is not what it seems.
     Diagnosis(Cause),
+    /// A certificate of the load balancer has failed, or expires soon.
+    Certificate,
     /// A clone is tried, or did not help.
     Trial,
     /// Autoscaling has found the load at which the application is full.

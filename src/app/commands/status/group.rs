@@ -14,7 +14,7 @@ use crate::control::observe::CertificateWatch;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::cluster::{Group, LoadBalancerId, Member, Metric, Observation, plural};
-use crate::model::findings::{CertificateProblem, Level, ProblemList, watched_findings};
+use crate::model::findings::{Level, Notice, ProblemList, watched_findings};
 use crate::model::policy::Policy;
 
 const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metric::Disk];
@@ -24,20 +24,16 @@ const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metri
 pub struct Certificates(BTreeMap<LoadBalancerId, CertificateWatch>);
 
 impl Certificates {
-    async fn check(
-        &mut self,
-        client: &Client,
-        observation: &Observation,
-    ) -> Vec<CertificateProblem> {
+    async fn check(&mut self, client: &Client, observation: &Observation) -> Vec<Notice> {
         let Some(balancer) = &observation.load_balancer else { return Vec::new() };
         let watch = self.0.entry(balancer.id.clone()).or_default();
         let mut problems = watch.check(client, observation).await;
         if let Some(error) = watch.error() {
-            problems.push(CertificateProblem {
-                level: Level::Info,
-                what: format!("the certificate was not checked ({error})"),
-                solution: "see when it expires in the control panel",
-            });
+            problems.push(Notice::about_certificate(
+                Level::Info,
+                format!("the certificate was not checked ({error})"),
+                "see when it expires in the control panel",
+            ));
         }
         problems
     }

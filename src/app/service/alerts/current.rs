@@ -64,7 +64,9 @@ impl CurrentAlerts {
         }
 
         for problem in problems.iter() {
-            if let ListedProblem::Certificate(certificate) = problem {
+            if let ListedProblem::Notice(certificate) = problem
+                && certificate.kind == NoticeKind::Certificate
+            {
                 alerts.append(AlertEvent::CertificateExpiring, &certificate.text());
             }
         }

@@ -14,7 +14,7 @@ use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::{DropletId, Member, Problem, elapsed, short_list};
-use crate::model::findings::{CertificateProblem, FindingKey, GONE, Level, NoticeKind, RESOLVED};
+use crate::model::findings::{FindingKey, GONE, Level, Notice, NoticeKind, RESOLVED};
 use crate::model::policy::ErrorLevel;
 use crate::util::text::clean;
 
@@ -128,7 +128,7 @@ pub struct Alerts {
     updated_at: Timestamp,
     /// Since when some problem of an incident has been open.
     incident_since: Option<Timestamp>,
-    certificates: Vec<CertificateProblem>,
+    certificates: Vec<Notice>,
     settings: SharedSettings,
     /// The mistakes in the setup that the open `cannot_scale` has named.
     reported_mistakes: HashSet<FindingKey>,
@@ -143,7 +143,7 @@ pub struct Alerts {
 }
 
 impl Alerts {
-    pub fn set_certificates(&mut self, problems: Vec<CertificateProblem>) {
+    pub fn set_certificates(&mut self, problems: Vec<Notice>) {
         self.certificates = problems;
     }
 

@@ -236,7 +236,7 @@ fn a_certificate_is_reported_each_week_then_each_day_and_once_when_it_is_replace
     for minute in (0..17 * 1440).step_by(4) {
         let at = now() + Duration::from_secs(minute * 60);
         let is_replaced = minute >= 15 * 1440 + 60;
-        let problem = if is_replaced { None } else { CertificateProblem::find(&certificate, at) };
+        let problem = if is_replaced { None } else { Notice::of_certificate(&certificate, at) };
         alerts.set_certificates(Vec::from_iter(problem));
         days.extend(alerts.update(&state, at).iter().map(|sent| (minute / 1440, sent.event.key())));
     }
