@@ -4,13 +4,17 @@
 //! that are full before their processors are, and `false_alarms` has failures that more droplets do
 //! not end. `random` draws days from a seed for `checker`, which knows the simulator's truth.
 //! `shared` has bottlenecks that all droplets share. `rivals` has other rules, and `score` compares
-//! them on the random days.
+//! them on the random days. `outputs` looks at a day as a person would: `agreement` compares the
+//! outputs with each other, and `capacity` with the truth.
 
+mod agreement;
 mod bad;
+mod capacity;
 mod checker;
 pub mod day;
 mod false_alarms;
 mod full;
+mod outputs;
 pub mod overload;
 mod random;
 mod rivals;

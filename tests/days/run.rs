@@ -117,7 +117,7 @@ impl fmt::Display for Outcome {
 pub struct Stage {
     pub cloud: Arc<SimulatedCloud>,
     pub setup: ClusterSetup,
-    nonces: Nonces,
+    pub nonces: Nonces,
     statements: Mutex<Vec<Statement>>,
 }
 

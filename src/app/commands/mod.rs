@@ -23,6 +23,7 @@ mod line;
 mod logs;
 mod man;
 mod operator;
+pub(crate) mod outputs;
 pub mod palette;
 mod pause;
 mod reboot;

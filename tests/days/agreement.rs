@@ -1,0 +1,225 @@
+//! All outputs tell the same story, and the marks of the ruler hold.
+
+use std::collections::HashSet;
+
+use dropscale::CommandOutputs;
+use dropscale::tui::fixtures;
+
+use super::day::{Day, Driver, Kind, Rule, Trouble};
+use super::outputs::{Moment, end_without_scaling, moments};
+use super::random::draw;
+use crate::sample::sample;
+use crate::seeds::{chosen_seeds, try_seeds};
+use crate::tui::screen::snapshot;
+
+/// Traffic is this far beyond a mark, because the samples of a day have up to 10% of noise.
+const BEYOND: f64 = 0.1;
+
+/// The minutes within which a mark has to lead to its change.
+const ADDITION_MINUTES: u32 = 10;
+const REMOVAL_MINUTES: u32 = 30;
+
+fn contradiction(moment: &Moment) -> Option<String> {
+    let CommandOutputs { status, status_json, doctor, warnings_of_down } = moment.commands();
+    let mut screen = moment.screen("");
+    let overview = screen.text();
+    screen.keys("d");
+    let dialog = screen.text();
+    let doctor = doctor.join("\n");
+    let header = overview.lines().next().unwrap();
+    let headline = overview.lines().nth(1).unwrap().trim();
+
+    let is_slow = headline.starts_with("Slow responses  ");
+    let is_overloaded = headline.starts_with("Overloaded  ");
+    let has_errors = headline.starts_with("Requests fail  ");
+    let is_down = headline.starts_with("Down  ");
+    let has_harm = is_slow || is_overloaded || has_errors || is_down;
+    let is_diagnosed = status.contains("responses take") || status.contains("requests fail");
+    let doctor_has_errors =
+        doctor.contains("requests fail (") || doctor.contains("are server errors");
+
+    let capacity_in =
+        |text: &str| Some(text.split_once("/s of about ")?.1.split_once("/s")?.0.to_owned());
+    let has_plan = dialog.contains("Deletes") && !moment.0.clusters[0].is_operating();
+    let down_overloads = warnings_of_down.iter().any(|(name, text)| {
+        dialog.contains(&format!("Deletes   {name}")) && text.contains("would be overloaded")
+    });
+    let dialog_overloads = dialog.contains(", overloaded") || dialog.contains("→ overloaded");
+
+    let checks = [
+        ("healthy during harm", !(has_harm && header.contains('●'))),
+        (
+            "harm only in the diagnosis",
+            has_harm || !is_diagnosed || status.contains("a moment ago"),
+        ),
+        ("slow in status", is_slow == status.contains("Slow responses:")),
+        ("slow in doctor", is_slow == doctor.contains("slow responses (")),
+        ("overload in status", is_overloaded == status.contains("Overloaded:")),
+        ("overload in doctor", is_overloaded == doctor.contains("is overloaded")),
+        ("errors in doctor", is_down || has_errors == doctor_has_errors),
+        ("room during harm", !(has_harm && status.contains("Room for"))),
+        ("capacity", capacity_in(&overview) == capacity_in(&status)),
+        ("capacity in JSON", capacity_in(&status).is_none() == status_json["capacity"].is_null()),
+        ("removal", !has_plan || down_overloads == dialog_overloads),
+    ];
+    let (name, _) = checks.into_iter().find(|(_, holds)| !holds)?;
+    Some(format!("{name}\n{dialog}\n{status}\n{doctor}"))
+}
+
+/// Repeats a day with the traffic just beyond each mark that the ruler has at its end.
+fn wrong_mark(day: &Day, end: &Moment) -> Option<String> {
+    let rate = day.rate + day.steps.iter().map(|step| step.add).sum::<f64>();
+    let [removal, addition] = end.marks();
+    let cases = [(removal, -BEYOND, REMOVAL_MINUTES), (addition, BEYOND, ADDITION_MINUTES)];
+
+    for (mark, beyond, minutes) in cases {
+        let Some(mark) = mark else { continue };
+        let longer = Day { minutes: day.minutes + minutes, ..day.clone() };
+        let (_, outcome) =
+            moments(&longer.with_step(day.minutes, mark * (1.0 + beyond) - rate), true);
+
+        let mut later = outcome.scalings.iter().filter(|it| it.minute + 1 >= day.minutes);
+        if !later.any(|scaling| (scaling.to > scaling.from) == (beyond > 0.0)) {
+            return Some(format!(
+                "no change beyond {mark}/s\n{}\n{outcome}",
+                end.screen("w").text()
+            ));
+        }
+    }
+    None
+}
+
+fn try_seed(seed: u64) -> Option<String> {
+    let mut day = draw(seed);
+    day.minutes = day.last_change(u32::MAX) + 30;
+    let (moments, _) = moments(&day, true);
+
+    let fault = moments.iter().step_by(5).find_map(contradiction);
+    let fault = fault.or_else(|| wrong_mark(&day, moments.last().unwrap()))?;
+    Some(format!("seed {seed}: {fault}\n{day:?}"))
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn along_random_days_the_outputs_agree_and_the_marks_hold() {
+    try_seeds((1994..2006).collect(), try_seed, "thousands_of_random_outputs");
+}
+
+#[test]
+#[ignore = "takes many minutes"]
+fn thousands_of_random_outputs() {
+    try_seeds(chosen_seeds(), try_seed, "thousands_of_random_outputs");
+}
+
+#[test]
+fn traffic_between_the_marks_changes_nothing() {
+    let day = Day::new(5, 54.0, 10).by(Rule::Cpu, Driver::Service);
+    let [removal, addition] = end_without_scaling(&day).marks().map(Option::unwrap);
+
+    for rate in sample(2, [removal * 1.05, addition * 0.93]) {
+        let longer = Day { minutes: 30, ..day.clone() }.with_step(10, rate - day.rate);
+        assert_eq!(moments(&longer, true).1.counts(), [5], "{rate}");
+    }
+}
+
+#[test]
+fn a_learned_limit_moves_the_marks_and_warns_of_a_removal() {
+    let day = Day { stored_limit: Some((26.0, 1)), ..Day::new(5, 22.0, 2) };
+    let end = end_without_scaling(&day);
+
+    let [removal, addition] = end.marks().map(Option::unwrap);
+    assert!(
+        (85.0..=89.0).contains(&removal) && (119.0..=123.0).contains(&addition),
+        "{removal} {addition}"
+    );
+    assert!(end.commands().status.contains("of about 130/s, by the learned limit"));
+    assert!(end.commands().warnings_of_down["web004"].contains("4 droplets can take about 100/s"));
+
+    let dialog = end.screen("dd");
+    dialog.expect("of about 78/s, overloaded");
+    let green = fixtures::options().theme.ok.fg;
+    assert!(
+        !dialog.buffer().content.iter().any(|cell| cell.symbol() == "%" && Some(cell.fg) == green)
+    );
+}
+
+#[test]
+fn slowness_without_a_target_shows_but_is_no_problem() {
+    let end =
+        end_without_scaling(&Day::new(4, 50.0, 8).with(Trouble::since(Kind::ThirdParty(4000), 2)));
+
+    let why = end.screen("w");
+    why.expect("! slow responses");
+    why.expect("▼ not while visitors suffer, until ");
+    why.expect_absent("of about");
+    assert_eq!(contradiction(&end), None);
+
+    let findings = &end.commands().status_json["findings"];
+    assert!(findings.as_array().unwrap().iter().all(|it| it["level"] == "info"), "{findings}");
+}
+
+#[test]
+fn one_busy_droplet_of_four_stands_out() {
+    let day = Day::new(4, 40.0, 2);
+    end_without_scaling(&day).screen("").expect_absent("others");
+
+    let day = day.with(Trouble::always(Kind::Backup).on("web002"));
+    end_without_scaling(&day).screen("").expect("CPU high, others");
+}
+
+#[test]
+fn after_a_scale_up_the_dialog_starts_from_the_expected_load() {
+    let (moments, _) = moments(&Day::new(5, 84.0, 12).by(Rule::Cpu, Driver::Service), true);
+    let expecting = moments.iter().find(|it| it.commands().status.contains("% expected")).unwrap();
+    expecting.screen("d").expect("% expected → ");
+
+    for moment in &moments {
+        moment.screen("").expect_absent("CPU low");
+    }
+}
+
+#[test]
+fn the_steps_follow_a_wave() {
+    let day = Day::new(3, 55.0, 50).by(Rule::Cpu, Driver::Service);
+    let (moments, _) = moments(&day.with_ramp(2, 20, 200.0).with_ramp(26, 8, -100.0), true);
+
+    let mut why = moments.last().unwrap().screen("w");
+    snapshot("why-capacity-120x36", &why);
+    why.resize(80, 24);
+    snapshot("why-capacity-80x24", &why);
+    for (width, height) in [(50, 12), (60, 20), (300, 100)] {
+        why.resize(width, height);
+    }
+}
+
+#[test]
+fn traffic_beyond_the_capacity_is_warm() {
+    let colours = |add| {
+        let end = end_without_scaling(&Day::new(3, 55.0, 8).with_step(1, add));
+        assert_eq!(contradiction(&end), None);
+        let why = end.screen("w");
+        let area = why.buffer().content.iter().filter(|cell| cell.symbol() == "⣿");
+        area.map(|cell| cell.fg).collect::<HashSet<_>>()
+    };
+    assert!(!colours(200.0).is_subset(&colours(60.0)));
+}
+
+#[test]
+fn a_wait_names_its_end() {
+    let day = Day { min: 2, ..Day::new(1, 30.0, 8) };
+    let (moments, _) = moments(&day, true);
+    let end = moments.last().unwrap();
+
+    let status = end.commands().status;
+    assert!(status.contains("but new clones stay for 10m more"), "{status}");
+    end.screen("w").expect("▼ the minimum is reached");
+}
+
+#[test]
+fn what_autoscaling_would_do_is_no_event() {
+    let day = Day { min: 3, ..Day::new(3, 20.0, 2) }.by(Rule::Cpu, Driver::Service);
+    let end = moments(&day, true).0.pop().unwrap();
+
+    assert!(end.0.clusters[0].events.iter().any(|event| event.text().contains("would scale down")));
+    end.screen("e").expect_absent("no change: the minimum");
+}

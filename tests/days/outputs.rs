@@ -1,0 +1,62 @@
+//! The screens and the output of commands at each minute of a day.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::CommandOutputs;
+use dropscale::tui::fixtures;
+use dropscale::worker::{AppState, ClusterSetup, Setup, start};
+use tokio::time::sleep;
+
+use super::day::Day;
+use super::run::{MINUTE, Outcome, run_with};
+use crate::tui::screen::Screen;
+
+pub struct Moment(pub Arc<AppState>);
+
+impl Moment {
+    pub fn commands(&self) -> CommandOutputs {
+        CommandOutputs::of(&self.0).unwrap()
+    }
+
+    pub fn screen(&self, keys: &str) -> Screen {
+        let mut state = AppState::clone(&self.0);
+        let now = state.clusters[0].observation.as_ref().unwrap().at;
+        state.clock_offset = Some(now.duration_since(fixtures::now()));
+
+        let mut screen = Screen::with(state, fixtures::options(), (120, 36));
+        screen.keys(keys);
+        screen
+    }
+
+    /// Returns the requests per second at which the ruler removes a droplet, and adds one.
+    pub fn marks(&self) -> [Option<f64>; 2] {
+        let text = self.screen("w").text();
+        let labels =
+            text.lines().skip_while(|line| !line.contains('┬') && !line.contains("━●")).nth(1);
+        ["below ", "above "]
+            .map(|word| labels?.split_once(word)?.1.split_once("/s")?.0.parse().ok())
+    }
+}
+
+/// Lives through a day with the interface open. Returns what it knows in the middle of each minute.
+pub fn moments(day: &Day, auto: bool) -> (Vec<Moment>, Outcome) {
+    let mut moments = Vec::new();
+    let outcome = run_with(day, async |stage| {
+        let setup =
+            Setup::new(vec![ClusterSetup { auto, ..stage.setup.clone() }], stage.nonces.clone());
+        let handle =
+            start(stage.cloud.clone(), Setup { range: Duration::from_secs(3600), ..setup });
+        sleep(MINUTE / 2).await;
+        loop {
+            moments.push(Moment(Arc::clone(&handle.state.borrow())));
+            sleep(MINUTE).await;
+        }
+    });
+    (moments, outcome)
+}
+
+/// Returns the end of a day on which nothing scales.
+pub fn end_without_scaling(day: &Day) -> Moment {
+    moments(day, false).0.pop().unwrap()
+}
