@@ -80,7 +80,7 @@ impl Capacity {
             traffic,
             serving,
             tested_rate: visitors.highest_good_rate,
-            tested_load: visitors.known_good_load,
+            tested_load: visitors.highest_good_load,
             full_load,
             shared_rate: visitors.shared_limit.unwrap_or(f64::INFINITY),
             load_source: if by_limit < by_cpu {

@@ -78,7 +78,12 @@ impl Usage {
         if sample.values.is_empty() || sample.serving < 1.0 {
             return None;
         }
-        let load = rate_at(sample.at, evidence)? / sample.serving;
+
+        // The CPU usage is a mean over the step, so it lags behind requests that rise.
+        let rate = rate_at(sample.at, evidence)?;
+        let previous_rate =
+            rate_at(sample.at - evidence.policy.metrics_step, evidence).unwrap_or(rate);
+        let load = rate.min(rate.midpoint(previous_rate)) / sample.serving;
         let fewest_vcpus = observation.serving().map(|member| member.droplet.size.vcpus).min()?;
 
         let mut percents = BTreeMap::new();

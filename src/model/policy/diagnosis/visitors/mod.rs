@@ -71,6 +71,8 @@ pub struct Visitors {
     pub has_load_risen: bool,
     /// The most requests per second that the whole cluster has served without trouble.
     pub highest_good_rate: Option<f64>,
+    /// Like `known_good_load`, but one sample since the last trouble is enough.
+    pub highest_good_load: Option<f64>,
     /// The requests per second beyond which more droplets did not help, now or in the last hours.
     pub shared_limit: Option<f64>,
     pub troubled_periods: Vec<RangeInclusive<Timestamp>>,
@@ -151,6 +153,10 @@ impl Visitors {
         let good_steps =
             steps.iter().filter(|step| !step.is_in_trouble && is_mostly_served(&step.responses));
         self.highest_good_rate = good_steps.map(|step| step.rate).reduce(f64::max);
+
+        let is_current = |step: &&Step| !step.is_in_trouble && step.at >= timeline.resized_at;
+        let loads = steps.iter().rev().take_while(is_current).filter_map(Step::good_load);
+        self.highest_good_load = loads.chain(self.known_good_load).reduce(f64::max);
 
         self.shared_limit = match self.plateau {
             Some(plateau) => Some(plateau.successes_per_second),
