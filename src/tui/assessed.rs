@@ -34,7 +34,7 @@ impl Assessed {
         let evidence = cluster.evidence(settings)?;
         let evaluation = cluster.evaluation(settings);
         let assessment = match &evaluation {
-            Some(evaluation) => Arc::clone(&evaluation.assessment),
+            Some(evaluation) => Arc::new(evaluation.assess(&cluster.spec)),
             None => Arc::new(Assessment::new(&evidence.diagnose(), evidence)),
         };
         Some(Self { cluster: cluster.clone(), assessment, evaluation, ruler: OnceCell::new() })

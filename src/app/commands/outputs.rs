@@ -28,7 +28,8 @@ impl CommandOutputs {
     pub fn of(state: &AppState) -> Option<Self> {
         let cluster = state.clusters.first()?;
         let evaluation = cluster.evaluation(&SharedSettings::none())?;
-        let Evaluation { observation, assessment, findings, policy, .. } = &evaluation;
+        let Evaluation { observation, findings, policy, .. } = &evaluation;
+        let assessment = evaluation.assess(&cluster.spec);
         let values = StatusValues {
             evaluation: &evaluation,
             history: &cluster.history.droplets,

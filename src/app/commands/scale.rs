@@ -352,7 +352,7 @@ pub fn ask(
 ) -> Result<Option<Plan>, Failure> {
     let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
-    if let Some(warning) = overload_warning(&plan, evaluation) {
+    if let Some(warning) = overload_warning(&plan, evaluation, session) {
         plan.warnings.push(warning);
     }
     add_command_flags(&mut plan, session);
@@ -383,9 +383,13 @@ pub(super) fn add_time(
 }
 
 /// Warns if the droplets that remain after a removal can hardly handle the current load.
-fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
+fn overload_warning(plan: &Plan, evaluation: &Evaluation, session: &Session) -> Option<String> {
     let Change::Down(Selection::Droplets(removed)) = &plan.change else { return None };
-    evaluation.assessment.removal_warning(removed, &evaluation.observation, &evaluation.policy)
+    evaluation.assess(session.spec()).removal_warning(
+        removed,
+        &evaluation.observation,
+        &evaluation.policy,
+    )
 }
 
 /// Makes the commands that a plan suggests reach the session's cluster.

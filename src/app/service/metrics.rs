@@ -271,7 +271,7 @@ fn render(usage: Option<&Usage>, all: &[&ClusterState], current: &[CurrentCluste
     let mut capacities = Vec::new();
     for CurrentCluster { state, settings, .. } in current {
         if let Some(evaluation) = state.evaluation(settings)
-            && let Some(capacity) = &evaluation.assessment.capacity
+            && let Some(capacity) = &evaluation.assess(&state.spec).capacity
         {
             capacities.extend(label_with_cluster((CAPACITY.samples)(capacity), state));
         }

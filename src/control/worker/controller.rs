@@ -11,6 +11,7 @@ use super::drains::Drains;
 use super::learned_limit::LimitWriter;
 use super::operation::OperationRunner;
 use super::presence::{Autoscaling, announce};
+use super::state::PastMetrics;
 use super::upgrade::{Upgrade, adopt_former_clones};
 use super::{overdue, upkeep};
 use crate::control::journal::{Journal, JournalWriter};
@@ -37,7 +38,8 @@ const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 pub(crate) struct Evaluation {
     pub observation: Arc<Observation>,
     pub diagnosis: Arc<Diagnosis>,
-    pub assessment: Arc<Assessment>,
+    /// At least the CPU usage of each droplet, for [`Self::assess`].
+    pub history: Arc<PastMetrics>,
     pub decision: Arc<Decision>,
     pub findings: Arc<Vec<Finding>>,
     /// The policy with the limits that apply now.
@@ -47,6 +49,17 @@ pub(crate) struct Evaluation {
 impl Evaluation {
     pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
         Situation { observation: &self.observation, spec, policy: &self.policy }
+    }
+
+    /// Works out what outputs show. No decision needs that, so it is only done on demand.
+    pub(crate) fn assess(&self, spec: &ClusterSpec) -> Assessment {
+        // The records and `scale_on_errors` have had their say in the diagnosis.
+        let past = Past { droplets: &self.history.droplets, records: &[] };
+        let Self { observation, policy, .. } = self;
+        Assessment::new(
+            &self.diagnosis,
+            Evidence { observation, spec, policy, past, ignores_errors: false },
+        )
     }
 
     pub(crate) fn notices(&self, spec: &ClusterSpec) -> Vec<Notice> {
@@ -246,9 +259,9 @@ impl ClusterController {
 
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
-            let assessment = Assessment::new(&diagnosis, self.evidence(&observation, &policy));
+
             Ok(Evaluation {
-                assessment: Arc::new(assessment),
+                history: Arc::new(PastMetrics::of_cpu(self.observer.samples())),
                 diagnosis: Arc::new(diagnosis),
                 decision: Arc::new(decision),
                 findings: Arc::new(findings),

@@ -21,9 +21,7 @@ use crate::model::cluster::{
     Series, Unit,
 };
 use crate::model::findings::{Finding, Notice, ProblemList};
-use crate::model::policy::{
-    Assessment, Decision, Diagnosis, Evidence, Explanation, Past, Policy, Refusal,
-};
+use crate::model::policy::{Decision, Diagnosis, Evidence, Explanation, Past, Policy, Refusal};
 use crate::util::advice;
 use crate::util::text::clean;
 
@@ -256,7 +254,7 @@ impl ClusterState {
         Some(Evaluation {
             observation: self.observation.clone()?,
             decision: self.decision.clone()?,
-            assessment: Arc::new(Assessment::new(&diagnosis, self.evidence(settings)?)),
+            history: Arc::clone(&self.history),
             diagnosis: Arc::new(diagnosis),
             findings: Arc::clone(&self.findings),
             policy: Arc::clone(&self.policy),
@@ -351,6 +349,16 @@ pub struct PastMetrics {
 }
 
 impl PastMetrics {
+    pub(super) fn of_cpu(samples: &Samples) -> Self {
+        let mut past = Self::default();
+        for (id, metrics) in samples.droplets() {
+            if let Some(cpu) = metrics.get(&Metric::Cpu) {
+                past.droplets.insert(*id, [(Metric::Cpu, cpu.clone())].into());
+            }
+        }
+        past
+    }
+
     pub(super) fn new(samples: &Samples, range: Duration) -> Self {
         Self {
             cluster: samples.cluster_series(),

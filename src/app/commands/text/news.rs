@@ -7,7 +7,9 @@ use crate::control::next::outlook;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
 use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind, Rank};
-use crate::model::policy::{Capacity, Decision, Harm, Refusal, ScalingAction, format_rate};
+use crate::model::policy::{
+    Assessment, Capacity, Decision, Harm, Refusal, ScalingAction, format_rate,
+};
 use crate::model::release::{NextStep, ReleaseProgress, Rollout};
 use crate::util::sort::Sort;
 
@@ -20,11 +22,13 @@ struct Item {
 struct News<'a> {
     values: StatusValues<'a>,
     style: Style,
+    assessment: Assessment,
     items: Vec<Item>,
 }
 
 pub fn news(values: StatusValues<'_>, style: Style) -> String {
-    let mut news = News { values, style, items: Vec::new() };
+    let assessment = values.evaluation.assess(values.spec);
+    let mut news = News { values, style, assessment, items: Vec::new() };
     news.add_harm();
     news.add_server_errors();
     news.add_decision_and_problems();
@@ -52,22 +56,20 @@ impl News<'_> {
 
     /// Errors have a line in any case, and a cluster that is down has a problem that says why.
     fn add_harm(&mut self) {
-        if let Some(harm @ (Harm::Overloaded { .. } | Harm::Slow { .. })) =
-            self.values.evaluation.assessment.harm
-        {
+        if let Some(harm @ (Harm::Overloaded { .. } | Harm::Slow { .. })) = self.assessment.harm {
             self.add(Rank::Harm, &format!("{}: {}", harm.title(), harm.evidence()));
         }
     }
 
     fn add_server_errors(&mut self) {
-        let Evaluation { observation, assessment, findings, .. } = self.values.evaluation;
+        let Evaluation { observation, findings, .. } = self.values.evaluation;
         let Some((errors, _)) = observation.cluster_reading(Metric::Errors) else { return };
         // The finding has a number of its own.
         if findings.iter().any(|finding| matches!(finding.kind, FindingKind::ServerErrors { .. })) {
             return;
         }
 
-        let is_too_high = assessment.harm.and_then(Harm::error_percent).is_some();
+        let is_too_high = self.assessment.harm.and_then(Harm::error_percent).is_some();
         let share = Metric::Errors.format(errors.value);
         let text = format!("{}: {share} of all responses", Metric::Errors.title());
         self.add(if is_too_high { Rank::Harm } else { Rank::Note }, &text);
@@ -77,7 +79,7 @@ impl News<'_> {
         let StatusValues { evaluation, spec, .. } = self.values;
         let decision = &evaluation.decision;
         let explanation = evaluation.explanation();
-        let mut rank = rank_of(decision, evaluation.assessment.harm);
+        let mut rank = rank_of(decision, self.assessment.harm);
         let mut text = self.style.wrap(&decision::sentence(decision, &explanation, self.style));
         let situation = evaluation.situation(spec);
         if let Some(remark) = outlook(decision, situation).remark(situation) {
@@ -121,7 +123,7 @@ impl News<'_> {
     }
 
     fn add_capacity(&mut self) {
-        let Some(capacity) = self.values.evaluation.assessment.capacity else { return };
+        let Some(capacity) = self.assessment.capacity else { return };
         let Capacity { traffic, serving, .. } = capacity;
 
         let requests = match capacity.credible_total() {
