@@ -12,7 +12,8 @@ use dropscale::findings::Level;
 use dropscale::recording::{
     LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits, read_live,
 };
-use dropscale::worker::PastMetrics;
+use dropscale::scaling::{OperationKind, Outcome};
+use dropscale::worker::{Event, EventKind, PastMetrics};
 
 const START: i64 = 490_000 * HOUR_S;
 const ALWAYS: [i64; 2] = [0, i64::MAX];
@@ -312,4 +313,19 @@ fn what_3a12ce0_has_recorded_is_read_whole() {
     let replay = Playback::new(&recording, &PastMetrics::default(), "");
     let samples: Vec<usize> = replay.lanes.iter().map(|lane| lane.cpu.samples().len()).collect();
     assert_eq!(samples, [9, 9]);
+}
+
+#[test]
+fn two_removals_of_clones_with_the_same_name_are_two_events() {
+    let folder = tempfile::tempdir().unwrap();
+    for (run, start) in [("a", START), ("b", START + 60)] {
+        let mut cluster = RecordedCluster::new(2, start, folder.path(), run, RETENTION);
+        let outcome = Outcome::Done("web002 was removed".to_owned());
+        let kind = EventKind::OperationEnded { kind: OperationKind::DOWN, droplet: None, outcome };
+        cluster.state.events = vec![Event { id: 0, at: time(start), kind, count: 1 }].into();
+        cluster.pass(60);
+    }
+
+    let recording = read(folder.path());
+    assert_eq!(["a", "b", "c"].map(|run| recording.events_without(run).len()), [1, 1, 2]);
 }

@@ -198,7 +198,12 @@ struct DistinctEvent<'a> {
 impl DistinctEvent<'_> {
     fn is_repeated_by(&self, run: &str, later: &RecordedEvent) -> bool {
         const SAME_EVENT_S: i64 = 300;
-        run != self.first_run && later.at.saturating_sub(self.event.at) < SAME_EVENT_S
+
+        // Only one process runs an operation, and the next clone gets the name of a removed one.
+        let is_of_operation = later.operation.is_some() || later.ended.is_some();
+        !is_of_operation
+            && run != self.first_run
+            && later.at.saturating_sub(self.event.at) < SAME_EVENT_S
     }
 }
 
