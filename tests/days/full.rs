@@ -105,7 +105,10 @@ fn a_learned_limit_is_named_and_outlasts_its_samples() {
     for (driver, outcome) in outcomes(&day) {
         assert!(outcome.scalings.iter().all(|it| it.minute < 60), "{driver:?}\n{outcome}");
         assert!(outcome.minutes[20..].iter().all(|it| !it.is_failing()), "{driver:?}\n{outcome}");
-        assert!(driver == Driver::Timer || outcome.says("Set `target.requests = "), "{outcome}");
+        assert!(
+            driver == Driver::Timer || outcome.says("requests a second per droplet"),
+            "{outcome}"
+        );
     }
 }
 

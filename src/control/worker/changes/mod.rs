@@ -116,6 +116,11 @@ impl Changes {
         events
     }
 
+    /// Returns the advice that the last events have left out.
+    pub fn take_advice(&mut self) -> Vec<String> {
+        mem::take(&mut self.notices.advice)
+    }
+
     /// Returns what has changed in a group that is only watched.
     pub fn find_watched(
         &mut self,

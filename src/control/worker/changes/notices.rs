@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::control::worker::{Evaluation, EventKind};
 use crate::model::cluster::{ClusterSpec, DropletId, elapsed};
-use crate::model::findings::{Level, NoticeKind};
+use crate::model::findings::{Level, Notice, NoticeKind};
 use crate::model::policy::Cause;
 
 /// A notice ends after this many steps of the metrics without it, so that a value near a limit is
@@ -16,6 +16,8 @@ const CALM_STEPS: u32 = 5;
 #[derive(Debug, Default)]
 pub struct ReportedNotices {
     by_subject: BTreeMap<(NoticeKind, Option<DropletId>), Reported>,
+    /// What to do about the new events, for the log.
+    pub advice: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -39,7 +41,7 @@ impl ReportedNotices {
             let subject = (notice.kind, notice.droplet);
             let level_before = self.by_subject.get(&subject).map(|reported| reported.level);
             if level_before < Some(notice.level) {
-                let text = notice.lasting_text();
+                let text = self.set_advice_apart(&notice);
                 events.push(EventKind::Finding {
                     level: notice.level,
                     droplet: notice.droplet,
@@ -54,6 +56,21 @@ impl ReportedNotices {
 
         events.extend(self.find_ended(evaluation));
         events
+    }
+
+    /// The advice of a diagnosis is soon outdated, and the headline has it until then.
+    fn set_advice_apart(&mut self, notice: &Notice) -> String {
+        if !matches!(
+            notice.kind,
+            NoticeKind::Diagnosis(_) | NoticeKind::Trial | NoticeKind::LearnedLimit
+        ) {
+            return notice.lasting_text();
+        }
+
+        if notice.level >= Level::Warning && !notice.solution.is_empty() {
+            self.advice.push(notice.solution.clone());
+        }
+        format!("{}. {}", notice.what, notice.consequence)
     }
 
     fn find_ended(&mut self, evaluation: &Evaluation) -> Vec<EventKind> {

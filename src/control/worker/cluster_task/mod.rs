@@ -450,6 +450,9 @@ impl<'a> ClusterTask<'a> {
         for event in events {
             self.log(event);
         }
+        for advice in self.changes.take_advice() {
+            tracing::warn!(cluster = self.state.spec.name, "What to do: {advice}");
+        }
     }
 
     /// Starts the drain commands and the next operation. If autoscaling has nothing to do, it
