@@ -18,7 +18,7 @@ use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, LoadBalancerId, Marker,
-    Member, Membership, Metric, Observation, Problem, Reading, Role,
+    Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
 };
 use crate::model::findings::findings;
 use crate::model::policy::{Evidence, Past, Policy, ScalingAction, decide};
@@ -403,9 +403,12 @@ fn status_leads_with_the_worst_news_and_counts_serving_droplets() {
     scene.observation.members.push(off);
     let errors = Reading { value: 12.0, at: ago(45) };
     scene.observation.cluster_readings.insert(Metric::Errors, errors);
+    let responses =
+        Responses { at: errors.at, all: 1000.0, server_errors: 120.0, ..Responses::default() };
+    scene.observation.responses = Some(vec![responses]);
 
     let text = scene.text(Style::default());
-    let places = ["of all responses", "warning: web002 is off", "\n2 → 3: ", "METRIC"]
+    let places = ["of all responses", "\n2 → 3: ", "warning: web002 is off", "METRIC"]
         .map(|part| text.find(part));
     assert!(places[0].is_some() && places.is_sorted(), "{text}");
 }

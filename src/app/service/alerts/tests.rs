@@ -167,10 +167,12 @@ fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
         let findings =
             if minute < 10 { Vec::from(kinds.map(Finding::for_cluster)) } else { Vec::new() };
         state.findings = findings.into();
-        let known = (minute >= 30)
-            .then(|| (Metric::Errors, crate::model::cluster::Reading { value: 0.1, at: now() }));
-        std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).cluster_readings =
-            known.into_iter().collect();
+        if minute >= 30 {
+            let good =
+                Responses { at: now(), all: 1000.0, server_errors: 1.0, ..Responses::default() };
+            std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).responses =
+                Some(vec![good]);
+        }
         state
     };
     assert_eq!(
