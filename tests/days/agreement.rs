@@ -223,3 +223,14 @@ fn what_autoscaling_would_do_is_no_event() {
     assert!(end.0.clusters[0].events.iter().any(|event| event.text().contains("would scale down")));
     end.screen("e").expect_absent("no change: the minimum");
 }
+
+#[test]
+fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
+    let day = Day::new(6, 72.0, 2);
+    let end = end_without_scaling(&day);
+    end.screen("").expect("the forecast needs 6 droplets");
+    end.screen("").expect_absent("too few");
+    end.screen("d").expect("this load needs 6 droplets");
+
+    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("").expect("▄ too few");
+}

@@ -1,8 +1,9 @@
 //! Estimates what another number of droplets would mean for the current traffic.
 
 use super::evaluate::compare_with_thresholds;
-use super::target::{PEAK_ALLOWANCE, hidden_load, is_saturated, round_up};
-use super::{Policy, RemainingLoad, stepwise};
+use super::forecast::planned_limit;
+use super::target::{PEAK_ALLOWANCE, droplets_at_target, hidden_load, is_saturated, round_up};
+use super::{Decision, ForecastMode, Policy, RemainingLoad, stepwise};
 use crate::model::cluster::{DropletId, Metric, Observation, Projection, elapsed, plural};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,6 +105,14 @@ impl LoadEstimate {
         })
     }
 
+    /// Takes the needed droplets from a full forecast, which plans for more load than the target.
+    pub fn following(mut self, decision: &Decision) -> Self {
+        if self.needed.is_some() && decision.has_full_forecast() {
+            self.needed = decision.any_forecast().map(|forecast| forecast.droplets);
+        }
+        self
+    }
+
     pub fn is_fine(&self) -> bool {
         self.level == LoadLevel::Fine
     }
@@ -128,6 +137,22 @@ impl LoadEstimate {
             None => Some(warning),
         }
     }
+}
+
+/// Like [`droplets_at_target`], for the mean that a full forecast really plans for.
+pub(crate) fn droplets_as_planned(
+    policy: &Policy,
+    metric: Metric,
+    value: f64,
+    serving: f64,
+) -> Option<f64> {
+    let droplets = droplets_at_target(policy, metric, value, serving)?;
+    if policy.forecast != ForecastMode::Full || metric.own_kind().is_some() {
+        return Some(droplets);
+    }
+
+    let target = *policy.targets.get(&metric)?;
+    Some(droplets * target / planned_limit(metric, target))
 }
 
 /// Returns the target of a metric, or its threshold for scaling up.

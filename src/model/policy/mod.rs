@@ -37,7 +37,7 @@ pub(crate) use diagnosis::{
     CLEARLY_MORE, Cause, Diagnosis, Evidence, Past, RESPONSE_STEPS, Report, Topic,
     cap_load_averages, diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
-pub(crate) use estimate::{LoadEstimate, LoadLevel};
+pub(crate) use estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
 pub(crate) use explain::Explanation;
 pub(crate) use explain_need::explain_wait;
 pub(crate) use forecast::capped_cpu_targets;

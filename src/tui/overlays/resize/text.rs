@@ -40,7 +40,7 @@ pub struct Text<'a> {
 impl<'a> Text<'a> {
     pub fn new(proposal: &'a Proposal<'a>, context: &'a Context<'a>) -> Self {
         let cluster = context.cluster;
-        let load = match (&cluster.observation, proposal.plan(), leaving_now(proposal)) {
+        let mut load = match (&cluster.observation, proposal.plan(), leaving_now(proposal)) {
             (Some(observation), _, Some(ids)) => {
                 LoadEstimate::without(ids, observation, &cluster.policy)
             }
@@ -49,6 +49,10 @@ impl<'a> Text<'a> {
             }
             _ => None,
         };
+
+        if let Some(decision) = &cluster.decision {
+            load = load.map(|load| load.following(decision));
+        }
 
         let mut capacity = None;
         if proposal.plan().is_some()

@@ -10,7 +10,7 @@ use ratatui::text::{Line, Span};
 use super::Panel;
 use crate::control::backtest::savings::mean_price;
 use crate::model::cluster::{Sample, Series, dollars, elapsed};
-use crate::model::policy::target::droplets_at_target;
+use crate::model::policy::droplets_as_planned;
 use crate::tui::format::{age, at_least};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
@@ -105,7 +105,7 @@ fn needed_droplets(context: &Context) -> Series {
         let series = recorded.or_else(|| value::series(context.cluster, *metric, None));
         for sample in series.into_iter().flat_map(Series::samples) {
             if let Some(serving) = value::serving_at(context.cluster, sample.at)
-                && let Some(count) = droplets_at_target(policy, *metric, sample.value, serving)
+                && let Some(count) = droplets_as_planned(policy, *metric, sample.value, serving)
             {
                 let highest = needed.entry(sample.at).or_insert(count);
                 *highest = count.max(*highest);

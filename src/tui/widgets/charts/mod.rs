@@ -12,7 +12,7 @@ use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, highest};
 use super::{Period, RunningOperation, Value, end_with, value};
 use crate::model::cluster::{Busy, Member, Metric, Sample, Series, format_duration};
-use crate::model::policy::target::droplets_at_target;
+use crate::model::policy::droplets_as_planned;
 use crate::tui::autoscaling::format_end;
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
@@ -326,7 +326,7 @@ impl<'a> Charts<'a> {
     fn needed(&self, metric: Metric, sample: Sample) -> Option<Sample> {
         let serving = value::serving_at(self.context.cluster, sample.at)?;
         let needed =
-            droplets_at_target(&self.context.cluster.policy, metric, sample.value, serving)?;
+            droplets_as_planned(&self.context.cluster.policy, metric, sample.value, serving)?;
         Some(Sample {
             value: if needed > serving * MetricLimits::TOLERANCE { needed.ceil() } else { 0.0 },
             ..sample
