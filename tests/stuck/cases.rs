@@ -60,7 +60,7 @@ fn an_empty_health_metric_causes_no_addition() {
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
-fn an_empty_health_metric_prevents_removals() {
+fn an_empty_health_metric_delays_removals() {
     assert_grows(&Plan::new(3, Fault::Empty(HEALTH)).falling_and_rising());
 }
 

@@ -24,6 +24,9 @@ const TOLERATED_DELAY_S: u64 = 4 * MINUTE_S;
 /// How long the samples from before a fault can still justify a change.
 const CURRENT_SAMPLES_S: u64 = 6 * MINUTE_S;
 
+/// After this time, the targets decide without a source that has no samples.
+const UNKNOWN_SOURCE_HOLD_S: u64 = 30 * MINUTE_S;
+
 const MOST_EXTRA_CREATIONS: usize = 2;
 
 impl Checker<'_> {
@@ -175,8 +178,15 @@ impl Checker<'_> {
         }
 
         let known_from_s = (plan.from_s + CURRENT_SAMPLES_S).max(*self.outcome.encounters.first()?);
+        let held_until_s = match plan.fault {
+            Fault::Empty(kind) if !plan.targets().contains(&kind) => {
+                plan.until_s.min(plan.from_s + UNKNOWN_SOURCE_HOLD_S)
+            }
+            _ => plan.until_s,
+        };
+
         let mut removals = self.outcome.removals.iter();
-        let removal = removals.find(|it| (known_from_s..plan.until_s).contains(&it.second))?;
+        let removal = removals.find(|it| (known_from_s..held_until_s).contains(&it.second))?;
         Some(format!("{} is removed at {}", removal.name, clock_time(removal.second)))
     }
 
