@@ -48,10 +48,7 @@ fn contradiction(moment: &Moment) -> Option<String> {
 
     let checks = [
         ("healthy during harm", !(has_harm && header.contains('●'))),
-        (
-            "harm only in the diagnosis",
-            has_harm || !is_diagnosed || status.contains("a moment ago"),
-        ),
+        ("harm only in the diagnosis", has_harm || !is_diagnosed || status.contains(" recently")),
         ("slow in status", is_slow == status.contains("Slow responses:")),
         ("slow in doctor", is_slow == doctor.contains("slow responses (")),
         ("overload in status", is_overloaded == status.contains("Overloaded:")),

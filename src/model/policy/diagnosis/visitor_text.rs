@@ -49,8 +49,8 @@ impl Diagnosis {
     fn describe_harm(&self, harm: &Harm) -> String {
         let time = harm.p95_ms.map(|p95_ms| Metric::ResponseTime.format(p95_ms));
         let symptom = match (harm.symptom, harm.has_ended) {
-            (Symptom::Errors, true) => return "requests failed a moment ago".to_owned(),
-            (Symptom::SlowResponses, true) => return "responses were slow a moment ago".to_owned(),
+            (Symptom::Errors, true) => return "requests failed recently".to_owned(),
+            (Symptom::SlowResponses, true) => return "responses were slow recently".to_owned(),
             (Symptom::Errors, false) => {
                 format!("{:.0}% of the requests fail", harm.error_share * 100.0)
             }
