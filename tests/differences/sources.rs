@@ -42,10 +42,11 @@ async fn a_series_stops_at_the_first_droplet_that_it_breaks() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_steady_clone_replaces_another() {
-    for (up, droplets) in [(0.8, 4), (1.0, 3)] {
+    for (up, droplets) in [(0.6, 4), (1.0, 3)] {
         let flaw =
-            format!("{{ droplet = 'web003', kind = 'flapping', up = {up:?}, period = '60s' }}");
-        let site = Site::new(&format!("{GRADUAL}\nworkload.troubles = [{flaw}]"), TARGET);
+            format!("{{ droplet = 'web003', kind = 'flapping', up = {up:?}, period = '2m' }}");
+        let differences = format!("reports.health_window = '15m'\nworkload.troubles = [{flaw}]");
+        let site = Site::new(&differences, TARGET);
         let mut controller = site.controller();
         let old = controller.evaluate().await.unwrap().observation.members[1].droplet.clone();
         let mut replacement = Replacement::new(old, false);
