@@ -65,6 +65,8 @@ struct Ending {
     rate: f64,
     /// What they would have meant for the droplets of the start.
     demanded_load: f64,
+    /// The same for the droplets before the last addition, which were still too few.
+    last_bad_load: f64,
     load_after: f64,
 }
 
@@ -94,7 +96,12 @@ impl Ending {
 
         // Retries take a while to end, and visitors to return.
         let rate = last(after, 2).iter().map(|step| step.rate).reduce(f64::min)?;
-        Some(Self { rate, demanded_load: rate / at_start, load_after: rate / droplets_after })
+        Some(Self {
+            rate,
+            demanded_load: rate / at_start,
+            last_bad_load: rate / last_addition.droplets_before,
+            load_after: rate / droplets_after,
+        })
     }
 
     /// Returns true if droplets have brought the load back to a good one, and had no effect. The
@@ -116,10 +123,12 @@ impl Ending {
         })
     }
 
-    /// Returns true if the processors would have been full, so that nothing else has to be.
+    /// Returns true if the processors would have been full, so that nothing else has to be. They do
+    /// not explain a trouble that went on when they were half idle.
     fn has_filled_processors(&self, timeline: &Timeline<'_>) -> bool {
-        cpu_per_request(timeline)
-            .is_some_and(|percent| percent * self.demanded_load >= FULL_PERCENT)
+        let Some(percent) = cpu_per_request(timeline) else { return false };
+        percent * self.demanded_load >= FULL_PERCENT
+            && percent * self.last_bad_load >= FULL_PERCENT / 2.0
     }
 
     /// Overloaded droplets get slow, fail their check, or at least serve as much as before. Quick
