@@ -64,6 +64,15 @@ fn the_estimate_from_the_cpu_is_a_little_below_the_truth() {
 }
 
 #[test]
+fn falling_traffic_does_not_lower_the_estimate() {
+    let day = Day { minutes: 16, ..steady(75.0) }.with_ramp(3, 4, -210.0);
+    for moment in moments(&day, false).0.iter().step_by(2) {
+        let total = moment.commands().status_json["capacity"]["fullAt"].as_f64().unwrap();
+        assert!(total >= 4.0 * 98.0 * 0.85, "{total}");
+    }
+}
+
+#[test]
 fn a_limit_of_workers_is_untested_until_it_has_been_learned() {
     let workers = Trouble::always(Kind::Workers(Workers::full_at(0.4)));
     let day = Day { min: 4, ..steady(32.0) }.with(workers).with_step(6, 80.0);

@@ -121,13 +121,20 @@ fn usual_line(usages: &[Usage]) -> Option<CpuLine> {
     }
 
     let recent = CpuPoint::median(last(&points, RECENT_SAMPLES))?;
-    let line = CpuLine::fit(points).filter(|line| is_telling(&line.busy));
-    let is_outdated =
-        line.is_none_or(|line| recent.percent > line.percent_at(recent.load) * HEAVIER);
+    let line = CpuLine::fit(points.clone()).filter(|line| is_telling(&line.busy));
+    let is_outdated = line.is_none_or(|line| have_requests_become_heavier(&points, line));
     if is_outdated && is_telling(&recent) {
         return Some(CpuLine { busy: recent, idle_percent: None });
     }
     line
+}
+
+/// The usage lags behind requests that fall, so the load of the step before may explain it too.
+fn have_requests_become_heavier(points: &[CpuPoint], line: CpuLine) -> bool {
+    let pairs = last(points, RECENT_SAMPLES + 1).windows(2);
+    let heavier = pairs
+        .filter(|pair| pair[1].percent > line.percent_at(pair[0].load.max(pair[1].load)) * HEAVIER);
+    heavier.count() > RECENT_SAMPLES / 2
 }
 
 /// Returns how busy the others are when this droplet is full, if it is busier than they are.
