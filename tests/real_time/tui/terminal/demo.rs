@@ -205,9 +205,12 @@ fn start_night() -> (Pty, tempfile::TempDir) {
 #[test]
 fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
     let (mut pty, folder) = start_night();
-    for text in ["│ web-base ", "✗", "│ convert ", "no free worker"] {
+    for text in ["│ web-base ", "✗", "│ convert ", "FINAL LOGS"] {
         pty.expect(text);
     }
+    // Which lines are the last few depends on the time of day.
+    pty.keys("T");
+    pty.expect("no free worker");
     pty.keys("\x03");
     pty.wait_for_end();
     pty.assert_restored();
