@@ -24,7 +24,7 @@ pub(crate) fn check_capacity(
     match harm {
         None | Some(Harm::Down) => {}
         Some(Harm::Errors { .. }) if has_error_finding => {}
-        Some(Harm::Overloaded { cpu_percent }) => notes.push(note(
+        Some(Harm::Overloaded { cpu_percent, .. }) => notes.push(note(
             format!("the cluster is overloaded, at {cpu_percent:.0}% CPU"),
             "Work has to wait, and can fail.",
         )),

@@ -21,6 +21,8 @@ pub(crate) enum Harm {
     },
     Overloaded {
         cpu_percent: f64,
+        /// Whether the droplets have changed since the sample, so that no chart has this value yet.
+        is_expected: bool,
     },
     /// Far more requests fail than usual, but `warn_errors` allows that.
     UnusualErrors {
@@ -57,15 +59,24 @@ impl Harm {
         (time.mean >= time.target? * SLOW_FACTOR).then_some(Self::Slow { response_ms: time.mean })
     }
 
+    /// Returns an overload of the droplets that serve now.
+    pub(super) fn of_processors(observation: &Observation, policy: &Policy) -> Option<Self> {
+        let cpu = SharedLoad::measure(Metric::Cpu, observation, policy)?;
+        let percent = cpu.expected_with(observation.serving().count().max(1));
+        let is_expected = (percent - cpu.mean).abs() > f64::EPSILON;
+        Self::of_cpu_usage(percent, is_expected)
+    }
+
+    pub(super) fn of_cpu_usage(cpu_percent: f64, is_expected: bool) -> Option<Self> {
+        (cpu_percent >= OVERLOADED_PERCENT).then_some(Self::Overloaded { cpu_percent, is_expected })
+    }
+
     /// Returns the worse of what the responses and the processors show.
-    pub(super) fn worst(of_responses: Option<Self>, cpu_percent: Option<f64>) -> Option<Self> {
-        if !of_responses.is_some_and(Self::is_severe)
-            && let Some(cpu_percent) = cpu_percent
-            && cpu_percent >= OVERLOADED_PERCENT
-        {
-            return Some(Self::Overloaded { cpu_percent });
+    pub(super) fn worst(of_responses: Option<Self>, overload: Option<Self>) -> Option<Self> {
+        if of_responses.is_some_and(Self::is_severe) {
+            return of_responses;
         }
-        of_responses
+        overload.or(of_responses)
     }
 
     /// Returns true if it is an error, and not only a warning.
@@ -96,17 +107,14 @@ impl Harm {
             Self::Errors { percent } | Self::UnusualErrors { percent } => {
                 format!("{} errors", Metric::Errors.format(percent))
             }
-            Self::Overloaded { cpu_percent } => format!("CPU {}", Metric::Cpu.format(cpu_percent)),
+            Self::Overloaded { cpu_percent, is_expected } => {
+                let remark = if is_expected { " expected" } else { "" };
+                format!("CPU {}{remark}", Metric::Cpu.format(cpu_percent))
+            }
             Self::Slow { response_ms } => {
                 let metric = Metric::ResponseTime;
                 format!("{} {}", metric.title(), metric.format(response_ms))
             }
         }
     }
-}
-
-/// Returns the CPU usage that the droplets which serve now are expected to have.
-pub(super) fn cpu_percent(observation: &Observation, policy: &Policy) -> Option<f64> {
-    let cpu = SharedLoad::measure(Metric::Cpu, observation, policy)?;
-    Some(cpu.expected_with(observation.serving().count().max(1)))
 }

@@ -44,9 +44,9 @@ impl Assessment {
     pub fn new(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> Self {
         let Evidence { observation, policy, .. } = evidence;
         let has_visitors = observation.load_balancer.is_some();
-        let cpu_percent = if has_visitors { harm::cpu_percent(observation, policy) } else { None };
+        let overload = if has_visitors { Harm::of_processors(observation, policy) } else { None };
         let harm_of_responses = Harm::of_responses(diagnosis, evidence);
-        let harm = Harm::worst(harm_of_responses, cpu_percent);
+        let harm = Harm::worst(harm_of_responses, overload);
 
         let outliers = Outliers::of(observation, policy).with_busiest(diagnosis);
         let capacity = Capacity::estimate(diagnosis, evidence, harm.is_some());
@@ -56,7 +56,7 @@ impl Assessment {
     /// Returns the harm by live metrics, which are minutes ahead of the API's.
     pub fn harm_with_live_cpu(&self, percent: f64) -> Option<Harm> {
         if self.has_visitors {
-            Harm::worst(self.harm_of_responses, Some(percent))
+            Harm::worst(self.harm_of_responses, Harm::of_cpu_usage(percent, false))
         } else {
             self.harm
         }
