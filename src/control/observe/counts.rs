@@ -88,7 +88,7 @@ impl Counts {
         self.responses.keys().next_back().copied()
     }
 
-    /// Returns the last step with requests, if there were so many that later ones can only be late.
+    /// Returns the last step with requests on a busy site, where missing steps mean late data.
     pub fn requests_until(&self, now: Timestamp, timing: &Timing) -> Option<Timestamp> {
         let (&at, &count) = self.requests.last_key_value()?;
         (count >= FEW_RESPONSES && elapsed(at, now) <= timing.longest_sample_delay()).then_some(at)

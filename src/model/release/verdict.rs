@@ -21,7 +21,7 @@ const WORSE: f64 = 1.25;
 const COMPARED: [(Metric, f64); 3] =
     [(Metric::Cpu, 10.0), (Metric::Load, 0.2), (Metric::Memory, 10.0)];
 
-/// On a quiet site, responses are awaited for this many samples longer than health checks.
+/// On a quiet site, responses may arrive this many samples later than health checks.
 const QUIET_RESPONSE_LAG: usize = 2;
 
 /// This long after its boot, a droplet has failed if its health is still unknown or unsteady.

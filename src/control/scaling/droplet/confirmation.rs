@@ -1,5 +1,5 @@
-//! Lets a new clone join the load balancer. Nobody knows how soon that follows its tag or shows a new
-//! member as healthy, so a clone that is only unconfirmed gets more time than our default timeouts.
+//! Lets a new clone join the load balancer. The balancer may be slow to follow its tag or to show a
+//! new member as healthy, so an unconfirmed clone gets more time than our default timeouts.
 //!
 //! A person's operation waits for all of that time. Autoscaling leaves the rest to a later operation,
 //! because its lock would hold up further growth.
@@ -119,7 +119,7 @@ impl<'a> Patience<'a> {
         elapsed(self.work.run.cloud.clock().now(), self.until)
     }
 
-    /// Nobody would enforce a chosen timeout for the health check between two operations.
+    /// A configured `timing.health` can only be enforced while the operation is running.
     fn may_hand_over(&self) -> bool {
         !self.work.run.operation.is_requested()
             && !chosen_timeouts(self.work).health

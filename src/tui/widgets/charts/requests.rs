@@ -56,7 +56,7 @@ impl Charts<'_> {
         let mut limits: Vec<Option<f64>> =
             totals.map(|total| total.filter(|total| *total <= most)).collect();
 
-        // The line ends where visitors have begun to suffer below it.
+        // Trouble below the estimate disproves it, so the line ends where the trouble started.
         if capacity.credible_total().is_none() {
             let since = capacity.troubled_since.unwrap_or(self.period.end);
             let column = self.period.column_of(since, limits.len()).unwrap_or(0);
