@@ -15,7 +15,7 @@ use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::{FindingKind, Level, ListedProblem, Rank};
+use crate::model::findings::{FindingKind, Level, Notice, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
@@ -258,9 +258,9 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
 }
 
 /// Returns true if a problem only says that stuck droplets are unfinished. Their failure says why.
-fn repeats_failure(problem: &ListedProblem, cluster: &ClusterState) -> bool {
+fn repeats_failure(problem: &Notice, cluster: &ClusterState) -> bool {
     let is_only_stuck = cluster.observation.as_ref().is_some_and(|seen| seen.is_only_stuck());
-    let kind = problem.findings().first().map(|finding| &finding.kind);
+    let kind = problem.finding_kind();
     is_only_stuck && matches!(kind, Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved))
 }
 
@@ -273,7 +273,7 @@ pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
 /// Returns the problems of a cluster, the most important first: each with its level and text.
 pub(super) fn problems(
     context: &Context,
-    is_shown: impl Fn(&ListedProblem) -> bool,
+    is_shown: impl Fn(&Notice) -> bool,
 ) -> Vec<(Level, String)> {
     let cluster = context.cluster;
     // An operation or a lost connection takes the headline from the decision.
@@ -286,5 +286,5 @@ pub(super) fn problems(
     let problems = context.problems();
     let shown =
         problems.iter().filter(|problem| is_shown(problem) && !repeats_failure(problem, cluster));
-    shown.map(|problem| (problem.level(), problem.text_below(&cause))).collect()
+    shown.map(|problem| (problem.level, problem.text_below(&cause))).collect()
 }

@@ -185,7 +185,7 @@ impl<'a> Context<'a> {
         self.reviews.get(&self.cluster.spec.name)
     }
 
-    pub(crate) fn problems(&self) -> ProblemList<'a> {
+    pub(crate) fn problems(&self) -> ProblemList {
         let cluster = self.cluster;
         let mut notices = Vec::new();
         if let Some(assessed) = self.assessed()

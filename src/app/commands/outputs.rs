@@ -11,7 +11,6 @@ use crate::app::program::json::{self, StatusValues};
 use crate::control::doctor::check_capacity;
 use crate::control::worker::{AppState, Evaluation};
 use crate::io::hook::SharedSettings;
-use crate::model::findings::ListedProblem;
 
 #[derive(Debug)]
 pub struct CommandOutputs {
@@ -43,7 +42,7 @@ impl CommandOutputs {
 
         let notes = check_capacity(assessment.harm, findings, observation, policy);
         let mut doctor: Vec<String> = notes.into_iter().map(|note| note.problem).collect();
-        doctor.extend(values.problems().iter().map(ListedProblem::what));
+        doctor.extend(values.problems().iter().map(|problem| problem.what.clone()));
 
         let mut warnings_of_down = BTreeMap::new();
         for droplet in observation.members.iter().map(|member| &member.droplet) {

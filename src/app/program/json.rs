@@ -95,8 +95,8 @@ pub struct StatusValues<'a> {
     pub scales_here: bool,
 }
 
-impl<'a> StatusValues<'a> {
-    pub fn problems(&self) -> ProblemList<'a> {
+impl StatusValues<'_> {
+    pub fn problems(&self) -> ProblemList {
         self.evaluation.problems(self.spec, self.certificates, self.scales_here)
     }
 }

@@ -3,69 +3,63 @@
 use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::model::cluster::{Problem, Stage};
-use crate::model::findings::{
-    Finding, FindingGroup, FindingKind, Notice, NoticeKind, ReleaseFinding, group_findings,
-};
+use crate::model::findings::{Finding, FindingKind, Notice, NoticeKind, ReleaseFinding};
 use crate::util::text::capitalize;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let is_real = |finding: &&Finding| {
         !is_normal_or_explained(&finding.kind, facts) && !is_outdated(finding, facts)
     };
-    let groups = group_findings(facts.findings.iter().filter(is_real));
+    let mut notices = Notice::of_findings(facts.findings.iter().filter(is_real));
+    notices.extend(Notice::of_setup(facts.observation, facts.policy));
+    notices.into_iter().map(|notice| explain(notice, facts)).collect()
+}
 
-    let mut found: Vec<_> = groups.iter().map(|group| explain(group, facts)).collect();
-    found.extend(
-        Notice::of_setup(facts.observation, facts.policy).into_iter().map(Diagnosis::of_notice),
-    );
-    found
+/// The rest of the account can show a better solution for a resource that is missing.
+fn explain(notice: Notice, facts: &Facts<'_>) -> Diagnosis {
+    if let Some(FindingKind::Problem(problem)) = notice.finding_kind()
+        && let Some(solution) = missing::find(problem, facts)
+    {
+        return Diagnosis { solution, ..Diagnosis::of_notice(notice) };
+    }
+    Diagnosis::of_notice(notice)
 }
 
 impl Diagnosis {
     pub(crate) fn of_notice(notice: Notice) -> Self {
-        let solution = capitalize(&notice.solution);
-        let topic = match notice.kind {
-            NoticeKind::Diagnosis(_) if notice.droplet.is_some() => Topic::Droplet,
-            NoticeKind::Diagnosis(_)
-            | NoticeKind::Trial
-            | NoticeKind::Certificate
-            | NoticeKind::ErroredBalancer => Topic::LoadBalancer,
-            NoticeKind::UntriedSnapshot => Topic::Snapshot,
-            NoticeKind::Overdue | NoticeKind::Failure(_) | NoticeKind::OverdueCreation => {
-                Topic::Cluster
-            }
-            NoticeKind::PartialCounts | NoticeKind::LearnedLimit => Topic::Targets,
-            NoticeKind::WaitingBase | NoticeKind::Unconfirmed => Topic::Droplet,
+        let droplets = match notice.droplet {
+            Some(id) => vec![id],
+            None => notice.findings.iter().filter_map(|finding| finding.droplet).collect(),
         };
+        let wasted: Vec<_> = notice.findings.iter().filter(|finding| finding.is_wasted()).collect();
+        let prices: Vec<f64> = wasted.iter().filter_map(|finding| finding.price).collect();
+
+        let topic = topic(&notice);
+        let solution = capitalize(&notice.solution);
         Self {
-            droplets: notice.droplet.into_iter().collect(),
+            droplets,
+            monthly: if prices.is_empty() { None } else { Some(prices.iter().sum()) },
+            unpriced: wasted.len() - prices.len(),
+            fix: notice.finding_kind().and_then(fix_for),
             ..Self::new(notice.level, topic, notice.what, &notice.consequence, solution)
         }
     }
 }
 
-/// Explains the same finding on one or more droplets.
-fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
-    let findings = group.findings();
-    let first = findings[0];
-    let solution = if let FindingKind::Problem(problem) = &first.kind
-        && let Some(solution) = missing::find(problem, facts)
-    {
-        solution
-    } else {
-        capitalize(&group.solution())
-    };
-
-    let wasted: Vec<_> = findings.iter().filter(|finding| finding.is_wasted()).collect();
-    let prices: Vec<f64> = wasted.iter().filter_map(|finding| finding.price).collect();
-    let monthly = if prices.is_empty() { None } else { Some(prices.iter().sum()) };
-
-    Diagnosis {
-        droplets: findings.iter().filter_map(|finding| finding.droplet).collect(),
-        monthly,
-        unpriced: wasted.len() - prices.len(),
-        fix: fix_for(&first.kind),
-        ..Diagnosis::new(group.level(), topic(first), group.what(), group.consequence(), solution)
+fn topic(notice: &Notice) -> Topic {
+    match notice.kind {
+        NoticeKind::Finding => notice.findings.first().map_or(Topic::Cluster, topic_of_finding),
+        NoticeKind::Diagnosis(_) if notice.droplet.is_some() => Topic::Droplet,
+        NoticeKind::Diagnosis(_)
+        | NoticeKind::Trial
+        | NoticeKind::Certificate
+        | NoticeKind::ErroredBalancer => Topic::LoadBalancer,
+        NoticeKind::UntriedSnapshot => Topic::Snapshot,
+        NoticeKind::Overdue | NoticeKind::Failure(_) | NoticeKind::OverdueCreation => {
+            Topic::Cluster
+        }
+        NoticeKind::PartialCounts | NoticeKind::LearnedLimit => Topic::Targets,
+        NoticeKind::WaitingBase | NoticeKind::Unconfirmed => Topic::Droplet,
     }
 }
 
@@ -84,7 +78,7 @@ fn fix_for(kind: &FindingKind) -> Option<Fix> {
     }
 }
 
-fn topic(finding: &Finding) -> Topic {
+fn topic_of_finding(finding: &Finding) -> Topic {
     match &finding.kind {
         FindingKind::Problem(Problem::UnusedTag { .. } | Problem::NoBaseDroplet { .. }) => {
             Topic::BaseDroplet

@@ -70,12 +70,12 @@ impl Evaluation {
     }
 
     /// Returns what is wrong. A program that `scales_here` acts at once, so nothing is overdue.
-    pub(crate) fn problems<'a>(
-        &'a self,
+    pub(crate) fn problems(
+        &self,
         spec: &ClusterSpec,
-        certificates: &'a [Notice],
+        certificates: &[Notice],
         scales_here: bool,
-    ) -> ProblemList<'a> {
+    ) -> ProblemList {
         ProblemList::new(&self.findings, certificates, self.listed_notices(spec, scales_here))
     }
 

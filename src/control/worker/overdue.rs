@@ -48,6 +48,7 @@ pub(super) fn find(
         kind: NoticeKind::Overdue,
         level: Level::Warning,
         droplet: None,
+        findings: Vec::new(),
         what: format!("a scale-up has been due for {}, but {host} has not acted", rounded(delay)),
         consequence: "The cluster stays too small.".to_owned(),
         solution,

@@ -262,11 +262,11 @@ impl ClusterState {
     }
 
     /// Returns what is wrong. Certificates are read apart from the control loop.
-    pub(crate) fn problems<'a>(
-        &'a self,
-        certificates: &'a [Notice],
+    pub(crate) fn problems(
+        &self,
+        certificates: &[Notice],
         settings: &SharedSettings,
-    ) -> ProblemList<'a> {
+    ) -> ProblemList {
         let notices = self
             .evaluation(settings)
             .map(|evaluation| evaluation.listed_notices(&self.spec, self.auto));

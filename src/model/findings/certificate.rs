@@ -42,6 +42,7 @@ impl Notice {
             kind: NoticeKind::Certificate,
             level,
             droplet: None,
+            findings: Vec::new(),
             what,
             consequence: "Browsers refuse the whole site without a valid certificate.".to_owned(),
             solution: solution.to_owned(),

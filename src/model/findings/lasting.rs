@@ -51,6 +51,9 @@ impl Finding {
 impl Notice {
     /// Like [`Self::text`], with advice that stays harmless.
     pub fn lasting_text(&self) -> String {
+        if let Some(group) = self.group() {
+            return group.lasting_text();
+        }
         if self.kind == NoticeKind::UntriedSnapshot {
             return format!("{}: {SEE_STATUS}", self.what);
         }

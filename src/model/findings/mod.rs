@@ -1,10 +1,12 @@
 //! What is wrong with a cluster, and what to do about it. Pure functions of an observation.
 //!
-//! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words.
-//! `release` has all three for releases, and `end` knows when a problem is over. These types are
-//! released and cannot grow, so every other problem is a `notice`, as in `failure` and `certificate`.
-//! `list` merges them for every output, and `rank` orders them among the other news.
-//! `lasting` has the words for messages that are read later.
+//! Every output reads a problem as a `notice`. `list` collects them, `rank` orders them among the
+//! other news, and `lasting` has the words for messages that are read later. `failure` and
+//! `certificate` find some of them.
+//!
+//! The others start as a `finding`, which the library has released. `kind` lists those, `check` and
+//! `droplet` find them, and `text` has their words. `release` has all three for releases, and `end`
+//! knows when one is over.
 
 mod certificate;
 mod check;
@@ -26,7 +28,7 @@ pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use failure::STATUS_PAGE;
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
-pub(crate) use list::{ListedProblem, ProblemList};
+pub(crate) use list::ProblemList;
 pub(crate) use notice::{Notice, NoticeKind};
 pub(crate) use rank::Rank;
 pub use release::ReleaseFinding;

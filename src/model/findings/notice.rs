@@ -1,7 +1,7 @@
-//! What is worth knowing besides the findings. [`super::FindingKind`] is released and cannot grow,
-//! so every new kind of finding goes here.
+//! A problem of a cluster, in the one form that every output reads. The released [`Finding`] cannot
+//! grow, so it is only one of the sources, and each new problem is a [`NoticeKind`].
 
-use super::Level;
+use super::{Finding, FindingGroup, FindingKind, Level, Rank, group_findings};
 use crate::model::cluster::{
     DropletId, Member, Metric, Observation, Problem, Role, Scope, Work, short_list,
 };
@@ -11,6 +11,8 @@ use crate::util::text::capitalize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NoticeKind {
+    /// One of the released kinds, which [`Notice::finding_kind`] returns.
+    Finding,
     /// The load is not what it seems.
     Diagnosis(Cause),
     /// A certificate of the load balancer has failed, or expires soon.
@@ -37,11 +39,14 @@ pub(crate) enum NoticeKind {
     ErroredBalancer,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Notice {
     pub kind: NoticeKind,
     pub level: Level,
+    /// The droplet, if it is about exactly one.
     pub droplet: Option<DropletId>,
+    /// For a released kind, the finding on each of its droplets.
+    pub findings: Vec<Finding>,
     pub what: String,
     pub consequence: String,
     pub solution: String,
@@ -57,6 +62,7 @@ impl From<Report> for Notice {
             },
             level: if report.needs_attention { Level::Warning } else { Level::Info },
             droplet: report.droplet,
+            findings: Vec::new(),
             what: report.evidence,
             consequence: report.effect,
             solution: report.advice,
@@ -64,7 +70,26 @@ impl From<Report> for Notice {
     }
 }
 
+impl From<FindingGroup<'_>> for Notice {
+    fn from(group: FindingGroup<'_>) -> Self {
+        Self {
+            kind: NoticeKind::Finding,
+            level: group.level(),
+            droplet: group.only_droplet(),
+            findings: group.findings().iter().copied().cloned().collect(),
+            what: group.what(),
+            consequence: group.consequence().to_owned(),
+            solution: group.solution(),
+        }
+    }
+}
+
 impl Notice {
+    /// Returns one for all droplets that have the same finding.
+    pub fn of_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Self> {
+        group_findings(findings).into_iter().map(Self::from).collect()
+    }
+
     /// Finds those that depend on the load.
     pub fn of_load(diagnosis: &Diagnosis, decision: &Decision) -> Vec<Self> {
         diagnosis.reports(decision).into_iter().map(Self::from).collect()
@@ -87,6 +112,7 @@ impl Notice {
             kind: NoticeKind::ErroredBalancer,
             level: Level::Error,
             droplet: None,
+            findings: Vec::new(),
             what: observation.errored_balancer()?.describe_error(),
             consequence: "Droplets may get no traffic, so a low load removes none.".to_owned(),
             solution: "ask DigitalOcean's support: https://cloudsupport.digitalocean.com"
@@ -111,6 +137,7 @@ impl Notice {
             kind: NoticeKind::UntriedSnapshot,
             level: Level::Warning,
             droplet: None,
+            findings: Vec::new(),
             what: format!(
                 "new clones get the newest snapshot {:?} (ID {}), but {who} an older one \
                  (ID {older})",
@@ -138,6 +165,7 @@ impl Notice {
             kind: NoticeKind::PartialCounts,
             level: Level::Warning,
             droplet: None,
+            findings: Vec::new(),
             what: format!(
                 "the load balancer {:?} passes TLS through, so scaling by {} leaves out those \
                  requests",
@@ -156,6 +184,7 @@ impl Notice {
             kind: NoticeKind::WaitingBase,
             level: Level::Info,
             droplet: Some(droplet.id),
+            findings: Vec::new(),
             what: format!("{} waits outside the load balancer with {}", droplet.name, base.version),
             consequence: "It gets no requests.".to_owned(),
             solution: base.advice().to_owned(),
@@ -171,30 +200,65 @@ impl Notice {
             kind: NoticeKind::Unconfirmed,
             level: Level::Info,
             droplet: Some(member.droplet.id),
+            findings: Vec::new(),
             what: format!("the load balancer has not confirmed {} yet", member.droplet.name),
             consequence: format!("Autoscaling removes the clone if it still fails at {until}."),
             solution: String::new(),
         })
     }
 
-    pub fn text(&self) -> String {
-        match self.kind {
-            NoticeKind::Diagnosis(_)
-            | NoticeKind::Trial
-            | NoticeKind::LearnedLimit
-            | NoticeKind::Failure(_)
-            | NoticeKind::Unconfirmed
-            | NoticeKind::ErroredBalancer
-            | NoticeKind::OverdueCreation => {
-                format!("{}. {}", self.what, self.effect_and_advice())
-            }
-            _ => format!("{}: {}", self.what, self.solution),
+    pub fn finding_kind(&self) -> Option<&FindingKind> {
+        self.findings.first().map(|finding| &finding.kind)
+    }
+
+    pub(super) fn group(&self) -> Option<FindingGroup<'_>> {
+        if self.findings.is_empty() {
+            return None;
         }
+        Some(FindingGroup(self.findings.iter().collect()))
+    }
+
+    pub fn is_about_errors(&self) -> bool {
+        matches!(self.finding_kind(), Some(FindingKind::ServerErrors { .. }))
+    }
+
+    pub fn rank(&self) -> Rank {
+        if self.is_about_errors() { Rank::Harm } else { Rank::of_problem(self.level) }
+    }
+
+    /// Describes the problem and the solution in one line.
+    pub fn text(&self) -> String {
+        if let Some(group) = self.group() {
+            return group.text();
+        }
+        if self.affects_scaling() {
+            return format!("{}. {}", self.what, self.effect_and_advice());
+        }
+        format!("{}: {}", self.what, self.solution)
+    }
+
+    /// Returns true if the consequence says what autoscaling does, so that even a line needs it.
+    fn affects_scaling(&self) -> bool {
+        matches!(
+            self.kind,
+            NoticeKind::Diagnosis(_)
+                | NoticeKind::Trial
+                | NoticeKind::LearnedLimit
+                | NoticeKind::Failure(_)
+                | NoticeKind::Unconfirmed
+                | NoticeKind::ErroredBalancer
+                | NoticeKind::OverdueCreation
+        )
+    }
+
+    /// Returns true if it explains a decision with this cause.
+    pub fn explains(&self, cause: &str) -> bool {
+        self.kind != NoticeKind::Finding && self.what == cause
     }
 
     /// Like [`Self::text`], without repeating a cause that stands right above it.
     pub fn text_below(&self, cause: &str) -> String {
-        if self.what == cause { self.effect_and_advice() } else { self.text() }
+        if self.explains(cause) { self.effect_and_advice() } else { self.text() }
     }
 
     fn effect_and_advice(&self) -> String {

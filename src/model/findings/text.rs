@@ -5,7 +5,8 @@ use std::mem::discriminant;
 
 use super::{Finding, FindingKind, Level};
 use crate::model::cluster::{
-    LoadBalancer, StuckDrain, dollars, format_duration, format_time_left, plural, short_list,
+    DropletId, LoadBalancer, StuckDrain, dollars, format_duration, format_time_left, plural,
+    short_list,
 };
 use crate::util::advice;
 
@@ -48,6 +49,10 @@ impl FindingGroup<'_> {
     /// Returns the finding that stands for the whole group.
     pub(super) fn first(&self) -> &Finding {
         self.findings()[0]
+    }
+
+    pub(crate) fn only_droplet(&self) -> Option<DropletId> {
+        if let [only] = self.findings() { only.droplet } else { None }
     }
 
     pub fn level(&self) -> Level {

@@ -13,7 +13,7 @@ use super::{PendingRelease, account, release_clock, release_steps, wrap};
 use crate::control::scaling::Outcome;
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{ReleaseState, elapsed};
-use crate::model::findings::{Finding, FindingKind, Level, Rank, group_findings};
+use crate::model::findings::{Level, Rank};
 use crate::model::policy::{Decision, Harm};
 use crate::model::release::{NextStep, ReleaseProgress, Waiting};
 use crate::tui::connecting::describe_wait;
@@ -336,16 +336,11 @@ fn titled_line(title: String, style: Style, texts: &[&str]) -> Line<'static> {
     line
 }
 
-fn is_about_errors(finding: &Finding) -> bool {
-    matches!(finding.kind, FindingKind::ServerErrors { .. })
-}
-
 fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
     let theme = context.theme();
     let style = if harm.is_severe() { theme.error } else { theme.warning };
 
     let mut text = harm.evidence();
-    let findings = context.cluster.findings.iter().filter(|finding| is_about_errors(finding));
     if matches!(harm, Harm::Errors { .. }) && is_overload_to_blame(context) {
         text = format!("{text}, because the cluster has too few droplets");
     } else if matches!(harm, Harm::Errors { .. })
@@ -353,9 +348,9 @@ fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
     {
         text = format!("{text}: {advice}");
     } else if matches!(harm, Harm::Errors { .. })
-        && let Some(group) = group_findings(findings).first()
+        && let Some(problem) = context.problems().iter().find(|it| it.is_about_errors())
     {
-        text = format!("{text}: {}", context.complete(&group.solution()));
+        text = format!("{text}: {}", context.complete(&problem.solution));
     }
     titled_line(harm.title().to_owned(), style, &[&text])
 }
@@ -379,9 +374,7 @@ fn running_steps(context: &Context) -> Option<Line<'static>> {
 /// Returns the problems, except for the one that the harm reports with a newer number.
 fn other_problems(harm: Option<Harm>, context: &Context) -> Vec<(Level, String)> {
     let has_errors = matches!(harm, Some(Harm::Errors { .. }));
-    problems(context, |problem| {
-        !(has_errors && problem.findings().iter().copied().any(is_about_errors))
-    })
+    problems(context, |problem| !(has_errors && problem.is_about_errors()))
 }
 
 /// Returns the time of the newest sample that a decision is based on.

@@ -134,7 +134,7 @@ async fn describe(
 
     let mut text = overview(group, observation, style);
     for problem in problems.iter() {
-        text += &text::finding_line(problem.level(), &problem.text(), style);
+        text += &text::finding_line(problem.level, &problem.text(), style);
     }
     Description { document, text }
 }

@@ -6,7 +6,7 @@ use crate::app::program::json::StatusValues;
 use crate::control::next::outlook;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
-use crate::model::findings::{FindingKind, Level, ListedProblem, NoticeKind, Rank};
+use crate::model::findings::{FindingKind, Level, Notice, NoticeKind, Rank};
 use crate::model::policy::{
     Assessment, Capacity, Decision, Harm, Refusal, ScalingAction, format_rate,
 };
@@ -88,7 +88,7 @@ impl News<'_> {
 
         let mut others = Vec::new();
         for problem in self.values.problems().iter() {
-            let level = problem.level();
+            let level = problem.level;
             let line = self.problem_line(level, &problem.text_below(&explanation.cause));
             if continues_decision(problem, &explanation.cause) {
                 text += &line;
@@ -159,9 +159,8 @@ impl News<'_> {
 }
 
 /// Returns true for a problem that only makes sense right below the decision.
-fn continues_decision(problem: &ListedProblem<'_>, cause: &str) -> bool {
-    let ListedProblem::Notice(notice) = problem else { return false };
-    notice.kind == NoticeKind::Overdue || notice.what == cause
+fn continues_decision(problem: &Notice, cause: &str) -> bool {
+    problem.kind == NoticeKind::Overdue || problem.explains(cause)
 }
 
 fn rank_of(decision: &Decision, harm: Option<Harm>) -> Rank {

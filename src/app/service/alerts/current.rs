@@ -12,8 +12,7 @@ use crate::model::cluster::{
     FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
 };
 use crate::model::findings::{
-    Finding, FindingKey, FindingKind, ListedProblem, Notice, NoticeKind, ProblemList,
-    ReleaseFinding, STATUS_PAGE,
+    Finding, FindingKey, FindingKind, Notice, NoticeKind, ProblemList, ReleaseFinding, STATUS_PAGE,
 };
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Topic};
 use crate::model::release::{remark_on_share, remark_on_times};
@@ -45,7 +44,7 @@ pub(super) struct CurrentAlerts {
 impl CurrentAlerts {
     pub fn find(
         cluster: &ClusterState,
-        problems: &ProblemList<'_>,
+        problems: &ProblemList,
         known: Known<'_>,
     ) -> BTreeMap<AlertKey, CurrentAlert> {
         let mut alerts = Self::default();
@@ -64,10 +63,8 @@ impl CurrentAlerts {
         }
 
         for problem in problems.iter() {
-            if let ListedProblem::Notice(certificate) = problem
-                && certificate.kind == NoticeKind::Certificate
-            {
-                alerts.append(AlertEvent::CertificateExpiring, &certificate.text());
+            if problem.kind == NoticeKind::Certificate {
+                alerts.append(AlertEvent::CertificateExpiring, &problem.text());
             }
         }
         alerts.alerts
@@ -88,12 +85,7 @@ impl CurrentAlerts {
         text.push_str(cause);
     }
 
-    fn add_evaluation(
-        &mut self,
-        cluster: &ClusterState,
-        problems: &ProblemList<'_>,
-        known: Known<'_>,
-    ) {
+    fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList, known: Known<'_>) {
         if let Some(evaluation) = cluster.evaluation(known.settings) {
             self.add_diagnosis(&evaluation);
             self.add_lost_traffic(&evaluation);
@@ -109,9 +101,7 @@ impl CurrentAlerts {
             self.add_verdict(observation, known.release);
         }
         for problem in problems.iter() {
-            if let ListedProblem::Notice(notice) = problem {
-                self.add_failure(notice, cluster);
-            }
+            self.add_failure(problem, cluster);
         }
 
         if let Some(decision) = &cluster.decision {
@@ -371,7 +361,7 @@ fn describe_outage(outage: &Problem) -> String {
     format!("{outage}. Check {STATUS_PAGE}")
 }
 
-pub(super) fn mistakes(problems: &ProblemList<'_>) -> HashSet<FindingKey> {
+pub(super) fn mistakes(problems: &ProblemList) -> HashSet<FindingKey> {
     problems.findings().filter(|finding| is_mistake(finding)).map(Finding::key).collect()
 }
 

@@ -252,7 +252,7 @@ impl Changes {
             if group.findings().iter().any(|finding| is_release(finding)) {
                 return EventKind::done_elsewhere(None, text);
             }
-            EventKind::Finding { level: group.level(), droplet: only_droplet(group), text }
+            EventKind::Finding { level: group.level(), droplet: group.only_droplet(), text }
         };
         group_findings(unreported).iter().map(report).collect()
     }
@@ -292,14 +292,14 @@ impl Changes {
         let mut events = Vec::new();
         for group in group_findings(resolved) {
             events.push(EventKind::FindingResolved {
-                droplet: only_droplet(&group),
+                droplet: group.only_droplet(),
                 text: group.describe_end(),
             });
         }
         for group in group_findings(gone) {
             events.push(EventKind::Finding {
                 level: Level::Info,
-                droplet: only_droplet(&group),
+                droplet: group.only_droplet(),
                 text: format!("{GONE}: {}", group.what()),
             });
         }
@@ -386,13 +386,6 @@ fn is_failed_request(finding: &Finding) -> bool {
 
 fn is_release(finding: &Finding) -> bool {
     matches!(finding.kind, FindingKind::Releasing { .. })
-}
-
-fn only_droplet(group: &FindingGroup) -> Option<DropletId> {
-    match group.findings() {
-        [only] => only.droplet,
-        _ => None,
-    }
 }
 
 #[cfg(test)]

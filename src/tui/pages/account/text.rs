@@ -9,7 +9,6 @@ use ratatui::text::{Line, Span};
 
 use crate::control::observe::Gap;
 use crate::model::cluster::{Cost, Group, GroupId, dollars, plural, short_list};
-use crate::model::findings::ListedProblem;
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
@@ -33,7 +32,7 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
 
     lines.extend(notes(context));
     let problems = context.problems();
-    let problems: Vec<String> = problems.iter().map(ListedProblem::what).collect();
+    let problems: Vec<String> = problems.iter().map(|problem| problem.what.clone()).collect();
     if !problems.is_empty() {
         lines.push(Line::from(vec![Span::styled("! ", theme.warning), problems.join("; ").into()]));
     }
