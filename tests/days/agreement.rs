@@ -161,7 +161,11 @@ fn one_busy_droplet_of_four_stands_out() {
     end_without_scaling(&day).screen("").expect_absent("others");
 
     let day = day.with(Trouble::always(Kind::Backup).on("web002"));
-    end_without_scaling(&day).screen("").expect("CPU high, others");
+    let screen = end_without_scaling(&day).screen("");
+    screen.expect("CPU high, others");
+
+    // The first row is selected, and `d` would propose it for removal.
+    screen.expect_absent("problems first");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Which droplets differ from the others, so that the sick one of hundreds is at the top.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -21,7 +22,10 @@ const METRICS: [Metric; 2] = [Metric::Cpu, Metric::Memory];
 
 /// The droplets that differ from the others.
 #[derive(Debug, Clone)]
-pub struct Outliers(BTreeMap<DropletId, Oddity>);
+pub struct Outliers {
+    oddities: BTreeMap<DropletId, Oddity>,
+    only_busiest: BTreeSet<DropletId>,
+}
 
 /// Why a droplet stands out.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -59,9 +63,17 @@ impl Outliers {
         Self::find_all(members, at, stale_after, &|member| member.droplet.created_at, &|_| true)
     }
 
-    /// Adds a droplet, unless it already stands out for another reason.
-    pub(crate) fn add(&mut self, id: DropletId, oddity: Oddity) {
-        self.0.entry(id).or_insert(oddity);
+    /// Adds the busiest droplet, unless it already stands out for another reason.
+    pub(crate) fn add_busiest(&mut self, id: DropletId, oddity: Oddity) {
+        if let Entry::Vacant(entry) = self.oddities.entry(id) {
+            entry.insert(oddity);
+            self.only_busiest.insert(id);
+        }
+    }
+
+    /// Returns true if a droplet stands out by more than being the busiest one.
+    pub(crate) fn is_extreme(&self, id: DropletId) -> bool {
+        self.oddities.contains_key(&id) && !self.only_busiest.contains(&id)
     }
 
     /// Silence counts from `started_at`. A droplet only differs by a low value once it `is_settled`.
@@ -89,12 +101,12 @@ impl Outliers {
                 oddities.insert(member.droplet.id, oddity);
             }
         }
-        Self(oddities)
+        Self { oddities, only_busiest: BTreeSet::new() }
     }
 
     /// Returns why this droplet stands out, if it does.
     pub fn find(&self, member: &Member) -> Option<Oddity> {
-        self.0.get(&member.droplet.id).copied()
+        self.oddities.get(&member.droplet.id).copied()
     }
 
     /// Returns the worst that is known about a droplet.
@@ -131,7 +143,7 @@ impl Outliers {
 
     /// Returns true if no droplet stands out.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.oddities.is_empty()
     }
 }
 

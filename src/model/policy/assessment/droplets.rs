@@ -24,8 +24,10 @@ impl Outliers {
             && uneven.others.iter().any(|other| is_settled(other))
             && let Some(busiest) = uneven.with_jobs.last()
         {
-            outliers
-                .add(busiest.id, Oddity::Far(Metric::Cpu, busiest.percent, uneven.others_percent));
+            outliers.add_busiest(
+                busiest.id,
+                Oddity::Far(Metric::Cpu, busiest.percent, uneven.others_percent),
+            );
         }
         outliers
     }
@@ -35,7 +37,10 @@ impl Outliers {
         if let Some(busiest) = diagnosis.busiest()
             && busiest.is_notable()
         {
-            self.add(busiest.id, Oddity::Far(busiest.metric, busiest.value, busiest.others_value));
+            self.add_busiest(
+                busiest.id,
+                Oddity::Far(busiest.metric, busiest.value, busiest.others_value),
+            );
         }
         self
     }

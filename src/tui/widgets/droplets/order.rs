@@ -80,7 +80,8 @@ fn importance(member: &Member, context: &Context, outliers: &Outliers) -> u8 {
     match worst {
         Level::Error => 3,
         Level::Warning => 2,
-        _ if outliers.find(member).is_some() => 1,
+        // The first row starts out selected, so `d` would propose a clone just for being busy.
+        _ if outliers.is_extreme(member.droplet.id) => 1,
         _ => 0,
     }
 }
