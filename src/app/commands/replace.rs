@@ -22,7 +22,13 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
     let droplet = find_member(&evaluation.observation, &args.name, Role::Clone)?.droplet.clone();
 
     let evaluation = controller.count_other_droplets(&evaluation).await;
-    let plan = plan(droplet.id, &evaluation, session)?;
+    let mut plan = plan(droplet.id, &evaluation, session)?;
+    if plan.removes_first() {
+        let assessment = evaluation.assess(session.spec());
+        plan.removal
+            .warnings
+            .extend(assessment.limit_warning(&[droplet.id], &evaluation.observation));
+    }
     let preview = preview(&plan, session, console);
     if !preview.confirm(args.yes, "Replace it?", Stream::Out, session, console)? {
         return Ok(Exit::Done);

@@ -8,7 +8,7 @@ use futures::FutureExt;
 
 use super::operator::Operator;
 use super::scale::{self, CONFIRMED};
-use super::series::{Offer, find_overload};
+use super::series::{Offer, find_overload, limit_warning};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::screen::StepEnd;
@@ -107,6 +107,8 @@ impl<'a> RollingCommand<'a> {
                 return Err(Failure::new(Exit::Failed, overload.to_string()));
             }
             self.warn(&format!("the series would stop at once: {overload}"));
+        } else if let Some(warning) = limit_warning(&batches, &evaluation, session) {
+            self.warn(&warning);
         } else if let Some(warning) = load_warning(&batches, &evaluation) {
             self.warn(&warning);
         }

@@ -382,14 +382,14 @@ pub(super) fn add_time(
     }
 }
 
-/// Warns if the droplets that remain after a removal can hardly handle the current load.
+/// Warns if the droplets that remain in service can hardly handle the current load.
 fn overload_warning(plan: &Plan, evaluation: &Evaluation, session: &Session) -> Option<String> {
-    let Change::Down(Selection::Droplets(removed)) = &plan.change else { return None };
-    evaluation.assess(session.spec()).removal_warning(
-        removed,
-        &evaluation.observation,
-        &evaluation.policy,
-    )
+    let Evaluation { observation, policy, .. } = evaluation;
+    if let Change::Down(Selection::Droplets(removed)) = &plan.change {
+        return evaluation.assess(session.spec()).removal_warning(removed, observation, policy);
+    }
+    let absent = plan.change.absent_droplet()?;
+    evaluation.assess(session.spec()).limit_warning(&[absent], observation)
 }
 
 /// Makes the commands that a plan suggests reach the session's cluster.

@@ -34,6 +34,16 @@ pub fn find_overload(
     }
 }
 
+/// Warns if the learned limit hardly allows for one of the batches to be out of service.
+pub fn limit_warning(
+    batches: &[Vec<DropletId>],
+    evaluation: &Evaluation,
+    session: &Session,
+) -> Option<String> {
+    let assessment = evaluation.assess(session.spec());
+    batches.iter().find_map(|batch| assessment.limit_warning(batch, &evaluation.observation))
+}
+
 /// The clones that a series needs before it starts.
 pub struct Offer {
     reason: String,

@@ -441,7 +441,10 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
         }
     };
 
-    let summary = plan.summary();
+    let mut summary = plan.summary();
+    if plan.removes_first() {
+        summary.warnings.extend(limit_warning(context, id));
+    }
     let replace = Command::Replace {
         cluster: context.settings.cluster,
         droplet: id,
@@ -519,6 +522,10 @@ pub(super) fn warnings(context: &Context, mut warnings: Vec<String>) -> Vec<Stri
     warnings.iter().map(|warning| context.complete(&context.sentence(warning))).collect()
 }
 
+fn limit_warning(context: &Context, absent: DropletId) -> Option<String> {
+    context.assessed()?.assessment.limit_warning(&[absent], context.cluster.observation.as_ref()?)
+}
+
 fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
     wanted != planned && wanted != ScalingAction::NoChange && planned != ScalingAction::NoChange
 }
@@ -551,6 +558,9 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
         }
     };
 
+    if let Some(id) = change.absent_droplet() {
+        plan.warnings.extend(limit_warning(context, id));
+    }
     if context.review().is_some_and(|review| review.has_sticky_sessions) {
         plan.warn_of_sticky_sessions();
     }

@@ -8,6 +8,7 @@ use dropscale::simulator::{Scenario, SharedWorld, World};
 
 use crate::common::NAMES;
 use crate::release::site::Site;
+use crate::sample::sample;
 use crate::simulated_api::{Api, SkippingClock, scenario};
 
 const HALF_AN_HOUR: Duration = Duration::from_secs(1800);
@@ -101,4 +102,20 @@ fn a_learned_limit_counts_in_status_plans_and_backtests() {
 
     assert_eq!(site.run("status -o json", 0).document["capacity"]["fullAt"], 135);
     site.run("scale 2 --dry-run -o text", 0).says("2 droplets can take about 90/s");
+}
+
+#[test]
+fn every_plan_that_takes_a_droplet_out_warns_of_a_learned_limit() {
+    let commands = ["reboot --all", "reboot web001", "detach web001", "run --rolling true"];
+    for command in sample(4, commands) {
+        for (load, is_too_much) in [(0.4, true), (0.2, false)] {
+            let site = site(scenario(2, load), 60, |_, _| {});
+            site.api.store_limit();
+            let output = site.command(&format!("--dry-run -o text {command}")).output().unwrap();
+
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert!(output.status.success(), "{command}: {text}");
+            assert_eq!(text.contains("can take about 90/s"), is_too_much, "{command}: {text}");
+        }
+    }
 }

@@ -8,7 +8,7 @@ use super::RebootArgs;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::scale::{self, CONFIRMED, Preview};
-use crate::app::commands::series::{Offer, find_overload};
+use crate::app::commands::series::{Offer, find_overload, limit_warning};
 use crate::app::commands::steps;
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
@@ -41,6 +41,9 @@ pub async fn run(
         && session.dry_run
     {
         plan.warnings.push(format!("the series would stop at once: {overload}"));
+    }
+    if offer.is_none() {
+        plan.warnings.extend(limit_warning(&batches, evaluation, session));
     }
     scale::add_command_flags(&mut plan, session);
     scale::add_time(&mut plan, &evaluation.observation, session, console);

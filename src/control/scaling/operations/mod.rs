@@ -80,6 +80,14 @@ pub enum Selection {
 }
 
 impl Change {
+    /// Returns the droplet that it takes out of service without removing it.
+    pub(crate) fn absent_droplet(&self) -> Option<DropletId> {
+        match self {
+            Self::Detach(id) | Self::Reboot(id, _) | Self::RebootInSeries(id, _) => Some(*id),
+            _ => None,
+        }
+    }
+
     /// Returns what the key or command of this kind asks for while this droplet is selected.
     pub(crate) fn of_key(kind: Kind, droplet: Option<DropletId>) -> Option<Self> {
         match (kind, droplet) {

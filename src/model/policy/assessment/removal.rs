@@ -1,4 +1,4 @@
-//! What a removal would mean, for the scale dialog and the plans of `scale` and `down`.
+//! What it would mean if some droplets left, for every dialog and plan that takes one out.
 
 use super::{Assessment, Capacity, CapacitySource, Fit};
 use crate::model::cluster::{DropletId, Observation};
@@ -16,6 +16,17 @@ impl Assessment {
         Some(capacity)
     }
 
+    /// Warns if the learned limit hardly allows for these droplets to be out of service. Such plans
+    /// judge the processors themselves, with [`RemainingLoad`].
+    pub fn limit_warning(&self, absent: &[DropletId], observation: &Observation) -> Option<String> {
+        let capacity = self.capacity?;
+        let staying = count_staying(absent, observation)?;
+        if capacity.source(staying) != CapacitySource::LearnedLimit {
+            return None;
+        }
+        capacity.warning(staying)
+    }
+
     /// Warns if the droplets that remain can hardly handle the current load.
     pub fn removal_warning(
         &self,
@@ -23,11 +34,7 @@ impl Assessment {
         observation: &Observation,
         policy: &Policy,
     ) -> Option<String> {
-        let staying =
-            observation.serving().filter(|member| !leaving.contains(&member.droplet.id)).count();
-        if staying == observation.serving().count() {
-            return None;
-        }
+        let staying = count_staying(leaving, observation)?;
 
         let capacity = self.capacity_without(leaving);
         if let Some(capacity) = capacity
@@ -45,4 +52,11 @@ impl Assessment {
         }
         RemainingLoad::without(leaving, observation, policy)?.warning()
     }
+}
+
+/// Returns how many droplets would still serve, or `None` if that is all of them.
+fn count_staying(leaving: &[DropletId], observation: &Observation) -> Option<usize> {
+    let staying =
+        observation.serving().filter(|member| !leaving.contains(&member.droplet.id)).count();
+    if staying < observation.serving().count() { Some(staying) } else { None }
 }
