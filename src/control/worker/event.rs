@@ -14,7 +14,7 @@ use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{
     DropletId, Role, Sample, ScalingRecord, elapsed, format_duration, plural,
 };
-use crate::model::findings::Level;
+use crate::model::findings::{Level, Notice};
 use crate::model::policy::{Decision, Refusal};
 use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
@@ -35,6 +35,30 @@ pub struct Event {
     pub kind: EventKind,
     /// How many times in a row it happened.
     pub count: u32,
+}
+
+/// An event that is about to be recorded.
+#[derive(Debug)]
+pub(super) struct NewEvent {
+    pub kind: EventKind,
+    pub logged_text: String,
+}
+
+impl NewEvent {
+    /// Only the log gets the advice. The interface shows that for as long as the problem lasts.
+    pub fn of_problem(problem: &Notice) -> Self {
+        let Notice { level, droplet, .. } = *problem;
+        Self {
+            kind: EventKind::Finding { level, droplet, text: problem.text_without_advice() },
+            logged_text: problem.lasting_text(),
+        }
+    }
+}
+
+impl From<EventKind> for NewEvent {
+    fn from(kind: EventKind) -> Self {
+        Self { logged_text: kind.text(), kind }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -201,8 +225,7 @@ impl EventKind {
         }
     }
 
-    fn log(&self, cluster: &str) {
-        let text = self.text();
+    fn log(&self, cluster: &str, text: &str) {
         if self.is_detail() {
             tracing::debug!(cluster, "{text}");
             return;
@@ -496,9 +519,10 @@ fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
 }
 
 /// Adds an event to a cluster, and logs it. If it repeats the last one, only the count rises.
-pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, kind: EventKind) {
+pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into<NewEvent>) {
+    let NewEvent { kind, logged_text } = event.into();
     if cluster.events.last().is_none_or(|last| last.kind != kind) {
-        kind.log(&cluster.spec.name);
+        kind.log(&cluster.spec.name, &logged_text);
     }
     add(&mut cluster.events, at, kind);
 }

@@ -1,4 +1,4 @@
-//! The words of findings for alerts and events, which may be read an hour later. By then,
+//! The words of findings for alerts and the log, which may be read an hour later. By then,
 //! `deploy NAME` could release a version that was rejected or superseded, and a plain `rollback`
 //! could remove a good one. So these texts point to `status`, which names the current command.
 

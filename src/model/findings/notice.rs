@@ -237,6 +237,14 @@ impl Notice {
         format!("{}: {}", self.what, self.solution)
     }
 
+    /// Like [`Self::text`], for a list of events, which outlasts any advice.
+    pub fn text_without_advice(&self) -> String {
+        if self.affects_scaling() {
+            return format!("{}. {}", self.what, self.consequence);
+        }
+        self.what.clone()
+    }
+
     /// Returns true if the consequence says what autoscaling does, so that even a line needs it.
     fn affects_scaling(&self) -> bool {
         matches!(

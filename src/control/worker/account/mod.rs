@@ -324,8 +324,8 @@ impl AccountTask {
                     spec: &cluster.spec,
                     policy: &cluster.policy,
                 };
-                for kind in memory.changes.find_watched(situation, &findings) {
-                    event::record(cluster, observation.at, kind);
+                for event in memory.changes.find_watched(situation, &findings) {
+                    event::record(cluster, observation.at, event);
                 }
             } else {
                 cluster.history = Arc::default();

@@ -12,6 +12,7 @@ pub use ends::find_ends;
 use jiff::{SignedDuration, Timestamp};
 use notices::ReportedNotices;
 
+use super::event::NewEvent;
 use super::{Evaluation, EventKind};
 use crate::control::next::Situation;
 use crate::io::cloud::{Usage, WrongClock};
@@ -19,7 +20,7 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, Member, Observation, Problem, Role, elapsed, short_list,
 };
 use crate::model::findings::{
-    Finding, FindingGroup, FindingKey, FindingKind, GONE, Level, group_findings,
+    Finding, FindingKey, FindingKind, GONE, Level, Notice, group_findings,
 };
 use crate::model::policy::{Decision, Refusal, ScalingAction};
 
@@ -94,7 +95,7 @@ impl Changes {
         evaluation: &Evaluation,
         spec: &ClusterSpec,
         is_autoscaling: bool,
-    ) -> Vec<EventKind> {
+    ) -> Vec<NewEvent> {
         let Evaluation { observation, decision, .. } = evaluation;
         let situation = evaluation.situation(spec);
 
@@ -104,21 +105,20 @@ impl Changes {
         events.extend(self.notices.compare(evaluation, spec));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
-            events.push(recommendation);
+            events.push(recommendation.into());
             let leavers = decision
                 .blocked_by
                 .iter()
                 .find_map(|refusal| refusal.describe_leavers(observation));
             if let Some(text) = leavers {
-                events.push(EventKind::Finding { level: Level::Warning, droplet: None, text });
+                events.push(NewEvent::from(EventKind::Finding {
+                    level: Level::Warning,
+                    droplet: None,
+                    text,
+                }));
             }
         }
         events
-    }
-
-    /// Returns the advice that the last events have left out.
-    pub fn take_advice(&mut self) -> Vec<String> {
-        mem::take(&mut self.notices.advice)
     }
 
     /// Returns what has changed in a group that is only watched.
@@ -126,18 +126,14 @@ impl Changes {
         &mut self,
         situation: Situation<'_>,
         findings: &[Finding],
-    ) -> Vec<EventKind> {
+    ) -> Vec<NewEvent> {
         let mut events = self.compare_droplets(situation.observation, situation.spec);
         events.extend(self.compare_findings(findings, situation));
         events
     }
 
     /// Finds droplets that were added or removed by others.
-    fn compare_droplets(
-        &mut self,
-        observation: &Observation,
-        spec: &ClusterSpec,
-    ) -> Vec<EventKind> {
+    fn compare_droplets(&mut self, observation: &Observation, spec: &ClusterSpec) -> Vec<NewEvent> {
         let has_scaled = self.has_scaled(observation);
         let has_released = self.has_released(observation);
 
@@ -229,14 +225,14 @@ impl Changes {
         &mut self,
         findings: &[Finding],
         situation: Situation<'_>,
-    ) -> Vec<EventKind> {
+    ) -> Vec<NewEvent> {
         let previous = mem::replace(&mut self.findings, findings.to_vec());
         let mut events = self.find_new_problems(&previous, findings);
         events.extend(self.find_ended_problems(&previous, findings, situation));
         events
     }
 
-    fn find_new_problems(&mut self, previous: &[Finding], current: &[Finding]) -> Vec<EventKind> {
+    fn find_new_problems(&mut self, previous: &[Finding], current: &[Finding]) -> Vec<NewEvent> {
         let known: HashSet<FindingKey> = previous.iter().map(Finding::key).collect();
         let mut unreported: Vec<&Finding> =
             current.iter().filter(|finding| !known.contains(&finding.key())).collect();
@@ -247,14 +243,15 @@ impl Changes {
             unreported.retain(|finding| !is_release(finding));
         }
 
-        let report = |group: &FindingGroup| {
-            let text = group.lasting_text();
-            if group.findings().iter().any(|finding| is_release(finding)) {
-                return EventKind::done_elsewhere(None, text);
+        let mut events = Vec::new();
+        for problem in Notice::of_findings(unreported) {
+            if problem.findings.iter().any(is_release) {
+                events.push(EventKind::done_elsewhere(None, problem.what).into());
+            } else {
+                events.push(NewEvent::of_problem(&problem));
             }
-            EventKind::Finding { level: group.level(), droplet: group.only_droplet(), text }
-        };
-        group_findings(unreported).iter().map(report).collect()
+        }
+        events
     }
 
     fn find_ended_problems(
@@ -262,7 +259,7 @@ impl Changes {
         previous: &[Finding],
         current: &[Finding],
         situation: Situation<'_>,
-    ) -> Vec<EventKind> {
+    ) -> Vec<NewEvent> {
         let Situation { observation, spec, policy } = situation;
         let current_keys: HashSet<FindingKey> = current.iter().map(Finding::key).collect();
 
@@ -288,20 +285,20 @@ impl Changes {
     }
 
     /// `gone` are the problems of droplets that no longer exist.
-    fn describe_ended_problems(resolved: Vec<&Finding>, gone: Vec<&Finding>) -> Vec<EventKind> {
+    fn describe_ended_problems(resolved: Vec<&Finding>, gone: Vec<&Finding>) -> Vec<NewEvent> {
         let mut events = Vec::new();
         for group in group_findings(resolved) {
-            events.push(EventKind::FindingResolved {
+            events.push(NewEvent::from(EventKind::FindingResolved {
                 droplet: group.only_droplet(),
                 text: group.describe_end(),
-            });
+            }));
         }
         for group in group_findings(gone) {
-            events.push(EventKind::Finding {
+            events.push(NewEvent::from(EventKind::Finding {
                 level: Level::Info,
                 droplet: group.only_droplet(),
                 text: format!("{GONE}: {}", group.what()),
-            });
+            }));
         }
         events
     }
@@ -355,16 +352,22 @@ fn is_due_for_replacement(member: &Member, observation: &Observation, spec: &Clu
 }
 
 /// Reports droplets that were added, `removed` by another dropscale, or `lost` in any other way.
-fn droplet_events(added: &[Member], removed: &[Member], lost: &[Member]) -> Vec<EventKind> {
+fn droplet_events(added: &[Member], removed: &[Member], lost: &[Member]) -> Vec<NewEvent> {
     let mut events = Vec::new();
     if !added.is_empty() {
-        events.push(EventKind::DropletsAdded { droplets: ids(added), names: names(added) });
+        events.push(NewEvent::from(EventKind::DropletsAdded {
+            droplets: ids(added),
+            names: names(added),
+        }));
     }
     if !removed.is_empty() {
-        events.push(EventKind::removed_elsewhere(&ids(removed), &names(removed)));
+        events.push(EventKind::removed_elsewhere(&ids(removed), &names(removed)).into());
     }
     if !lost.is_empty() {
-        events.push(EventKind::DropletsRemoved { droplets: ids(lost), names: names(lost) });
+        events.push(NewEvent::from(EventKind::DropletsRemoved {
+            droplets: ids(lost),
+            names: names(lost),
+        }));
     }
     events
 }

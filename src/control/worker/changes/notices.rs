@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+use crate::control::worker::event::NewEvent;
 use crate::control::worker::{Evaluation, EventKind};
 use crate::model::cluster::{ClusterSpec, DropletId, elapsed};
-use crate::model::findings::{Level, Notice, NoticeKind};
+use crate::model::findings::{Level, NoticeKind};
 use crate::model::policy::Cause;
 
 /// A notice ends after this many steps of the metrics without it, so that a value near a limit is
@@ -16,8 +17,6 @@ const CALM_STEPS: u32 = 5;
 #[derive(Debug, Default)]
 pub struct ReportedNotices {
     by_subject: BTreeMap<(NoticeKind, Option<DropletId>), Reported>,
-    /// What to do about the new events, for the log.
-    pub advice: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -30,7 +29,7 @@ struct Reported {
 }
 
 impl ReportedNotices {
-    pub fn compare(&mut self, evaluation: &Evaluation, spec: &ClusterSpec) -> Vec<EventKind> {
+    pub fn compare(&mut self, evaluation: &Evaluation, spec: &ClusterSpec) -> Vec<NewEvent> {
         let now = evaluation.observation.at;
         let mut events = Vec::new();
         for notice in evaluation.notices(spec) {
@@ -41,12 +40,7 @@ impl ReportedNotices {
             let subject = (notice.kind, notice.droplet);
             let level_before = self.by_subject.get(&subject).map(|reported| reported.level);
             if level_before < Some(notice.level) {
-                let text = self.set_advice_apart(&notice);
-                events.push(EventKind::Finding {
-                    level: notice.level,
-                    droplet: notice.droplet,
-                    text,
-                });
+                events.push(NewEvent::of_problem(&notice));
             }
             let level = level_before.unwrap_or(notice.level).max(notice.level);
             let droplet = notice.droplet.and_then(|id| evaluation.observation.droplet(id));
@@ -54,23 +48,8 @@ impl ReportedNotices {
             self.by_subject.insert(subject, Reported { level, seen_at: now, name });
         }
 
-        events.extend(self.find_ended(evaluation));
+        events.extend(self.find_ended(evaluation).into_iter().map(NewEvent::from));
         events
-    }
-
-    /// The advice of a diagnosis is soon outdated, and the headline has it until then.
-    fn set_advice_apart(&mut self, notice: &Notice) -> String {
-        if !matches!(
-            notice.kind,
-            NoticeKind::Diagnosis(_) | NoticeKind::Trial | NoticeKind::LearnedLimit
-        ) {
-            return notice.lasting_text();
-        }
-
-        if notice.level >= Level::Warning && !notice.solution.is_empty() {
-            self.advice.push(notice.solution.clone());
-        }
-        format!("{}. {}", notice.what, notice.consequence)
     }
 
     fn find_ended(&mut self, evaluation: &Evaluation) -> Vec<EventKind> {

@@ -23,15 +23,32 @@ fn texts(events: &[EventKind]) -> Vec<String> {
     events.iter().map(EventKind::text).collect()
 }
 
-fn droplets(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
-    changes.compare_droplets(observation, &spec())
+fn kinds(events: Vec<NewEvent>) -> Vec<EventKind> {
+    events.into_iter().map(|event| event.kind).collect()
 }
 
-fn compare(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
+fn droplets(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
+    kinds(changes.compare_droplets(observation, &spec()))
+}
+
+fn problems(changes: &mut Changes, observation: &Observation) -> Vec<NewEvent> {
     changes.compare_findings(
         &findings(observation, &spec(), &policy()),
         Situation { observation, spec: &spec(), policy: &policy() },
     )
+}
+
+fn compare(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
+    kinds(problems(changes, observation))
+}
+
+#[test]
+fn only_the_log_has_the_advice_for_a_problem() {
+    let events = problems(&mut Changes::default(), &observation(1..=1, DropletStatus::Off));
+    let [NewEvent { kind, logged_text }] = &events[..] else { panic!("{events:?}") };
+
+    assert!(kind.text().starts_with("web001 is off"), "{kind:?}");
+    assert!(logged_text.starts_with(&format!("{}: power it on", kind.text())), "{logged_text}");
 }
 
 #[test]

@@ -437,8 +437,11 @@ impl<'a> ClusterTask<'a> {
         );
 
         let is_autoscaling = self.is_autoscaling();
-        let mut events = self.changes.find(evaluation, &self.state.spec, is_autoscaling);
-        events.extend(find_ends(&self.state, evaluation));
+        for event in self.changes.find(evaluation, &self.state.spec, is_autoscaling) {
+            self.log(event);
+        }
+
+        let mut events = find_ends(&self.state, evaluation);
         events.extend(self.changes.check_clock(self.shared.cloud.clock().offset()));
         events.extend(self.changes.check_requests(self.shared.cloud.usage()));
         if let Some(writer) = &self.shared.journal_writer
@@ -449,9 +452,6 @@ impl<'a> ClusterTask<'a> {
 
         for event in events {
             self.log(event);
-        }
-        for advice in self.changes.take_advice() {
-            tracing::warn!(cluster = self.state.spec.name, "What to do: {advice}");
         }
     }
 
@@ -564,8 +564,8 @@ impl<'a> ClusterTask<'a> {
         }
     }
 
-    fn log(&mut self, kind: EventKind) {
-        event::record(&mut self.state, self.shared.cloud.clock().now(), kind);
+    fn log(&mut self, event: impl Into<event::NewEvent>) {
+        event::record(&mut self.state, self.shared.cloud.clock().now(), event);
         self.needs_publish = true;
     }
 }
