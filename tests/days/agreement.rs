@@ -156,6 +156,15 @@ fn slowness_without_a_target_shows_but_is_no_problem() {
 }
 
 #[test]
+fn the_loss_of_a_droplet_is_not_just_tight_while_visitors_suffer() {
+    let day = Day { stored_limit: Some((26.0, 1)), ..Day::new(5, 22.0, 8) };
+    end_without_scaling(&day).screen("w").expect("tight");
+
+    let day = day.with(Trouble::since(Kind::ThirdParty(4000), 2));
+    end_without_scaling(&day).screen("w").expect_absent("tight");
+}
+
+#[test]
 fn one_busy_droplet_of_four_stands_out() {
     let day = Day::new(4, 40.0, 2);
     end_without_scaling(&day).screen("").expect_absent("others");

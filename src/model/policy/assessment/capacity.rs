@@ -136,10 +136,10 @@ impl Capacity {
         let total = self.total_of(droplets as f64);
         if rate >= total {
             Fit::Overloaded
-        } else if rate > total * TIGHT_SHARE {
-            Fit::Tight
         } else if self.do_visitors_suffer {
             Fit::Doubtful
+        } else if rate > total * TIGHT_SHARE {
+            Fit::Tight
         } else if self.is_tested(rate, droplets) {
             Fit::Proven
         } else {
