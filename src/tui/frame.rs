@@ -77,23 +77,24 @@ fn format_hints(hints: &[Hint], keys: KeyContext, context: &Context) -> Vec<Foot
         let key = context.first_key(keys, action);
         if !key.is_empty() {
             let line =
-                Line::from(key_hint(context.theme(), key_symbol(&key, context), label).to_vec());
+                Line::from(key_hint(context.theme(), &key_symbol(&key, context), label).to_vec());
             formatted.push(FooterHint { action, line });
         }
     }
     formatted
 }
 
-/// Shows arrow keys as arrows, because "down scroll" reads like a phrase. In ASCII, `<` is another key.
-fn key_symbol<'a>(key: &'a str, context: &Context) -> &'a str {
-    match key {
-        _ if context.options.ascii => key,
+/// Shows arrow keys as arrows, because "down scroll" reads like a phrase.
+fn key_symbol(key: &str, context: &Context) -> String {
+    let arrow = match key {
         "up" => "↑",
         "down" => "↓",
         "left" => "←",
         "right" => "→",
-        _ => key,
-    }
+        _ => return key.to_owned(),
+    };
+    // A plain `<` is another key.
+    if context.options.ascii { format!("<{key}>") } else { arrow.to_owned() }
 }
 
 fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<FooterHint>) {

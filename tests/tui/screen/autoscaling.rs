@@ -100,6 +100,14 @@ fn a_single_run_says_when_it_was_and_is_not_on() {
 }
 
 #[test]
+fn a_narrow_header_says_what_ran() {
+    let mut screen = beside_service();
+    screen.update_observation(|seen| run_once(seen, "bastion", 0));
+    screen.resize(80, 24);
+    screen.expect("auto ran");
+}
+
+#[test]
 fn a_single_run_does_not_hide_a_service() {
     let mut screen = beside_service();
     screen.update_observation(|seen| {

@@ -228,6 +228,14 @@ fn names_from_the_api_cannot_control_the_terminal() {
 }
 
 #[test]
+fn arrow_keys_do_not_read_as_words_in_ascii() {
+    let options = Options { ascii: true, ..fixtures::options() };
+    let mut screen = Screen::with(Fixture::new(3).build(), options, (120, 36));
+    screen.keys("w");
+    screen.expect("<up> <down> scroll");
+}
+
+#[test]
 fn ascii_mode_uses_only_ascii() {
     for keys in VIEWS {
         let options = Options { ascii: true, ..fixtures::options() };
