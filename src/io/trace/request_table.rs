@@ -43,7 +43,7 @@ const GAUGES: &str = "cpu memory disk load temperature droplets errors avg avera
 
 /// What a column says about whether each row is a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Evidence {
+enum ColumnHint {
     /// It counts requests, so the rows need no counting.
     Count,
     /// Its numbers may count requests.
@@ -73,22 +73,22 @@ impl RequestTable {
             return Ok(None);
         }
         let others = table.all_columns().filter(|column| !time.contains(column));
-        let columns: Vec<(usize, Evidence)> =
-            others.map(|column| (column, evidence(table, column))).collect();
-        let those = |kind: Evidence| -> Vec<usize> {
+        let columns: Vec<(usize, ColumnHint)> =
+            others.map(|column| (column, hint_of(table, column))).collect();
+        let those = |kind: ColumnHint| -> Vec<usize> {
             columns.iter().filter(|(_, other)| *other == kind).map(|(column, _)| *column).collect()
         };
 
-        let details = those(Evidence::Detail);
-        let ignored_numbers = those(Evidence::MaybeCount).first().copied();
+        let details = those(ColumnHint::Detail);
+        let ignored_numbers = those(ColumnHint::MaybeCount).first().copied();
         let may_have_counts = ignored_numbers.is_some();
         // Whoever names the unit of the numbers wants them to be read.
         if may_have_counts && options.unit.is_some() {
             return Ok(None);
         }
 
-        let has_gauges = !those(Evidence::Gauge).is_empty();
-        if !those(Evidence::Count).is_empty()
+        let has_gauges = !those(ColumnHint::Gauge).is_empty();
+        if !those(ColumnHint::Count).is_empty()
             || (has_gauges && details.len() < 2)
             || (may_have_counts && details.is_empty())
         {
@@ -97,7 +97,7 @@ impl RequestTable {
 
         let has_series = true;
         let clock = table.detect_clock(&time, has_series, None, options)?;
-        let labels = [those(Evidence::Name), details.clone()].concat();
+        let labels = [those(ColumnHint::Name), details.clone()].concat();
         let timing = Timing::of(table, &time, &labels, clock.clone());
         let needs_irregular_times = may_have_counts || details.is_empty();
         if timing.has_periods() || (needs_irregular_times && timing.is_scheduled()) {
@@ -122,54 +122,54 @@ impl RequestTable {
     }
 }
 
-fn evidence(table: &TraceTable, column: usize) -> Evidence {
+fn hint_of(table: &TraceTable, column: usize) -> ColumnHint {
     let title = table.title(column);
     if table.is_column_of(column, is_detail) || has_statuses(table, column) {
-        return Evidence::Detail;
+        return ColumnHint::Detail;
     }
     if table.is_column_of(column, is_address) {
         let names_server = mentions_any(&title, "instance host server node");
-        return if names_server { Evidence::Name } else { Evidence::Detail };
+        return if names_server { ColumnHint::Name } else { ColumnHint::Detail };
     }
     // A second time, such as the end of a request, would make each row a series of its own.
     if table.is_column_of(column, |cell| is_time(cell) && !is_number(cell)) {
-        return Evidence::Nothing;
+        return ColumnHint::Nothing;
     }
     if table.is_column_of(column, is_number) {
-        return evidence_of_numbers(table, column);
+        return hint_of_numbers(table, column);
     }
 
     let is_empty = table.column(column).next().is_none();
     if ends_with_any(&title, DETAILS) && !is_empty {
-        Evidence::Detail
+        ColumnHint::Detail
     } else if is_amount(&title) || mentions_any(&title, GAUGES) {
         // Its cells may be missing, percentages, or numbers that cannot be read.
-        Evidence::Gauge
+        ColumnHint::Gauge
     } else {
-        Evidence::Name
+        ColumnHint::Name
     }
 }
 
-fn evidence_of_numbers(table: &TraceTable, column: usize) -> Evidence {
+fn hint_of_numbers(table: &TraceTable, column: usize) -> ColumnHint {
     let title = table.title(column);
     let meaning = Meaning::of(&title);
     let has_rate_cells = matches!(table.first_cell_meaning(column), Some(Meaning::Rate(_)));
     if has_rate_cells || matches!(meaning, Meaning::Rate(_)) {
-        return Evidence::Count;
+        return ColumnHint::Count;
     }
 
     let is_index = column == 0 && title.is_empty() && !table.title(1).is_empty();
     let is_always_one = table.column(column).all(|(_, cell)| parse_any(cell) == Some(1.0));
     if is_index || is_always_one || ends_with_any(&title, ATTRIBUTES) {
-        return Evidence::Nothing;
+        return ColumnHint::Nothing;
     }
 
     match meaning {
-        Meaning::Other if mentions_any(&title, GAUGES) => Evidence::Gauge,
-        Meaning::Other => Evidence::Nothing,
-        _ if rises_by_one(table, column) => Evidence::MaybeCount,
-        _ if counts_requests(&title) => Evidence::Count,
-        _ => Evidence::MaybeCount,
+        Meaning::Other if mentions_any(&title, GAUGES) => ColumnHint::Gauge,
+        Meaning::Other => ColumnHint::Nothing,
+        _ if rises_by_one(table, column) => ColumnHint::MaybeCount,
+        _ if counts_requests(&title) => ColumnHint::Count,
+        _ => ColumnHint::MaybeCount,
     }
 }
 

@@ -148,7 +148,7 @@ pub fn forecast(
     policy: &Policy,
 ) -> Option<Forecast> {
     let past = PastRequests::new(&observation.requests, policy)?;
-    let work = Work::new(&observation.history, metric, target, &past, observation.at)?;
+    let work = RecentLoad::new(&observation.history, metric, target, &past, observation.at)?;
     let last = work.levels.last()?;
 
     let window = forecast_window(observation, &past);
@@ -286,14 +286,14 @@ impl WorkSample {
 }
 
 /// The recent work of the cluster.
-struct Work {
+struct RecentLoad {
     /// Oldest first. Never empty.
     levels: Vec<WorkLevel>,
     /// How much work a request per second is.
     per_request: f64,
 }
 
-impl Work {
+impl RecentLoad {
     fn new(
         history: &[LoadSample],
         metric: Metric,

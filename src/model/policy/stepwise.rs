@@ -50,13 +50,13 @@ pub(super) fn need(
 
     let droplets = match choose_step(&known, last, metric, target, policy) {
         // No sample shows the effect of the newest droplet yet.
-        Step::Add if current as f64 > last.serving + 0.01 => current,
-        Step::Add => current + 1,
+        StepwiseAdvice::Add if current as f64 > last.serving + 0.01 => current,
+        StepwiseAdvice::Add => current + 1,
         // Memory only ever adds droplets.
-        Step::Keep | Step::Remove if metric == Metric::Memory => NO_SAY,
-        Step::Keep => current,
-        Step::Remove => current.saturating_sub(1).max(1),
-        Step::GiveUp => NO_SAY,
+        StepwiseAdvice::Keep | StepwiseAdvice::Remove if metric == Metric::Memory => NO_SAY,
+        StepwiseAdvice::Keep => current,
+        StepwiseAdvice::Remove => current.saturating_sub(1).max(1),
+        StepwiseAdvice::GiveUp => NO_SAY,
     };
 
     Some(Need {
@@ -87,7 +87,7 @@ fn is_calm(mean: &Estimate, target: f64) -> bool {
 }
 
 /// What the samples of a metric ask for.
-enum Step {
+enum StepwiseAdvice {
     Add,
     Keep,
     Remove,
@@ -101,7 +101,7 @@ fn choose_step(
     metric: Metric,
     target: f64,
     policy: &Policy,
-) -> Step {
+) -> StepwiseAdvice {
     let estimates_during = |period: Duration| {
         let recent = samples.iter().filter(move |sample| elapsed(sample.at, last.at) <= period);
         recent.filter_map(|sample| sample.values.get(&metric))
@@ -113,16 +113,18 @@ fn choose_step(
         && estimates_during(busy_period).all(|mean| mean.value - mean.margin > target);
     if is_busy {
         return match last_addition(samples, metric, target, policy.paced(COMPARED)) {
-            Addition::None | Addition::Helped => Step::Add,
-            Addition::Pending => Step::Keep,
+            Addition::None | Addition::Helped => StepwiseAdvice::Add,
+            Addition::Pending => StepwiseAdvice::Keep,
             // A later trial may help, because the cause can change.
-            Addition::Useless { at } if is_time_to_retry(at, last, metric, policy) => Step::Add,
-            Addition::Useless { .. } => Step::GiveUp,
+            Addition::Useless { at } if is_time_to_retry(at, last, metric, policy) => {
+                StepwiseAdvice::Add
+            }
+            Addition::Useless { .. } => StepwiseAdvice::GiveUp,
         };
     }
 
     let was_calm = estimates_during(policy.stabilization_down).all(|mean| is_calm(mean, target));
-    if was_calm { Step::Remove } else { Step::Keep }
+    if was_calm { StepwiseAdvice::Remove } else { StepwiseAdvice::Keep }
 }
 
 /// Clones for a custom metric are not on trial, and would pile up.

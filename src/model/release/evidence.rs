@@ -16,15 +16,15 @@ use crate::model::cluster::{Caveats, Member, ReleaseFailure, Responses, Trial, e
 const LONGEST_DOUBT_STEPS: u32 = JUDGED_STEPS - 10;
 
 /// What the responses say about a version so far.
-pub(super) enum Evidence {
+pub(super) enum ResponseVerdict {
     Fine,
     Doubt(ReleaseFailure),
     Against(ReleaseFailure),
 }
 
 impl Rollout<'_> {
-    pub(super) fn evidence(&self) -> Evidence {
-        let Some(trial) = self.open_trial() else { return Evidence::Fine };
+    pub(super) fn evidence(&self) -> ResponseVerdict {
+        let Some(trial) = self.open_trial() else { return ResponseVerdict::Fine };
         let baseline = Baseline::new(trial, self);
         self.weigh(&trial.since, self.observation.at, trial, &baseline)
     }
@@ -45,24 +45,24 @@ impl Rollout<'_> {
         now: Timestamp,
         trial: &Trial,
         baseline: &Baseline<'_>,
-    ) -> Evidence {
+    ) -> ResponseVerdict {
         let load = TrialLoad::new(self, baseline);
         let samples = load.sort(responses);
         if samples.overloaded.is_empty()
             && let Some(failure) = self.broken_canary(responses, trial, baseline)
         {
-            return Evidence::Against(failure);
+            return ResponseVerdict::Against(failure);
         }
         if !samples.overloaded.is_empty()
             && let Some(failure) = self.hanging_canary(responses, baseline, &load)
         {
-            return Evidence::Against(failure);
+            return ResponseVerdict::Against(failure);
         }
         let scattered = self.scattered_errors(since_joining(&samples.counted, trial), baseline);
         if let Some(errors) = &scattered
             && errors.are_conclusive()
         {
-            return Evidence::Against(errors.failure.clone());
+            return ResponseVerdict::Against(errors.failure.clone());
         }
 
         let enough = self.policy.release.min_requests.unwrap_or(1.0);
@@ -74,7 +74,7 @@ impl Rollout<'_> {
                 baseline.is_clearly_worse(sample) || (is_worse && is_of_version)
             };
             if recent.len() == CHECKS && recent.iter().all(is_bad) {
-                return Evidence::Against(suspicion.failure);
+                return ResponseVerdict::Against(suspicion.failure);
             }
             return self.weigh_suspicion(suspicion, &samples, now);
         }
@@ -84,9 +84,9 @@ impl Rollout<'_> {
             && errors.are_suspicious()
             && self.patience().is_some_and(|patience| elapsed(errors.first_at, now) < patience)
         {
-            return Evidence::Doubt(errors.failure);
+            return ResponseVerdict::Doubt(errors.failure);
         }
-        Evidence::Fine
+        ResponseVerdict::Fine
     }
 
     fn weigh_suspicion(
@@ -94,11 +94,11 @@ impl Rollout<'_> {
         suspicion: Suspicion,
         samples: &SortedSamples,
         now: Timestamp,
-    ) -> Evidence {
+    ) -> ResponseVerdict {
         let Suspicion { since, failure, .. } = suspicion;
-        let Some(patience) = self.patience() else { return Evidence::Fine };
+        let Some(patience) = self.patience() else { return ResponseVerdict::Fine };
         if samples.is_overload_lasting() {
-            return Evidence::Doubt(failure);
+            return ResponseVerdict::Doubt(failure);
         }
 
         let age = elapsed(since, now);
@@ -106,9 +106,9 @@ impl Rollout<'_> {
             age.saturating_sub(self.duration_of_steps(samples.overloaded_since(since)));
         let is_over = time_in_doubt >= patience || age >= self.longest_doubt();
         if is_over && self.require_metrics().is_ok() {
-            Evidence::Against(failure)
+            ResponseVerdict::Against(failure)
         } else {
-            Evidence::Doubt(failure)
+            ResponseVerdict::Doubt(failure)
         }
     }
 
@@ -172,7 +172,10 @@ impl Rollout<'_> {
         let mut ends = before_joining + self.samples_needed()..=trial.since.len();
         ends.any(|end| {
             let so_far = &trial.since[..end];
-            matches!(self.weigh(so_far, so_far[end - 1].at, trial, &baseline), Evidence::Fine)
+            matches!(
+                self.weigh(so_far, so_far[end - 1].at, trial, &baseline),
+                ResponseVerdict::Fine
+            )
         })
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::batches::TRIAL_HALF_STEPS;
-use super::evidence::Evidence;
+use super::evidence::ResponseVerdict;
 use super::rollout::{LASTING, TEMPORARY};
 use super::verdict::{CHECKS, passed_checks};
 use super::{NextStep, Rollout, StepAction, Waiting, droplet_names, next_step};
@@ -141,7 +141,7 @@ impl Rollout<'_> {
 
     fn hold_of_verdict(&self) -> Option<LoadHold> {
         let samples = self.sorted_samples();
-        let is_waited_for = self.is_trial() || matches!(self.evidence(), Evidence::Doubt(_));
+        let is_waited_for = self.is_trial() || matches!(self.evidence(), ResponseVerdict::Doubt(_));
         if !samples.ends_with_overload() || samples.is_overload_lasting() || !is_waited_for {
             return None;
         }

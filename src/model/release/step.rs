@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::evidence::Evidence;
+use super::evidence::ResponseVerdict;
 use super::rollout::is_removable;
 use super::verdict::CheckResult;
 use super::{Blockage, Rollout, is_replaceable};
@@ -284,13 +284,13 @@ impl Rollout<'_> {
             return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure))));
         }
         match self.evidence() {
-            Evidence::Against(failure) => {
+            ResponseVerdict::Against(failure) => {
                 return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure))));
             }
-            Evidence::Doubt(why) if successors.iter().all(|clone| clone.serves()) => {
+            ResponseVerdict::Doubt(why) if successors.iter().all(|clone| clone.serves()) => {
                 return self.wait_for_metrics(Waiting::Doubt(why));
             }
-            Evidence::Doubt(_) | Evidence::Fine => {}
+            ResponseVerdict::Doubt(_) | ResponseVerdict::Fine => {}
         }
 
         if self.must_return_base_first() {

@@ -3,7 +3,7 @@
 
 use super::Rollout;
 use super::baseline::Baseline;
-use super::evidence::Evidence;
+use super::evidence::ResponseVerdict;
 use super::overload::TrialLoad;
 use super::verdict::CHECKS;
 use crate::model::cluster::{ReleaseFailure, Responses, last};
@@ -23,10 +23,10 @@ impl Rollout<'_> {
         let trial = self.observation.trial.as_ref()?;
         let has_passed = !self.is_trial() && !self.observation.caveats(&self.record).was_overloaded;
         match self.evidence() {
-            Evidence::Against(_) => return None,
-            Evidence::Fine if has_passed => return None,
-            Evidence::Doubt(failure) => return Some(failure),
-            Evidence::Fine => {}
+            ResponseVerdict::Against(_) => return None,
+            ResponseVerdict::Fine if has_passed => return None,
+            ResponseVerdict::Doubt(failure) => return Some(failure),
+            ResponseVerdict::Fine => {}
         }
 
         let baseline = Baseline::new(trial, self);

@@ -150,7 +150,7 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
     let notices = find_notices(live, context, droplet);
 
     let mut lines = Vec::new();
-    for Notice { level, text, names } in notices.iter().take(most) {
+    for SharedMessage { level, text, names } in notices.iter().take(most) {
         let (symbol, style) = theme.level(*level);
         let subject = format!("{symbol} {}  ", short_list(names, |name| *name));
         lines.push(Line::from(vec![Span::styled(subject, style).bold(), text.clone().into()]));
@@ -166,7 +166,7 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
 }
 
 /// A message, and the droplets to which it applies.
-struct Notice<'a> {
+struct SharedMessage<'a> {
     level: Level,
     text: String,
     names: Vec<&'a str>,
@@ -177,7 +177,7 @@ fn find_notices<'a>(
     live: &Live,
     context: &Context<'a>,
     droplet: Option<DropletId>,
-) -> Vec<Notice<'a>> {
+) -> Vec<SharedMessage<'a>> {
     let is_wanted = |id| droplet.is_none_or(|wanted| wanted == id);
     let mut names_by_message: BTreeMap<(Level, String), Vec<&str>> = BTreeMap::new();
     for (id, anomaly) in &live.anomalies {
@@ -197,9 +197,9 @@ fn find_notices<'a>(
         }
     }
 
-    let mut notices: Vec<Notice> = names_by_message
+    let mut notices: Vec<SharedMessage> = names_by_message
         .into_iter()
-        .map(|((level, text), names)| Notice { level, text, names })
+        .map(|((level, text), names)| SharedMessage { level, text, names })
         .collect();
     // The numbers in the texts change, and must not change the order.
     notices.stable_sort_by_key(|notice| (Reverse(notice.level), notice.names[0]));

@@ -11,18 +11,18 @@ pub struct Board {
     /// The time of the changes that follow.
     pub(super) now: Instant,
     /// The steps that have begun, in order.
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<BoardStep>,
     /// The labels of the steps that are still to come.
     pub(super) upcoming: Vec<&'static str>,
     /// The step that waits for the running one.
-    pub(super) deferred: Option<Step>,
+    pub(super) deferred: Option<BoardStep>,
     pub gauges: Vec<Gauge>,
     /// How long all steps still take, and when that was estimated.
     time_left: Option<(TimeLeft, Instant)>,
 }
 
 #[derive(Debug)]
-pub struct Step {
+pub struct BoardStep {
     pub label: &'static str,
     /// What it works on, and later what it has achieved.
     pub text: String,
@@ -86,7 +86,7 @@ impl Board {
         if let Some(position) = self.upcoming.iter().position(|upcoming| *upcoming == label) {
             self.upcoming.drain(..=position);
         }
-        self.steps.push(Step::new(label, text, expected, self.now));
+        self.steps.push(BoardStep::new(label, text, expected, self.now));
     }
 
     /// Begins a step, while those that were announced before it are still to come.
@@ -127,7 +127,7 @@ impl Board {
         if self.running().is_some() {
             self.deferred = self.steps.pop();
         }
-        self.steps.push(Step::new(label, text, None, self.now));
+        self.steps.push(BoardStep::new(label, text, None, self.now));
     }
 
     /// Continues the step that has waited, if there is one.
@@ -156,7 +156,7 @@ impl Board {
         }
     }
 
-    pub fn running(&mut self) -> Option<&mut Step> {
+    pub fn running(&mut self) -> Option<&mut BoardStep> {
         self.steps.last_mut().filter(|step| step.end.is_none())
     }
 
@@ -169,7 +169,7 @@ impl Board {
     }
 
     pub fn has_failed(&self, label: &str) -> bool {
-        let has_failed = |step: &Step| matches!(step.end, Some((StepEnd::Failed, _)));
+        let has_failed = |step: &BoardStep| matches!(step.end, Some((StepEnd::Failed, _)));
         self.steps.iter().any(|step| step.label == label && has_failed(step))
     }
 
@@ -177,7 +177,7 @@ impl Board {
     #[cfg(test)]
     pub fn summary(&self) -> Vec<String> {
         let describe =
-            |step: &Step| Some(format!("{:?} {} {}", step.end?.0, step.label, step.text));
+            |step: &BoardStep| Some(format!("{:?} {} {}", step.end?.0, step.label, step.text));
         self.steps.iter().filter_map(describe).collect()
     }
 
@@ -208,7 +208,7 @@ impl Board {
     }
 }
 
-impl Step {
+impl BoardStep {
     fn new(label: &'static str, text: String, expected: Option<Duration>, now: Instant) -> Self {
         Self {
             label,

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use unicode_width::UnicodeWidthStr;
 
-use super::board::{Board, Gauge, Row, Step, StepEnd};
+use super::board::{Board, BoardStep, Gauge, Row, StepEnd};
 use super::{FRAME_TIME, Wait};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::control::scaling::{DropletStep, StepState};
@@ -145,7 +145,7 @@ impl Layout {
             .text
     }
 
-    fn step(&self, step: &Step, now: Instant) -> Vec<String> {
+    fn step(&self, step: &BoardStep, now: Instant) -> Vec<String> {
         let duration = step.duration(now);
         let (ink, symbol) = match step.end {
             None => (Ink::Accent, self.spinner(duration)),
@@ -175,7 +175,7 @@ impl Layout {
     }
 
     /// Returns the status of a running step whose first line has no room for it.
-    fn status_below(&self, step: &Step) -> Vec<String> {
+    fn status_below(&self, step: &BoardStep) -> Vec<String> {
         let Some(status) = &step.status else { return Vec::new() };
         if step.rows.is_empty() && step.count.is_none() {
             return Vec::new();

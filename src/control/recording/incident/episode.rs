@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::coverage::LAG_STEPS;
-use super::{Evidence, harm};
+use super::{RecordedFacts, harm};
 use crate::control::recording::entry::{
     LaneState, RecordedEvent, RecordedRefresh, RecordedRelease, ReleaseResult,
 };
@@ -96,15 +96,15 @@ impl Episode {
 }
 
 /// Returns all episodes, the earliest first.
-pub fn find_episodes(evidence: &Evidence) -> Vec<Episode> {
-    let mut all = symptoms(evidence);
+pub fn find_episodes(facts: &RecordedFacts) -> Vec<Episode> {
+    let mut all = symptoms(facts);
     let warnings: Vec<&Episode> =
         all.iter().filter(|episode| episode.symptom() == Some(&Symptom::ErrorWarning)).collect();
-    let errors = harm::errors(evidence, &warnings);
+    let errors = harm::errors(facts, &warnings);
     all.extend(errors);
-    all.extend(harm::slowness(evidence));
-    all.extend(evidence.events.iter().filter_map(episode_of_event));
-    all.extend(evidence.recording.releases.values().map(episode_of_release));
+    all.extend(harm::slowness(facts));
+    all.extend(facts.events.iter().filter_map(episode_of_event));
+    all.extend(facts.recording.releases.values().map(episode_of_release));
 
     all.retain(|episode| episode.symptom() != Some(&Symptom::Unknown));
     remove_explained_load(&mut all);
@@ -194,8 +194,8 @@ fn rules_out(refresh: &RecordedRefresh, sighting: &Sighting) -> bool {
     }
 }
 
-fn symptoms(evidence: &Evidence) -> Vec<Episode> {
-    let refreshes: Vec<&RecordedRefresh> = evidence.recording.refreshes.values().collect();
+fn symptoms(facts: &RecordedFacts) -> Vec<Episode> {
+    let refreshes: Vec<&RecordedRefresh> = facts.recording.refreshes.values().collect();
     let mut episodes = Vec::<Episode>::new();
     let mut latest_episode = BTreeMap::<Sighting, usize>::new();
 
@@ -205,12 +205,12 @@ fn symptoms(evidence: &Evidence) -> Vec<Episode> {
             if moment.repeats_stale_result(&sighting) {
                 continue;
             }
-            let episode = moment.episode(&sighting, evidence.now);
+            let episode = moment.episode(&sighting, facts.now);
 
             // A gap of less than a step does not end an episode: two processes notice a change at
             // different times, and neither can see one within a step.
             if let Some(&latest) = latest_episode.get(&sighting)
-                && episode.start - episodes[latest].end < evidence.step_s
+                && episode.start - episodes[latest].end < facts.step_s
             {
                 episodes[latest].end = episode.end;
                 episodes[latest].ending = episode.ending;
@@ -221,7 +221,7 @@ fn symptoms(evidence: &Evidence) -> Vec<Episode> {
         }
     }
 
-    episodes.retain(|episode| !is_left_from_power_off(evidence, episode));
+    episodes.retain(|episode| !is_left_from_power_off(facts, episode));
     episodes
 }
 
@@ -287,11 +287,11 @@ impl<'a> Moment<'a> {
 }
 
 /// Returns true for the failed checks that arrive after a droplet is on again.
-fn is_left_from_power_off(evidence: &Evidence, episode: &Episode) -> bool {
-    let before = evidence.recording.refreshes.range(..episode.start).next_back();
+fn is_left_from_power_off(facts: &RecordedFacts, episode: &Episode) -> bool {
+    let before = facts.recording.refreshes.range(..episode.start).next_back();
     episode.is_seen_late()
         && episode.ending == Ending::Seen
-        && episode.end - episode.start <= LAG_STEPS * evidence.step_s
+        && episode.end - episode.start <= LAG_STEPS * facts.step_s
         && before.is_some_and(|(_, refresh)| {
             episode.start <= refresh.until && is_off(refresh, episode.droplet)
         })

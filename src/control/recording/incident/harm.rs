@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::coverage::OUTAGE_PERCENT;
 use super::episode::{Ending, Episode, EpisodeKind};
-use super::{Evidence, RELEASE_STEPS, median};
+use super::{RELEASE_STEPS, RecordedFacts, median};
 use crate::model::cluster::{FEW_ERRORS, Metric, Sample};
 use crate::model::policy::{LASTING_SAMPLES, is_far_slower};
 
@@ -21,41 +21,41 @@ const SLOWER_SHARE: f64 = 0.05;
 /// Samples that are more steps apart have a gap between them.
 const MAX_STEPS_APART: i64 = 3;
 
-pub fn errors(evidence: &Evidence, warnings: &[&Episode]) -> Vec<Episode> {
-    let samples = evidence.coverage.samples(Metric::Errors);
+pub fn errors(facts: &RecordedFacts, warnings: &[&Episode]) -> Vec<Episode> {
+    let samples = facts.coverage.samples(Metric::Errors);
     let are_bad: Vec<bool> =
-        samples.iter().map(|sample| sample.value > evidence.coverage.error_limit).collect();
-    episodes(evidence, Metric::Errors, &are_bad, |run, period| {
-        let has_warning = was_warned_of(evidence, warnings, period);
-        are_errors_serious(evidence, run, has_warning)
+        samples.iter().map(|sample| sample.value > facts.coverage.error_limit).collect();
+    episodes(facts, Metric::Errors, &are_bad, |run, period| {
+        let has_warning = was_warned_of(facts, warnings, period);
+        are_errors_serious(facts, run, has_warning)
     })
 }
 
-fn was_warned_of(evidence: &Evidence, warnings: &[&Episode], [start, end]: [i64; 2]) -> bool {
+fn was_warned_of(facts: &RecordedFacts, warnings: &[&Episode], [start, end]: [i64; 2]) -> bool {
     let next_warning = warnings.get(warnings.partition_point(|warning| warning.end < start));
     // The warning comes some samples late.
-    next_warning.is_some_and(|warning| warning.start <= end + evidence.join_s())
+    next_warning.is_some_and(|warning| warning.start <= end + facts.join_s())
 }
 
-fn are_errors_serious(evidence: &Evidence, run: &[Sample], has_warning: bool) -> bool {
+fn are_errors_serious(facts: &RecordedFacts, run: &[Sample], has_warning: bool) -> bool {
     let is_lasting = run.len() >= LASTING_SAMPLES;
     if is_lasting && has_warning {
         return true;
     }
-    if are_few(evidence, run, |sample| sample.value / 100.0) {
+    if are_few(facts, run, |sample| sample.value / 100.0) {
         return false;
     }
 
     let reaches = |percent| run.iter().any(|sample| sample.value >= percent);
-    if evidence.warn_errors.is_none() {
+    if facts.warn_errors.is_none() {
         return reaches(OUTAGE_PERCENT);
     }
     is_lasting || reaches(SEVERE_PERCENT)
 }
 
-pub fn slowness(evidence: &Evidence) -> Vec<Episode> {
-    let are_slow = mark_slow(evidence.coverage.samples(Metric::ResponseTime));
-    episodes(evidence, Metric::ResponseTime, &are_slow, |run, _| is_slowness_serious(evidence, run))
+pub fn slowness(facts: &RecordedFacts) -> Vec<Episode> {
+    let are_slow = mark_slow(facts.coverage.samples(Metric::ResponseTime));
+    episodes(facts, Metric::ResponseTime, &are_slow, |run, _| is_slowness_serious(facts, run))
 }
 
 /// Returns for each response time whether it is slow, compared with the usual ones before it.
@@ -79,32 +79,32 @@ fn mark_slow(samples: &[Sample]) -> Vec<bool> {
     are_slow
 }
 
-fn is_slowness_serious(evidence: &Evidence, run: &[Sample]) -> bool {
+fn is_slowness_serious(facts: &RecordedFacts, run: &[Sample]) -> bool {
     let count_from = |ms: f64| run.iter().filter(|sample| sample.value >= ms).count();
     let is_serious = count_from(NOTICED_MS) >= LASTING_SAMPLES || count_from(SEVERE_MS) > 1;
-    is_serious && !are_few(evidence, run, |_| SLOWER_SHARE)
+    is_serious && !are_few(facts, run, |_| SLOWER_SHARE)
 }
 
 /// Returns true if it is known that only a few requests were harmed.
-fn are_few(evidence: &Evidence, run: &[Sample], share: impl Fn(&Sample) -> f64) -> bool {
-    let Some(requests) = evidence.playback.traffic.get(&Metric::Requests) else { return false };
+fn are_few(facts: &RecordedFacts, run: &[Sample], share: impl Fn(&Sample) -> f64) -> bool {
+    let Some(requests) = facts.playback.traffic.get(&Metric::Requests) else { return false };
     let mut harmed = 0.0;
     for sample in run {
         let Some(per_second) = requests.at(sample.at) else { return false };
-        harmed += per_second * evidence.step_s as f64 * share(sample);
+        harmed += per_second * facts.step_s as f64 * share(sample);
     }
     harmed < FEW_ERRORS
 }
 
 /// Returns an episode for each run of bad samples.
 fn episodes(
-    evidence: &Evidence,
+    facts: &RecordedFacts,
     metric: Metric,
     are_bad: &[bool],
     is_serious: impl Fn(&[Sample], [i64; 2]) -> bool,
 ) -> Vec<Episode> {
-    let samples = evidence.coverage.samples(metric);
-    let step_s = evidence.step_s;
+    let samples = facts.coverage.samples(metric);
+    let step_s = facts.step_s;
     let follows_directly = |index| follows_within(samples, index, step_s * 3 / 2);
 
     let mut episodes = Vec::new();
@@ -123,7 +123,7 @@ fn episodes(
         let has_sample_after = follows_directly(indexes.end);
         let ending = if has_sample_after {
             Ending::Seen
-        } else if is_newest && evidence.coverage.awaits_samples(metric, end) {
+        } else if is_newest && facts.coverage.awaits_samples(metric, end) {
             Ending::Ongoing
         } else {
             Ending::Unknown

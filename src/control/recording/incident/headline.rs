@@ -9,7 +9,7 @@ use super::harm::NOTICED_MS;
 use super::phrase::{self, Phrase, length, percent, repetitions};
 use super::response::{Departure, Fate, Response};
 use super::title::{self, Title};
-use super::{Evidence, Group, rise};
+use super::{Group, RecordedFacts, rise};
 use crate::control::recording::entry::{RecordedRelease, ReleaseResult};
 use crate::control::recording::{Lane, Symptom};
 use crate::model::cluster::Metric;
@@ -56,7 +56,7 @@ struct Clause {
 }
 
 pub struct Story<'a> {
-    pub evidence: &'a Evidence<'a>,
+    pub facts: &'a RecordedFacts<'a>,
     /// Those of the whole recording.
     pub episodes: &'a [Episode],
     pub group: &'a Group<'a>,
@@ -67,8 +67,8 @@ pub struct Story<'a> {
 impl Story<'_> {
     pub fn tell(&self) -> String {
         let [start, end] = self.title.period;
-        let end_so_far = end.min(self.evidence.now).max(start);
-        let unrecorded_s = self.evidence.playback.unrecorded_s([start, end_so_far]);
+        let end_so_far = end.min(self.facts.now).max(start);
+        let unrecorded_s = self.facts.playback.unrecorded_s([start, end_so_far]);
         let (early_departures, late_departures): (Vec<&Departure>, Vec<&Departure>) =
             self.response.departures.iter().partition(|departure| self.came_first(departure));
 
@@ -103,13 +103,13 @@ impl Story<'_> {
     /// Returns true if a droplet left too early to be a response.
     fn came_first(&self, departure: &Departure) -> bool {
         let is_suspect = self.response.suspects.contains(&departure.lane.droplet.id);
-        !is_suspect && departure.at < self.title.first.start + self.evidence.step_s
+        !is_suspect && departure.at < self.title.first.start + self.facts.step_s
     }
 
     /// Compares a moment with the start of what the title is about.
     fn order(&self, at: i64, is_start_seen: bool, arrival: Arrival) -> Order {
         let first = self.title.first;
-        let step_s = self.evidence.step_s;
+        let step_s = self.facts.step_s;
         let surely_before = first.start - Arrival::of(first).margin_steps() * step_s;
         let surely_after = first.start + arrival.margin_steps() * step_s;
 
@@ -133,7 +133,7 @@ impl Story<'_> {
     }
 
     fn rise_clause(&self) -> Option<Clause> {
-        let rise = rise::find(self.evidence, self.title.period)?;
+        let rise = rise::find(self.facts, self.title.period)?;
         let order = match rise.start {
             Some(start) => {
                 let is_start_seen = true;
@@ -170,7 +170,7 @@ impl Story<'_> {
         let mut clauses = Vec::new();
         for (order, episodes) in by_order {
             for same_kind in phrase::by_kind(episodes) {
-                let Some(what) = phrase::what_happened(self.evidence, &same_kind) else { continue };
+                let Some(what) = phrase::what_happened(self.facts, &same_kind) else { continue };
                 let phrase = repeated(what, &same_kind);
                 clauses.push(Clause { order, at: same_kind[0].start, phrase });
             }
@@ -201,18 +201,18 @@ impl Story<'_> {
 
     /// Denies the usual causes, as far as they were examined.
     fn ruled_out(&self) -> Option<String> {
-        let evidence = self.evidence;
+        let facts = self.facts;
         let [start, end] = self.title.period;
-        let lag_s = LAG_STEPS * evidence.step_s;
+        let lag_s = LAG_STEPS * facts.step_s;
         let from = start - lag_s;
-        let to = evidence.now.min(end + lag_s).max(start);
-        if self.has_possible_cause([from, to]) || evidence.playback.unrecorded_s([from, to]) > 0 {
+        let to = facts.now.min(end + lag_s).max(start);
+        if self.has_possible_cause([from, to]) || facts.playback.unrecorded_s([from, to]) > 0 {
             return None;
         }
 
-        let is_health_known = evidence.coverage.unchecked_s([from, to]) == 0;
+        let is_health_known = facts.coverage.unchecked_s([from, to]) == 0;
         // 0.3.0 only recorded the health checks.
-        let mut refreshes = evidence.recording.refreshes.range(from..=to);
+        let mut refreshes = facts.recording.refreshes.range(from..=to);
         if refreshes.any(|(_, refresh)| refresh.symptoms.is_none()) {
             return is_health_known.then(|| "No droplet failed its health check".to_owned());
         }
@@ -221,11 +221,11 @@ impl Story<'_> {
         if is_health_known {
             denials.push("no failed droplet");
         }
-        let last_release = evidence.recording.releases.range(..=end).next_back();
+        let last_release = facts.recording.releases.range(..=end).next_back();
         if last_release.is_none_or(|(_, release)| release.result != ReleaseResult::OnTrial) {
             denials.push("no release");
         }
-        if rise::is_ruled_out(evidence, self.title.period) {
+        if rise::is_ruled_out(facts, self.title.period) {
             denials.push("no rise in traffic");
         }
         self.join_denials(&denials)
@@ -288,8 +288,8 @@ impl Story<'_> {
 
     /// Says what the title leaves open about errors.
     fn errors(&self) -> Vec<String> {
-        let coverage = self.evidence.coverage;
-        if self.evidence.playback.traffic.is_empty() {
+        let coverage = self.facts.coverage;
+        if self.facts.playback.traffic.is_empty() {
             return Vec::new();
         }
 
@@ -319,7 +319,7 @@ impl Story<'_> {
 
     /// Errors are only denied if no sample is missing.
     fn deny_errors(&self, [start, end]: [i64; 2]) -> Option<String> {
-        let coverage = self.evidence.coverage;
+        let coverage = self.facts.coverage;
         if coverage.unmeasured_s(Metric::Errors, [start, end]) != 0 {
             return None;
         }
@@ -335,13 +335,13 @@ impl Story<'_> {
     fn response_times(&self) -> Option<String> {
         // Slow responses can last much longer than the errors in the title.
         let slow = &self.title.slow;
-        let is_seriously_slow = slow.iter().any(|episode| episode.is_problem(self.evidence.step_s));
+        let is_seriously_slow = slow.iter().any(|episode| episode.is_problem(self.facts.step_s));
         if self.title.is_about(Metric::Errors) && is_seriously_slow {
             let peak = title::worst(Metric::ResponseTime, slow)?;
             return Some(title::describe_harm(Metric::ResponseTime, peak.value, slow));
         }
 
-        let peak = self.evidence.coverage.peak(Metric::ResponseTime, self.title.period)?;
+        let peak = self.facts.coverage.peak(Metric::ResponseTime, self.title.period)?;
         let is_in_title = self.title.peak(Metric::ResponseTime).is_some_and(|named| named >= peak);
         if is_in_title || peak < NOTICED_MS {
             return None;

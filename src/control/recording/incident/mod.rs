@@ -108,7 +108,7 @@ pub fn find_incidents(
     now: Timestamp,
 ) -> Vec<Incident> {
     let coverage = Coverage::new(playback, policy, now.as_second());
-    let evidence = Evidence {
+    let facts = RecordedFacts {
         coverage,
         recording,
         playback,
@@ -118,15 +118,15 @@ pub fn find_incidents(
         step_s: coverage.step_s,
         now: now.as_second(),
     };
-    let episodes = find_episodes(&evidence);
-    let operations = Operations::new(&evidence);
+    let episodes = find_episodes(&facts);
+    let operations = Operations::new(&facts);
 
     let mut incidents = Vec::new();
-    for group in &group_episodes(&episodes, &evidence) {
-        let title = Title::new(&evidence, group);
-        let response = Response::new(&evidence, &operations, group, title.period);
+    for group in &group_episodes(&episodes, &facts) {
+        let title = Title::new(&facts, group);
+        let response = Response::new(&facts, &operations, group, title.period);
         incidents.push(describe(&Story {
-            evidence: &evidence,
+            facts: &facts,
             episodes: &episodes,
             group,
             title: &title,
@@ -160,7 +160,7 @@ fn median(samples: &[Sample]) -> Option<f64> {
 }
 
 /// Everything that incidents are derived from.
-struct Evidence<'a> {
+struct RecordedFacts<'a> {
     coverage: Coverage<'a>,
     recording: &'a RecordedPeriod,
     playback: &'a Playback,
@@ -172,7 +172,7 @@ struct Evidence<'a> {
     now: i64,
 }
 
-impl Evidence<'_> {
+impl RecordedFacts<'_> {
     fn join_s(&self) -> i64 {
         JOIN_STEPS * self.step_s
     }
@@ -224,8 +224,8 @@ impl Group<'_> {
     }
 }
 
-fn group_episodes<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group<'a>> {
-    let mut groups = group_problems(episodes, evidence);
+fn group_episodes<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Group<'a>> {
+    let mut groups = group_problems(episodes, facts);
 
     // Both are sorted by time, so one pass is enough. An episode stays relevant for as long as a
     // later incident may mention it.
@@ -236,7 +236,7 @@ fn group_episodes<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group
             relevant.push(episode);
         }
         relevant.retain(|episode| {
-            let relevant_until = episode.end + relevance_steps(episode) * evidence.step_s;
+            let relevant_until = episode.end + relevance_steps(episode) * facts.step_s;
             relevant_until >= group.first.start
         });
         group.episodes.clone_from(&relevant);
@@ -245,12 +245,12 @@ fn group_episodes<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group
 }
 
 /// Returns a group for each series of problems that are close in time, still without its episodes.
-fn group_problems<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group<'a>> {
-    let long_s = LONG_STEPS * evidence.step_s;
+fn group_problems<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Group<'a>> {
+    let long_s = LONG_STEPS * facts.step_s;
     let mut groups = Vec::<Group>::new();
     let mut last_end_by_droplet = BTreeMap::<u64, i64>::new();
 
-    for problem in episodes.iter().filter(|episode| episode.is_problem(evidence.step_s)) {
+    for problem in episodes.iter().filter(|episode| episode.is_problem(facts.step_s)) {
         // Only errors keep an incident open for however long they last.
         let is_errors = problem.peak(Metric::Errors).is_some();
         let end = if is_errors { problem.end } else { problem.end.min(problem.start + long_s) };
@@ -262,7 +262,7 @@ fn group_problems<'a>(episodes: &'a [Episode], evidence: &Evidence) -> Vec<Group
         }
 
         if let Some(group) = groups.last_mut()
-            && (is_recurring || problem.start <= group.end + evidence.join_s())
+            && (is_recurring || problem.start <= group.end + facts.join_s())
         {
             group.end = group.end.max(end);
         } else {
@@ -285,9 +285,9 @@ fn relevance_steps(episode: &Episode) -> i64 {
 }
 
 fn describe(story: &Story) -> Incident {
-    let Story { evidence, group, title, response, .. } = *story;
-    let start = group.first_sign_at(evidence.step_s);
-    let steps = steps::steps(evidence, group, [start, group.end + evidence.join_s()]);
+    let Story { facts, group, title, response, .. } = *story;
+    let start = group.first_sign_at(facts.step_s);
+    let steps = steps::steps(facts, group, [start, group.end + facts.join_s()]);
     let end = last_response_at(story, &steps);
 
     let mut changes: BTreeSet<_> = response.deletions().collect();
@@ -297,8 +297,7 @@ fn describe(story: &Story) -> Incident {
     }
 
     let at = time(group.first.start);
-    let is_ongoing =
-        group.problems(evidence.step_s).any(|problem| problem.ending == Ending::Ongoing);
+    let is_ongoing = group.problems(facts.step_s).any(|problem| problem.ending == Ending::Ongoing);
     Incident {
         period: [start, end].map(time),
         at,
@@ -312,13 +311,13 @@ fn describe(story: &Story) -> Incident {
         steps,
         is_ongoing,
         changes,
-        tolerance_s: (evidence.step_s / 8).max(1),
+        tolerance_s: (facts.step_s / 8).max(1),
     }
 }
 
 /// Returns the time of the last step, deletion or recovery that belongs to an incident.
 fn last_response_at(story: &Story, steps: &[IncidentStep]) -> i64 {
-    let Story { evidence, group, response, .. } = *story;
+    let Story { facts, group, response, .. } = *story;
     let mut last_at = group.end;
     for step in steps {
         last_at = last_at.max(step.at.as_second());
@@ -327,7 +326,7 @@ fn last_response_at(story: &Story, steps: &[IncidentStep]) -> i64 {
         last_at = last_at.max(deleted_at);
     }
     for symptom in group.symptoms() {
-        if symptom.end <= group.end + evidence.join_s() {
+        if symptom.end <= group.end + facts.join_s() {
             last_at = last_at.max(symptom.end);
         }
     }

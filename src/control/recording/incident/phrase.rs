@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Evidence;
+use super::RecordedFacts;
 use super::episode::{Ending, Episode, EpisodeKind};
 use crate::control::recording::entry::{ReleaseResult, time};
 use crate::control::recording::symptom::Symptom;
@@ -113,9 +113,9 @@ pub fn names(names: &[String]) -> Phrase {
     }
 }
 
-fn droplets_existing_at(evidence: &Evidence, second: i64) -> BTreeSet<u64> {
+fn droplets_existing_at(facts: &RecordedFacts, second: i64) -> BTreeSet<u64> {
     let at = time(second);
-    evidence
+    facts
         .lanes
         .values()
         .filter(|lane| time(lane.droplet.created_at) <= at)
@@ -125,22 +125,22 @@ fn droplets_existing_at(evidence: &Evidence, second: i64) -> BTreeSet<u64> {
 }
 
 /// Returns the droplets of some episodes, and their number.
-pub fn droplets(evidence: &Evidence, episodes: &[&Episode]) -> (Phrase, usize) {
+pub fn droplets(facts: &RecordedFacts, episodes: &[&Episode]) -> (Phrase, usize) {
     let ids: BTreeSet<u64> = episodes.iter().filter_map(|episode| episode.droplet).collect();
     let start = episodes.first().map_or(0, |episode| episode.start);
-    let phrase = if ids.len() > 2 && ids == droplets_existing_at(evidence, start) {
+    let phrase = if ids.len() > 2 && ids == droplets_existing_at(facts, start) {
         Phrase::plain(format!("all {} droplets", ids.len()))
     } else {
-        names(&ids.iter().map(|id| evidence.name(*id)).collect::<Vec<_>>())
+        names(&ids.iter().map(|id| facts.name(*id)).collect::<Vec<_>>())
     };
     (phrase, ids.len())
 }
 
 /// Describes the start of some episodes of one kind.
-pub fn what_happened(evidence: &Evidence, episodes: &[&Episode]) -> Option<Phrase> {
+pub fn what_happened(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<Phrase> {
     let text = match &episodes.first()?.kind {
         EpisodeKind::Harm { .. } => return None,
-        EpisodeKind::Symptom(symptom) => return describe_symptom(evidence, symptom, episodes),
+        EpisodeKind::Symptom(symptom) => return describe_symptom(facts, symptom, episodes),
         EpisodeKind::FailedOperation(kind) => {
             let name = kind.name.to_lowercase();
             let article = if name.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
@@ -155,11 +155,11 @@ pub fn what_happened(evidence: &Evidence, episodes: &[&Episode]) -> Option<Phras
 }
 
 fn describe_symptom(
-    evidence: &Evidence,
+    facts: &RecordedFacts,
     symptom: &Symptom,
     episodes: &[&Episode],
 ) -> Option<Phrase> {
-    let (who, count) = droplets(evidence, episodes);
+    let (who, count) = droplets(facts, episodes);
     Some(match symptom {
         Symptom::Unhealthy if count > 1 => who.with("failed their health checks"),
         Symptom::Unhealthy => who.with("failed its health check"),

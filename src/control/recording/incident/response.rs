@@ -2,7 +2,7 @@
 //! recorded at that time.
 
 use super::coverage::LAG_STEPS;
-use super::{ANOMALY_STEPS, Evidence, Group, LONG_STEPS};
+use super::{ANOMALY_STEPS, Group, LONG_STEPS, RecordedFacts};
 use crate::control::recording::{Lane, LaneState};
 use crate::control::scaling::Kind;
 
@@ -13,11 +13,8 @@ pub struct Operations {
 }
 
 impl Operations {
-    pub fn new(evidence: &Evidence) -> Self {
-        Self {
-            adding: Periods::new(evidence, Kind::Up),
-            removing: Periods::new(evidence, Kind::Down),
-        }
+    pub fn new(facts: &RecordedFacts) -> Self {
+        Self { adding: Periods::new(facts, Kind::Up), removing: Periods::new(facts, Kind::Down) }
     }
 }
 
@@ -25,20 +22,20 @@ impl Operations {
 struct Periods(Vec<[i64; 2]>);
 
 impl Periods {
-    fn new(evidence: &Evidence, kind: Kind) -> Self {
+    fn new(facts: &RecordedFacts, kind: Kind) -> Self {
         let is_of_kind = |key: &str| [kind, Kind::Recover].contains(&Kind::from_key(key));
 
         let mut periods = Vec::<[i64; 2]>::new();
-        for event in &evidence.events {
+        for event in &facts.events {
             let is_start = event.operation.as_ref().is_some_and(|(key, _)| is_of_kind(key));
             let is_end = event.ended.as_ref().is_some_and(|(key, _)| is_of_kind(key));
             if is_start {
                 // This end is a guess, since the real one is missing after a kill, and in the
                 // recordings of 0.3.0.
-                periods.push([event.at, event.at + evidence.join_s()]);
+                periods.push([event.at, event.at + facts.join_s()]);
             } else if is_end && let Some([_, end]) = periods.last_mut() {
                 // Only the next refresh notices a deletion.
-                *end = event.at + evidence.step_s;
+                *end = event.at + facts.step_s;
             }
         }
         Self(periods)
@@ -87,19 +84,18 @@ pub struct Response<'a> {
 
 impl<'a> Response<'a> {
     pub fn new(
-        evidence: &Evidence<'a>,
+        facts: &RecordedFacts<'a>,
         operations: &Operations,
         group: &Group,
         period: [i64; 2],
     ) -> Self {
-        let suspects = suspects(evidence, group);
-        let added = added(evidence, operations, period);
-        let departures = departures(evidence, operations, &suspects, period);
+        let suspects = suspects(facts, group);
+        let added = added(facts, operations, period);
+        let departures = departures(facts, operations, &suspects, period);
 
         let is_rolled_back = group.rejected_releases().next().is_some();
-        let is_idle = departures.is_empty()
-            && !is_rolled_back
-            && !may_have_scaled(evidence, operations, period);
+        let is_idle =
+            departures.is_empty() && !is_rolled_back && !may_have_scaled(facts, operations, period);
         Self { suspects, added, departures, is_idle }
     }
 
@@ -116,11 +112,11 @@ impl<'a> Response<'a> {
 
 /// Returns the droplets that dropscale added within a period.
 fn added<'a>(
-    evidence: &Evidence<'a>,
+    facts: &RecordedFacts<'a>,
     operations: &Operations,
     [start, end]: [i64; 2],
 ) -> Vec<&'a Lane> {
-    evidence
+    facts
         .playback
         .lanes
         .iter()
@@ -130,20 +126,20 @@ fn added<'a>(
 }
 
 fn departures<'a>(
-    evidence: &Evidence<'a>,
+    facts: &RecordedFacts<'a>,
     operations: &Operations,
     suspects: &[u64],
     [start, end]: [i64; 2],
 ) -> Vec<Departure<'a>> {
-    let earliest = start - ANOMALY_STEPS * evidence.step_s;
+    let earliest = start - ANOMALY_STEPS * facts.step_s;
 
     let mut departures = Vec::new();
-    for lane in &evidence.playback.lanes {
+    for lane in &facts.playback.lanes {
         // The deletion of a suspect belongs to the incident even if it comes much later.
         let is_suspect = suspects.contains(&lane.droplet.id);
-        let latest = if is_suspect { end + LONG_STEPS * evidence.step_s } else { end };
+        let latest = if is_suspect { end + LONG_STEPS * facts.step_s } else { end };
 
-        if let Some(deletion) = deletion(evidence, operations, lane, [earliest, latest]) {
+        if let Some(deletion) = deletion(facts, operations, lane, [earliest, latest]) {
             departures.push(deletion);
         } else if !is_suspect && let Some(absence) = absence(lane, [earliest, end]) {
             departures.push(absence);
@@ -154,31 +150,31 @@ fn departures<'a>(
 
 /// Returns true if an operation ran, a droplet was created, or the recording could have missed
 /// that.
-fn may_have_scaled(evidence: &Evidence, operations: &Operations, [start, end]: [i64; 2]) -> bool {
+fn may_have_scaled(facts: &RecordedFacts, operations: &Operations, [start, end]: [i64; 2]) -> bool {
     if operations.adding.overlap([start, end]) || operations.removing.overlap([start, end]) {
         return true;
     }
 
-    let lag_s = LAG_STEPS * evidence.step_s;
+    let lag_s = LAG_STEPS * facts.step_s;
     let is_new = |lane: &Lane| (start - lag_s..=end).contains(&lane.droplet.created_at);
-    if evidence.playback.lanes.iter().any(is_new) {
+    if facts.playback.lanes.iter().any(is_new) {
         return true;
     }
 
     // A change in the last moments is only seen afterwards.
-    let needed_until = evidence.now.min(end + lag_s).max(start);
-    evidence.playback.unrecorded_s([start, needed_until]) != 0
+    let needed_until = facts.now.min(end + lag_s).max(start);
+    facts.playback.unrecorded_s([start, needed_until]) != 0
 }
 
 /// Returns each droplet that stood out once, the most important first.
-fn suspects(evidence: &Evidence, group: &Group) -> Vec<u64> {
-    let final_logs = &evidence.playback.last_words;
+fn suspects(facts: &RecordedFacts, group: &Group) -> Vec<u64> {
+    let final_logs = &facts.playback.last_words;
     let first = final_logs.partition_point(|logs| logs.at < group.first.start);
     let with_final_logs = final_logs[first..]
         .iter()
-        .take_while(|logs| logs.at <= group.end + evidence.join_s())
+        .take_while(|logs| logs.at <= group.end + facts.join_s())
         .map(|logs| logs.droplet);
-    let with_problems = group.problems(evidence.step_s).filter_map(|problem| problem.droplet);
+    let with_problems = group.problems(facts.step_s).filter_map(|problem| problem.droplet);
     let mentioned = group.episodes.iter().filter_map(|episode| episode.droplet);
 
     let mut suspects = Vec::new();
@@ -191,7 +187,7 @@ fn suspects(evidence: &Evidence, group: &Group) -> Vec<u64> {
 }
 
 fn deletion<'a>(
-    evidence: &Evidence,
+    facts: &RecordedFacts,
     operations: &Operations,
     lane: &'a Lane,
     [from, to]: [i64; 2],
@@ -200,14 +196,14 @@ fn deletion<'a>(
     let seen_until = lane.spans.last().map_or(gone_at, |([_, end], _)| end.as_second());
     // A removal takes a droplet out of service some time before it deletes it.
     let left_at = match left_service_at(lane) {
-        Some(left_at) if gone_at - left_at <= LAG_STEPS * evidence.step_s => left_at,
+        Some(left_at) if gone_at - left_at <= LAG_STEPS * facts.step_s => left_at,
         _ => gone_at,
     };
     if seen_until < from || left_at > to {
         return None;
     }
 
-    let last_refresh = evidence.recording.refreshes.range(..gone_at).next_back();
+    let last_refresh = facts.recording.refreshes.range(..gone_at).next_back();
     let is_by_dropscale = match last_refresh.and_then(|(_, refresh)| refresh.removing.as_ref()) {
         Some(ids) => ids.contains(&lane.droplet.id),
         None => operations.removing.contain(gone_at),

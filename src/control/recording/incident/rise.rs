@@ -1,6 +1,6 @@
 //! Whether requests rose in the hour before an incident, or during it.
 
-use super::{Evidence, RELEASE_STEPS, median};
+use super::{RELEASE_STEPS, RecordedFacts, median};
 use crate::model::cluster::Metric;
 
 /// Requests have risen if they are this many times as many as before.
@@ -17,18 +17,18 @@ pub struct Rise {
     pub to_per_s: f64,
 }
 
-fn with_hour_before(evidence: &Evidence, [start, end]: [i64; 2]) -> [i64; 2] {
-    [start - RELEASE_STEPS * evidence.step_s, end]
+fn with_hour_before(facts: &RecordedFacts, [start, end]: [i64; 2]) -> [i64; 2] {
+    [start - RELEASE_STEPS * facts.step_s, end]
 }
 
 /// Returns a clear rise to the peak of a period.
-pub fn find(evidence: &Evidence, period: [i64; 2]) -> Option<Rise> {
-    let coverage = evidence.coverage;
+pub fn find(facts: &RecordedFacts, period: [i64; 2]) -> Option<Rise> {
+    let coverage = facts.coverage;
     let during = coverage.samples_within(Metric::Requests, period);
     let peak = during.iter().max_by(|left, right| left.value.total_cmp(&right.value))?;
 
     let [period_start, _] = period;
-    let until_peak = with_hour_before(evidence, [period_start, peak.at.as_second()]);
+    let until_peak = with_hour_before(facts, [period_start, peak.at.as_second()]);
     let samples = coverage.samples_within(Metric::Requests, until_peak);
     let lowest_level = samples.windows(LEVEL_SAMPLES).filter_map(median).reduce(f64::min)?;
     if peak.value < lowest_level.max(1.0) * RISE {
@@ -44,14 +44,14 @@ pub fn find(evidence: &Evidence, period: [i64; 2]) -> Option<Rise> {
     Some(Rise { start: is_seen.then_some(start), from_per_s: lowest_level, to_per_s: peak.value })
 }
 
-pub fn is_ruled_out(evidence: &Evidence, period: [i64; 2]) -> bool {
-    let period = with_hour_before(evidence, period);
+pub fn is_ruled_out(facts: &RecordedFacts, period: [i64; 2]) -> bool {
+    let period = with_hour_before(facts, period);
     let mut low = f64::INFINITY;
-    for sample in evidence.coverage.samples_within(Metric::Requests, period) {
+    for sample in facts.coverage.samples_within(Metric::Requests, period) {
         low = low.min(sample.value);
         if sample.value > low * STEADY {
             return false;
         }
     }
-    evidence.coverage.unmeasured_s(Metric::Requests, period) == 0
+    facts.coverage.unmeasured_s(Metric::Requests, period) == 0
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::episode::{Ending, Episode, EpisodeKind};
 use super::phrase::{self, percent};
-use super::{Evidence, Group, IncidentStep};
+use super::{Group, IncidentStep, RecordedFacts};
 use crate::control::recording::entry::{LaneState, ReleaseResult, time};
 use crate::control::scaling::Kind;
 use crate::model::cluster::{DropletId, Metric};
@@ -13,7 +13,7 @@ use crate::util::sort::Sort;
 use crate::util::text::clean;
 
 /// Returns the steps within a period, the earliest first.
-pub fn steps(evidence: &Evidence, group: &Group, [from, to]: [i64; 2]) -> Vec<IncidentStep> {
+pub fn steps(facts: &RecordedFacts, group: &Group, [from, to]: [i64; 2]) -> Vec<IncidentStep> {
     // A failed operation has an event that says more.
     let mut episodes = group.episodes.clone();
     episodes.retain(|episode| !matches!(episode.kind, EpisodeKind::FailedOperation(_)));
@@ -21,14 +21,14 @@ pub fn steps(evidence: &Evidence, group: &Group, [from, to]: [i64; 2]) -> Vec<In
     let mut steps = Vec::new();
     for episode in &episodes {
         steps.extend(start_of_harm(episode));
-        steps.extend(end_of_harm_or_release(evidence, episode));
+        steps.extend(end_of_harm_or_release(facts, episode));
     }
     for simultaneous in episodes.chunk_by(|left, right| left.start == right.start) {
         for same_kind in phrase::by_kind(simultaneous.iter().copied()) {
-            steps.extend(common_start(evidence, &same_kind));
+            steps.extend(common_start(facts, &same_kind));
         }
     }
-    steps.extend(recoveries(evidence, &episodes));
+    steps.extend(recoveries(facts, &episodes));
 
     steps.retain(|step| (from..=to).contains(&step.at.as_second()));
     steps.stable_sort_by_key(|step| step.at);
@@ -63,21 +63,21 @@ fn start_of_harm(episode: &Episode) -> Option<IncidentStep> {
     Some(step(episode.start, Level::Error, &[], &text))
 }
 
-fn end_of_harm_or_release(evidence: &Evidence, episode: &Episode) -> Option<IncidentStep> {
+fn end_of_harm_or_release(facts: &RecordedFacts, episode: &Episode) -> Option<IncidentStep> {
     if episode.ending != Ending::Seen {
         return None;
     }
 
     let (level, text) = match &episode.kind {
         EpisodeKind::Harm { metric: Metric::Errors, .. } => {
-            let limit = percent(evidence.coverage.error_limit);
+            let limit = percent(facts.coverage.error_limit);
             (Level::Done, format!("Errors were back below {limit}"))
         }
         EpisodeKind::Harm { is_serious: true, .. } => {
             (Level::Done, "Responses were faster again".to_owned())
         }
         EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => {
-            if has_recorded_verdict(evidence, episode) {
+            if has_recorded_verdict(facts, episode) {
                 return None;
             }
             (Level::Error, format!("{} was rejected", release.version))
@@ -88,22 +88,22 @@ fn end_of_harm_or_release(evidence: &Evidence, episode: &Episode) -> Option<Inci
 }
 
 /// Returns true if a recording process has rejected the release itself. Its event says more.
-fn has_recorded_verdict(evidence: &Evidence, release: &Episode) -> bool {
-    evidence.events.iter().any(|event| {
+fn has_recorded_verdict(facts: &RecordedFacts, release: &Episode) -> bool {
+    facts.events.iter().any(|event| {
         let is_step =
             event.ended.as_ref().is_some_and(|(key, _)| Kind::from_key(key).is_release_step());
-        let is_during_release = (release.start..=release.end + evidence.step_s).contains(&event.at);
+        let is_during_release = (release.start..=release.end + facts.step_s).contains(&event.at);
         is_step && event.level == Level::Error && is_during_release
     })
 }
 
 /// Returns one step for episodes of one kind that started together.
-fn common_start(evidence: &Evidence, episodes: &[&Episode]) -> Option<IncidentStep> {
+fn common_start(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<IncidentStep> {
     let first = episodes.first()?;
-    let what = phrase::what_happened(evidence, episodes)?;
+    let what = phrase::what_happened(facts, episodes)?;
     let level = if matches!(first.kind, EpisodeKind::Release(_)) {
         Level::Info
-    } else if first.is_problem(evidence.step_s) && !first.is_limit() {
+    } else if first.is_problem(facts.step_s) && !first.is_limit() {
         Level::Error
     } else {
         Level::Warning
@@ -111,17 +111,17 @@ fn common_start(evidence: &Evidence, episodes: &[&Episode]) -> Option<IncidentSt
     Some(step(first.start, level, episodes, &what.sentence()))
 }
 
-fn recoveries(evidence: &Evidence, episodes: &[&Episode]) -> Vec<IncidentStep> {
+fn recoveries(facts: &RecordedFacts, episodes: &[&Episode]) -> Vec<IncidentStep> {
     let mut by_time = BTreeMap::<i64, Vec<&Episode>>::new();
     for episode in episodes {
-        if let Some(at) = recovered_at(evidence, episode) {
+        if let Some(at) = recovered_at(facts, episode) {
             by_time.entry(at).or_default().push(episode);
         }
     }
 
     let mut steps = Vec::new();
     for (at, recovered) in by_time {
-        let (who, count) = phrase::droplets(evidence, &recovered);
+        let (who, count) = phrase::droplets(facts, &recovered);
         let what = if count > 1 { "were healthy again" } else { "was healthy again" };
         steps.push(step(at, Level::Done, &recovered, &who.with(what).sentence()));
     }
@@ -130,14 +130,14 @@ fn recoveries(evidence: &Evidence, episodes: &[&Episode]) -> Vec<IncidentStep> {
 
 /// Returns when a failed droplet served again. Its failure also ends if it only leaves the load
 /// balancer.
-fn recovered_at(evidence: &Evidence, episode: &Episode) -> Option<i64> {
+fn recovered_at(facts: &RecordedFacts, episode: &Episode) -> Option<i64> {
     if !episode.is_failed_droplet() {
         return None;
     }
     let id = episode.droplet?;
 
-    let soon_after = episode.end..=episode.end + evidence.join_s();
-    for (&at, refresh) in evidence.recording.refreshes.range(soon_after) {
+    let soon_after = episode.end..=episode.end + facts.join_s();
+    for (&at, refresh) in facts.recording.refreshes.range(soon_after) {
         let serves = refresh.droplets.get(&LaneState::Serving).is_some_and(|ids| ids.contains(&id));
         if serves && !refresh.unchecked.contains(&id) {
             return Some(at);

@@ -2,12 +2,12 @@
 
 use super::episode::{Episode, EpisodeKind};
 use super::phrase::{self, MAX_NAMES, Phrase, for_how_long, length, percent, repetitions, total_s};
-use super::{Evidence, Group};
+use super::{Group, RecordedFacts};
 use crate::model::cluster::{Metric, Sample};
 
 pub struct Title<'a> {
     pub text: String,
-    pub harm: Option<Harm>,
+    pub harm: Option<WorstSample>,
     /// The episodes that it describes.
     pub episodes: Vec<&'a Episode>,
     /// The slow responses that started in this incident.
@@ -19,29 +19,29 @@ pub struct Title<'a> {
 
 /// What users suffered, and its worst sample.
 #[derive(Clone, Copy)]
-pub struct Harm {
+pub struct WorstSample {
     pub metric: Metric,
     pub peak: Sample,
 }
 
 impl<'a> Title<'a> {
-    pub fn new(evidence: &Evidence, group: &Group<'a>) -> Self {
+    pub fn new(facts: &RecordedFacts, group: &Group<'a>) -> Self {
         // A problem that started earlier has its own incident.
         let is_earlier_problem = |episode: &Episode| {
-            episode.start < group.first.start && episode.is_problem(evidence.step_s)
+            episode.start < group.first.start && episode.is_problem(facts.step_s)
         };
         let candidates: Vec<&Episode> =
             group.episodes.iter().copied().filter(|episode| !is_earlier_problem(episode)).collect();
         let slow = about(Metric::ResponseTime, &candidates);
-        let harm = main_harm(evidence, &candidates);
+        let harm = main_harm(facts, &candidates);
 
-        let (text, episodes) = if let Some(Harm { metric, peak }) = harm {
+        let (text, episodes) = if let Some(WorstSample { metric, peak }) = harm {
             let harmful = about(metric, &candidates);
             (describe_harm(metric, peak.value, &harmful), harmful)
         } else {
             let failures: Vec<&Episode> =
                 candidates.into_iter().filter(|episode| episode.kind == group.first.kind).collect();
-            (describe_failure(evidence, &failures), failures)
+            (describe_failure(facts, &failures), failures)
         };
 
         let first = episodes.first().copied().unwrap_or(group.first);
@@ -66,15 +66,14 @@ fn about<'a>(metric: Metric, episodes: &[&'a Episode]) -> Vec<&'a Episode> {
 }
 
 /// Errors take precedence, unless only the slow responses are serious.
-fn main_harm(evidence: &Evidence, episodes: &[&Episode]) -> Option<Harm> {
+fn main_harm(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<WorstSample> {
     let errors = about(Metric::Errors, episodes);
     let slow = about(Metric::ResponseTime, episodes);
-    let is_serious =
-        |all: &[&Episode]| all.iter().any(|episode| episode.is_problem(evidence.step_s));
+    let is_serious = |all: &[&Episode]| all.iter().any(|episode| episode.is_problem(facts.step_s));
 
     let is_mainly_slow = errors.is_empty() || (is_serious(&slow) && !is_serious(&errors));
     let metric = if is_mainly_slow { Metric::ResponseTime } else { Metric::Errors };
-    Some(Harm { metric, peak: worst(metric, episodes)? })
+    Some(WorstSample { metric, peak: worst(metric, episodes)? })
 }
 
 pub fn worst(metric: Metric, episodes: &[&Episode]) -> Option<Sample> {
@@ -96,8 +95,8 @@ pub fn describe_harm(metric: Metric, peak: f64, episodes: &[&Episode]) -> String
     format!("Slow responses {how_long}{bursts}, up to {}", metric.format(peak))
 }
 
-fn describe_failure(evidence: &Evidence, episodes: &[&Episode]) -> String {
-    let Some(what) = phrase::what_happened(evidence, episodes) else {
+fn describe_failure(facts: &RecordedFacts, episodes: &[&Episode]) -> String {
+    let Some(what) = phrase::what_happened(facts, episodes) else {
         return "A problem".to_owned();
     };
 
@@ -109,14 +108,14 @@ fn describe_failure(evidence: &Evidence, episodes: &[&Episode]) -> String {
         EpisodeKind::FailedOperation(_) if episodes.len() > 1 => {
             what.with(&extent(episodes)).sentence()
         }
-        _ if first.is_failed_droplet() => failed_droplets(evidence, what, episodes),
+        _ if first.is_failed_droplet() => failed_droplets(facts, what, episodes),
         _ if first.is_limit() => what.with(&for_how_long(episodes)).sentence(),
         _ => what.sentence(),
     }
 }
 
 /// Gives each droplet its own duration.
-fn failed_droplets(evidence: &Evidence, together: Phrase, episodes: &[&Episode]) -> String {
+fn failed_droplets(facts: &RecordedFacts, together: Phrase, episodes: &[&Episode]) -> String {
     let per_droplet = phrase::by_droplet(episodes);
     let first = &per_droplet[0];
     let first_extent = extent(first);
@@ -126,23 +125,19 @@ fn failed_droplets(evidence: &Evidence, together: Phrase, episodes: &[&Episode])
 
     if per_droplet.len() > MAX_NAMES {
         let longest = per_droplet.iter().max_by_key(|failures| total_s(failures)).unwrap_or(first);
-        return format!(
-            "{}, among them {}",
-            together.sentence(),
-            name_with_extent(evidence, longest)
-        );
+        return format!("{}, among them {}", together.sentence(), name_with_extent(facts, longest));
     }
 
     // Only the part about the first droplet says what happened.
-    let what = phrase::what_happened(evidence, first).unwrap_or(together);
+    let what = phrase::what_happened(facts, first).unwrap_or(together);
     let mut parts = vec![what.with(&first_extent).sentence()];
-    parts.extend(per_droplet[1..].iter().map(|failures| name_with_extent(evidence, failures)));
+    parts.extend(per_droplet[1..].iter().map(|failures| name_with_extent(facts, failures)));
     let last = parts.pop().unwrap_or_default();
     format!("{}, and {last}", parts.join(", "))
 }
 
-fn name_with_extent(evidence: &Evidence, failures: &[&Episode]) -> String {
-    let (who, _) = phrase::droplets(evidence, failures);
+fn name_with_extent(facts: &RecordedFacts, failures: &[&Episode]) -> String {
+    let (who, _) = phrase::droplets(facts, failures);
     who.with(&extent(failures)).sentence()
 }
 

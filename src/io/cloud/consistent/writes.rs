@@ -91,7 +91,7 @@ struct Write {
 }
 
 /// What a response says about one write.
-enum Evidence {
+enum WriteStatus {
     Shown,
     /// The response lacks the write, so it may be outdated.
     Missing {
@@ -106,30 +106,30 @@ impl Write {
         attempt: &Attempt<'_>,
         content: Content<'_>,
         longest_lag: Duration,
-    ) -> Evidence {
+    ) -> WriteStatus {
         let sequence = self.at.unwrap_or(self.requested_at).sequence;
         let is_newer_than_read = sequence > attempt.called_at.sequence;
         if is_newer_than_read {
-            return Evidence::Irrelevant;
+            return WriteStatus::Irrelevant;
         }
 
         // No read waits for an expired write. It only matters while it has yet to show up.
         let is_expired = self.at.is_some_and(|at| attempt.sent_at.since(at) >= longest_lag);
         if is_expired && !self.is_missing() {
-            return Evidence::Irrelevant;
+            return WriteStatus::Irrelevant;
         }
 
         let Some(is_shown) = self.fact.is_shown(attempt.query, content) else {
-            return Evidence::Irrelevant;
+            return WriteStatus::Irrelevant;
         };
         if is_shown {
-            return Evidence::Shown;
+            return WriteStatus::Shown;
         }
 
         match self.at {
-            Some(written_at) if !is_expired => Evidence::Missing { written_at },
+            Some(written_at) if !is_expired => WriteStatus::Missing { written_at },
             // The write has expired, or it is still in progress.
-            _ => Evidence::Irrelevant,
+            _ => WriteStatus::Irrelevant,
         }
     }
 
@@ -255,14 +255,14 @@ impl Writes {
 
         for index in 0..self.recent.len() {
             match self.recent[index].compare(attempt, content, self.longest_lag) {
-                Evidence::Shown => shown.push(index),
-                Evidence::Missing { written_at } => {
+                WriteStatus::Shown => shown.push(index),
+                WriteStatus::Missing { written_at } => {
                     if let Some(pause) = self.record_miss(index, written_at, attempt, shared_pause)
                     {
                         pauses.push(pause);
                     }
                 }
-                Evidence::Irrelevant => {}
+                WriteStatus::Irrelevant => {}
             }
         }
 

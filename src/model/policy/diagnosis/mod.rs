@@ -45,7 +45,7 @@ pub(crate) use visitors::{
     CLEARLY_MORE, RESPONSE_STEPS, fails_more_than_on_good_days, is_far_slower, is_mostly_served,
     known_good_load,
 };
-use visitors::{Harm, VisitorTrial, Visitors};
+use visitors::{RecentTrouble, VisitorTrial, Visitors};
 
 use super::{Decision, Policy, ScalingAction};
 use crate::model::cluster::{
@@ -239,7 +239,7 @@ impl Diagnosis {
 
     /// Returns true if requests keep failing or a target stays missed, and the last clone did not help.
     pub fn has_failed_trial(&self) -> bool {
-        let is_serious = self.visitors.harm.as_ref().is_some_and(Harm::is_serious);
+        let is_serious = self.visitors.harm.as_ref().is_some_and(RecentTrouble::is_serious);
         let is_useless = matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. }));
         let has_failed = |trial: &MetricTrial| !matches!(trial.step, TrialStep::Running { .. });
         (is_serious && is_useless)

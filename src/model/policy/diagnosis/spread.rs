@@ -88,7 +88,7 @@ impl Spread {
             Self::Uneven(_) => true,
             Self::Busiest(busiest) => {
                 processor_share(busiest.metric, busiest.value) >= OVERLOADED_SHARE
-                    && busiest.work != (Work::Own { are_others_idle: false })
+                    && busiest.burden != (Burden::Own { are_others_idle: false })
             }
         }
     }
@@ -114,7 +114,7 @@ pub struct Uneven {
 
 /// What keeps one droplet busier than the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Work {
+pub enum Burden {
     /// A job beside its requests, or a slower machine. More clones relieve it.
     Extra,
     /// Work that no clone can take, such as a backup. Either the droplet is full while visitors are
@@ -127,7 +127,7 @@ pub struct Busiest {
     pub id: DropletId,
     pub name: String,
     pub role: Role,
-    pub work: Work,
+    pub burden: Burden,
     pub metric: Metric,
     /// Its newest value, and the median of the others.
     pub value: f64,
@@ -180,7 +180,7 @@ impl Busiest {
 
     /// Returns true if more clones would not take any of its work.
     pub fn is_beyond_help(&self) -> bool {
-        self.work != Work::Extra && !self.is_only_named
+        self.burden != Burden::Extra && !self.is_only_named
     }
 
     /// Returns how many droplets, up to `most`, would relieve it if it is overloaded.
@@ -191,7 +191,7 @@ impl Busiest {
         };
         let is_overloaded = share_among(current) >= OVERLOADED_SHARE
             && self.loads.last()?.busiest_among(current) >= OVERLOADED_SHARE;
-        if self.work != Work::Extra || self.is_only_named || !is_overloaded || most <= current {
+        if self.burden != Burden::Extra || self.is_only_named || !is_overloaded || most <= current {
             return None;
         }
         Some(
@@ -213,7 +213,7 @@ impl Busiest {
     fn droplets_for(&self, loads: &[Loads], current: usize, planned: Option<f64>) -> usize {
         let share = processor_share(self.metric, self.value);
         let others_share = processor_share(self.metric, self.others_value);
-        let is_full_anyway = self.work != Work::Extra && share >= OVERLOADED_SHARE;
+        let is_full_anyway = self.burden != Burden::Extra && share >= OVERLOADED_SHARE;
         if self.is_only_named {
             return 0;
         }
@@ -346,7 +346,7 @@ impl<'a> Comparison<'a> {
             id: top.member.droplet.id,
             name: top.member.droplet.name.clone(),
             role: top.member.role,
-            work: self.classify(top, &loads)?,
+            burden: self.classify(top, &loads)?,
             metric: self.metric,
             value: top.value,
             others_value,
@@ -361,12 +361,12 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    fn classify(&self, top: Measured<'_>, loads: &[Loads]) -> Option<Work> {
+    fn classify(&self, top: Measured<'_>, loads: &[Loads]) -> Option<Burden> {
         let counts_requests = self.evidence.counts_requests();
         let are_others_idle = self.is_busy_beside_idle_ones(top);
         let is_harmless = || counts_requests && are_visitors_fine(self.evidence) == Some(true);
         if are_others_idle || (self.is_only_full_one(top) && is_harmless()) {
-            return Some(Work::Own { are_others_idle });
+            return Some(Burden::Own { are_others_idle });
         }
         if !counts_requests {
             return None;
@@ -376,7 +376,7 @@ impl<'a> Comparison<'a> {
             && last(loads, SAMPLES)
                 .iter()
                 .all(|loads| loads.busiest >= loads.others + LEAST_EXCESS);
-        is_always_busier.then_some(Work::Extra)
+        is_always_busier.then_some(Burden::Extra)
     }
 
     fn is_only_full_one(&self, droplet: Measured<'_>) -> bool {

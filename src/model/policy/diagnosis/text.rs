@@ -10,7 +10,7 @@ use super::health_trial::HealthTrial;
 use super::metric_trial::MetricTrial;
 use super::only_droplet::OnlyDroplet;
 use super::outage::Outage;
-use super::spread::{Busiest, Spread, Uneven, Work};
+use super::spread::{Burden, Busiest, Spread, Uneven};
 use super::visitor_text::compare_with_limit;
 use super::visitors::VisitorTrial;
 use super::{Cause, Diagnosis, TrialStep};
@@ -288,9 +288,9 @@ impl Diagnosis {
 
     /// A backup that holds nothing back is not worth a word until it has lasted.
     fn is_spread_notable(&self) -> bool {
-        self.busiest().is_none_or(|busiest| match busiest.work {
-            Work::Extra => busiest.is_notable(),
-            Work::Own { .. } => busiest.is_lasting,
+        self.busiest().is_none_or(|busiest| match busiest.burden {
+            Burden::Extra => busiest.is_notable(),
+            Burden::Own { .. } => busiest.is_lasting,
         })
     }
 
@@ -338,8 +338,8 @@ impl Diagnosis {
                 .to_owned(),
             advice: find_program.to_owned(),
         };
-        match busiest.work {
-            Work::Own { are_others_idle: true } if busiest.is_base() && busiest.is_lasting => {
+        match busiest.burden {
+            Burden::Own { are_others_idle: true } if busiest.is_base() && busiest.is_lasting => {
                 Report {
                     evidence: format!(
                         "your domain may still point at {name}: it is busy ({usage}) beside idle clones"
@@ -353,28 +353,28 @@ impl Diagnosis {
                 }
             }
             // A load average also counts the programs that wait for a mount or a disk.
-            Work::Own { .. } if metric == Metric::Load => Report {
+            Burden::Own { .. } if metric == Metric::Load => Report {
                 needs_attention: false,
                 evidence: compared("be running a backup, or waiting for a mount"),
                 ..report
             },
-            Work::Own { .. } => Report { needs_attention: false, ..report },
+            Burden::Own { .. } => Report { needs_attention: false, ..report },
             // Equal machines differ a little, too, which is no reason to name one.
-            Work::Extra if !busiest.is_notable() && is_kept => Report {
+            Burden::Extra if !busiest.is_notable() && is_kept => Report {
                 needs_attention: false,
                 evidence: describe_recent_load(decision),
                 effect: "Autoscaling scales down once the load has stayed low.".to_owned(),
                 advice: String::new(),
                 ..report
             },
-            Work::Extra if !busiest.is_notable() => Report {
+            Burden::Extra if !busiest.is_notable() => Report {
                 needs_attention: false,
                 evidence: compare(busiest),
                 effect: self.describe_cost(0),
                 advice: String::new(),
                 ..report
             },
-            Work::Extra => {
+            Burden::Extra => {
                 let extra = extra_droplets(busiest, decision);
                 Report {
                     needs_attention: extra > 0,

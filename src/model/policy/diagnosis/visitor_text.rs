@@ -2,7 +2,7 @@
 //! can check it against the charts.
 
 use super::text::{Report, Topic};
-use super::visitors::{Backfire, Harm, Limit, Plateau, Symptom, VisitorTrial};
+use super::visitors::{Backfire, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial};
 use super::{Cause, Diagnosis};
 use crate::model::cluster::Metric;
 use crate::model::policy::explain::first_fitting;
@@ -16,7 +16,7 @@ const NEXT_GUESS: &str =
     "Autoscaling tries another clone if that changes, or after an hour or more.";
 
 impl Diagnosis {
-    pub(super) fn report_harm(&self, harm: &Harm) -> Report {
+    pub(super) fn report_harm(&self, harm: &RecentTrouble) -> Report {
         let is_stall = self.is_stall();
         let mut evidence = self.describe_harm(harm);
         if is_stall {
@@ -46,7 +46,7 @@ impl Diagnosis {
         }
     }
 
-    fn describe_harm(&self, harm: &Harm) -> String {
+    fn describe_harm(&self, harm: &RecentTrouble) -> String {
         let time = harm.p95_ms.map(|p95_ms| Metric::ResponseTime.format(p95_ms));
         let symptom = match (harm.symptom, harm.has_ended) {
             (Symptom::Errors, true) => return "requests failed recently".to_owned(),

@@ -12,7 +12,7 @@ use crate::model::policy::Refusal;
 use crate::tui::view::Context;
 use crate::tui::widgets::RunningOperation;
 
-pub enum Step {
+pub enum ProposedAction {
     Change(Box<Plan>),
     /// Withdraws the change that is waiting.
     Withdraw,
@@ -39,7 +39,7 @@ pub struct Proposal<'a> {
     pub number: usize,
     /// The number of serving droplets that the user has named.
     named: Option<usize>,
-    pub step: Step,
+    pub step: ProposedAction,
     pub keep: Keep,
     /// The limits that are written with the addition.
     pub kept: Option<TemporaryLimits>,
@@ -84,7 +84,7 @@ impl<'a> Proposal<'a> {
     }
 
     pub fn plan(&self) -> Option<&Plan> {
-        if let Step::Change(plan) = &self.step { Some(plan) } else { None }
+        if let ProposedAction::Change(plan) = &self.step { Some(plan) } else { None }
     }
 
     /// Returns the plan for the limits that keep the addition.
@@ -134,9 +134,9 @@ impl<'a> Proposal<'a> {
     /// Returns why the number cannot be reached.
     pub fn limit(&self) -> Option<&Refusal> {
         match &self.step {
-            Step::Change(plan) => plan.limit.as_ref(),
-            Step::Refused(refusal) => Some(refusal),
-            Step::Withdraw | Step::Nothing(_) => None,
+            ProposedAction::Change(plan) => plan.limit.as_ref(),
+            ProposedAction::Refused(refusal) => Some(refusal),
+            ProposedAction::Withdraw | ProposedAction::Nothing(_) => None,
         }
     }
 
@@ -147,11 +147,11 @@ impl<'a> Proposal<'a> {
 
     pub fn consent(&self) -> Consent {
         match &self.step {
-            Step::Change(plan) if self.obstacle.is_none() => Consent::Change {
+            ProposedAction::Change(plan) if self.obstacle.is_none() => Consent::Change {
                 droplets: plan.droplets.clone(),
                 kept: self.kept.map(|limits| limits.min),
             },
-            Step::Withdraw => Consent::Withdrawal,
+            ProposedAction::Withdraw => Consent::Withdrawal,
             _ => Consent::Nothing,
         }
     }
@@ -159,8 +159,10 @@ impl<'a> Proposal<'a> {
     /// Returns the label of the button that confirms.
     pub fn button(&self) -> Option<&'static str> {
         match &self.step {
-            Step::Change(plan) if self.obstacle.is_none() => Some(plan.change.kind().button),
-            Step::Withdraw => Some("withdraw"),
+            ProposedAction::Change(plan) if self.obstacle.is_none() => {
+                Some(plan.change.kind().button)
+            }
+            ProposedAction::Withdraw => Some("withdraw"),
             _ => None,
         }
     }
@@ -192,9 +194,9 @@ impl<'a> Proposal<'a> {
     }
 }
 
-fn plan_step(number: usize, choice: &Choice, start: &Start, context: &Context) -> Step {
+fn plan_step(number: usize, choice: &Choice, start: &Start, context: &Context) -> ProposedAction {
     if choice.wanted == Wanted::Typed(0) {
-        return Step::Nothing("Type the number of droplets.".to_owned());
+        return ProposedAction::Nothing("Type the number of droplets.".to_owned());
     }
 
     if number < start.count
@@ -202,22 +204,22 @@ fn plan_step(number: usize, choice: &Choice, start: &Start, context: &Context) -
         && !start.has(*id)
         && let Some(droplet) = context.current_droplet(*id)
     {
-        return Step::Nothing(format!("{} is already being removed.", droplet.name));
+        return ProposedAction::Nothing(format!("{} is already being removed.", droplet.name));
     }
 
     let planned = match number.cmp(&start.count) {
         Ordering::Greater => start.expected.plan_addition(number - start.count),
-        Ordering::Equal if start.waiting.is_some() => return Step::Withdraw,
+        Ordering::Equal if start.waiting.is_some() => return ProposedAction::Withdraw,
         Ordering::Less if choice.may_delete => {
             start.expected.plan_removal(start.count - number, &choice.removal_order(start))
         }
         Ordering::Equal | Ordering::Less => {
-            return Step::Nothing(explain_no_change(choice, start, context));
+            return ProposedAction::Nothing(explain_no_change(choice, start, context));
         }
     };
     match planned {
-        Ok(plan) => Step::Change(Box::new(plan)),
-        Err(refusal) => Step::Refused(refusal),
+        Ok(plan) => ProposedAction::Change(Box::new(plan)),
+        Err(refusal) => ProposedAction::Refused(refusal),
     }
 }
 

@@ -7,7 +7,7 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use super::keep::Keep;
-use super::proposal::{Proposal, Step};
+use super::proposal::{Proposal, ProposedAction};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
 use crate::model::cluster::{
@@ -79,21 +79,21 @@ impl<'a> Text<'a> {
     pub fn consequences(&self) -> Vec<Line<'static>> {
         let mut lines = vec![self.number(), Line::default()];
         match &self.proposal.step {
-            Step::Change(plan) => {
+            ProposedAction::Change(plan) => {
                 lines.extend(self.expected_requests());
                 lines.extend(self.expected_load());
                 lines.extend(self.price());
                 lines.extend(self.names(plan));
             }
-            Step::Withdraw => {
+            ProposedAction::Withdraw => {
                 let droplets = plural(self.proposal.start.count, "droplet");
                 lines.push(format!("Withdraws the waiting change and keeps {droplets}.").into());
             }
-            Step::Refused(refusal) => {
+            ProposedAction::Refused(refusal) => {
                 let reason = self.context.complete(&self.context.cluster.explain(refusal));
                 lines.push(self.context.highlight(self.context.sentence(&reason)));
             }
-            Step::Nothing(reason) => lines.push(reason.clone().into()),
+            ProposedAction::Nothing(reason) => lines.push(reason.clone().into()),
         }
         lines
     }

@@ -19,7 +19,7 @@ const TEXT_PART: u16 = 4;
 
 /// Returns what the clusters have and cost, and the worst problem of each.
 pub fn summary(context: &Context, clusters: &[Context], page: Rect) -> Vec<Line<'static>> {
-    let mut problems: Vec<Problem> = clusters.iter().filter_map(worst_problem).collect();
+    let mut problems: Vec<ProblemLine> = clusters.iter().filter_map(worst_problem).collect();
     problems.stable_sort_by_key(|problem| Reverse(problem.level));
 
     let mut lines = wrap(&inventory(clusters), page.width);
@@ -51,12 +51,12 @@ fn inventory(clusters: &[Context]) -> Line<'static> {
     Line::from(vec![plural(clusters.len(), "cluster").bold(), format!(": {text}").into()])
 }
 
-struct Problem {
+struct ProblemLine {
     level: Level,
     line: Line<'static>,
 }
 
-fn worst_problem(context: &Context) -> Option<Problem> {
+fn worst_problem(context: &Context) -> Option<ProblemLine> {
     let mut all =
         connection_problem(context.cluster).into_iter().chain(problems(context, |_| true));
     let (level, text) = all.find(|(level, _)| *level > Level::Info)?;
@@ -66,7 +66,7 @@ fn worst_problem(context: &Context) -> Option<Problem> {
         Span::styled(format!("{}  ", context.cluster.spec.name), style).bold(),
         context.complete(&text).into(),
     ]);
-    Some(Problem { level, line })
+    Some(ProblemLine { level, line })
 }
 
 /// Wraps the problems that fit, and counts the others.

@@ -150,13 +150,13 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns a row for each version, while clones of both serve.
-    fn versions(&self) -> Option<Evidence> {
+    fn versions(&self) -> Option<EvidencePanel> {
         let theme = self.context.theme();
         let lines = vec![
             self.version_row(&self.old, theme.text)?,
             self.version_row(&self.new, theme.capacity)?,
         ];
-        Some(Evidence { title: "Versions".to_owned(), note: String::new(), lines })
+        Some(EvidencePanel { title: "Versions".to_owned(), note: String::new(), lines })
     }
 
     fn version_row(&self, version: &VersionState, style: Style) -> Option<Line<'static>> {
@@ -186,7 +186,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns at most this many of the final log lines of a clone of the new version.
-    fn final_logs(&self, rows: u16) -> Option<Evidence> {
+    fn final_logs(&self, rows: u16) -> Option<EvidencePanel> {
         if self.release.state == ReleaseState::Accepted {
             return None;
         }
@@ -207,11 +207,11 @@ impl<'a> Comparison<'a> {
             None => String::new(),
         };
         let lines = final_log_lines(logs, rows.into(), &self.context);
-        Some(Evidence { title: format!("Final logs of {}", logs.name), note, lines })
+        Some(EvidencePanel { title: format!("Final logs of {}", logs.name), note, lines })
     }
 
     /// Returns the last error of a step, unless the verdict says more.
-    fn failed_step(&self, width: u16) -> Option<Evidence> {
+    fn failed_step(&self, width: u16) -> Option<EvidencePanel> {
         let context = &self.context;
         let matters = match self.failure() {
             Some(failure) => *failure == ReleaseFailure::NotStarted,
@@ -227,7 +227,7 @@ impl<'a> Comparison<'a> {
                 && let Outcome::Failed(text) = outcome
                 && kind.id().is_of_release()
             {
-                return Some(Evidence {
+                return Some(EvidencePanel {
                     title: "Last failure".to_owned(),
                     note: clock(event.at, &context.options.zone),
                     lines: wrap(
@@ -240,7 +240,7 @@ impl<'a> Comparison<'a> {
         None
     }
 
-    fn best_evidence(&self, page: Rect) -> Option<Evidence> {
+    fn best_evidence(&self, page: Rect) -> Option<EvidencePanel> {
         if let Some(logs) = self.final_logs(page.height / 4) {
             return Some(logs);
         }
@@ -275,7 +275,7 @@ impl<'a> Comparison<'a> {
         frame.render_widget(Paragraph::new(lines).block(block), area);
     }
 
-    fn draw_evidence(&self, frame: &mut Frame, area: Rect, evidence: Evidence) {
+    fn draw_evidence(&self, frame: &mut Frame, area: Rect, evidence: EvidencePanel) {
         let theme = self.context.theme();
         let block = panel(theme, evidence.title.bold())
             .title(note(Span::styled(evidence.note, theme.label)));
@@ -284,7 +284,7 @@ impl<'a> Comparison<'a> {
 }
 
 /// The panel at the bottom, with what helps most to judge the new version.
-struct Evidence {
+struct EvidencePanel {
     title: String,
     note: String,
     lines: Vec<Line<'static>>,
@@ -302,14 +302,16 @@ impl Areas {
     /// The charts and the evidence get their rows first. The lists share the rest.
     fn new(
         page: Rect,
-        shown_evidence: Option<&Evidence>,
+        shown_evidence: Option<&EvidencePanel>,
         lane_count: u16,
         release_count: u16,
     ) -> Self {
         let chart_rows = chart_rows(page);
         let max_evidence_rows = page.height / 3 + 1;
         let evidence_rows = match shown_evidence {
-            Some(Evidence { lines, .. }) => (rows_of(lines) + BORDER_ROWS).min(max_evidence_rows),
+            Some(EvidencePanel { lines, .. }) => {
+                (rows_of(lines) + BORDER_ROWS).min(max_evidence_rows)
+            }
             None => 0,
         };
         let list_rows = page.height.saturating_sub(chart_rows + evidence_rows);

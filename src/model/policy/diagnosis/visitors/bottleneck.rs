@@ -2,7 +2,7 @@
 //! requests, or even fail some, because each opens connections. A guess that did harm is taken back.
 
 use super::effect::{Addition, Effect};
-use super::step::{CLEARLY_MORE, NOISE, Step};
+use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::trial::is_trial;
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use super::{HOUR, MEMORY, Timeline};
@@ -98,7 +98,7 @@ impl Backfire {
 fn steps_around_joining<'a>(
     record: &ScalingRecord,
     timeline: &'a Timeline<'_>,
-) -> Option<[&'a Step; 2]> {
+) -> Option<[&'a TrafficStep; 2]> {
     let steps = &timeline.steps;
     let start = steps.partition_point(|step| step.at <= record.at);
     let serving_before = steps[..start].last()?.serving?;
@@ -115,7 +115,7 @@ fn steps_around_joining<'a>(
 /// Errors that come with longer waits or a higher load are an overload, which needs the droplets.
 fn have_errors_jumped(
     record: &ScalingRecord,
-    [before, after]: [&Step; 2],
+    [before, after]: [&TrafficStep; 2],
     trouble: &Trouble,
     timeline: &Timeline<'_>,
 ) -> bool {
@@ -140,7 +140,7 @@ fn have_errors_jumped(
 /// Returns the droplets that seem to work, but at least those that were no recent guess.
 fn count_without_guesses(
     record: &ScalingRecord,
-    after: &Step,
+    after: &TrafficStep,
     timeline: &Timeline<'_>,
 ) -> Option<usize> {
     let evidence = timeline.evidence;

@@ -2,7 +2,7 @@
 //! holds nothing, adds nothing and teaches nothing. Errors that last are no burst, and slow responses
 //! beside one still count.
 
-use super::step::{MAX_GOOD_ERROR_SHARE, NOISE, Step};
+use super::step::{MAX_GOOD_ERROR_SHARE, NOISE, TrafficStep};
 use super::trouble::{ERROR_FACTOR, MILD_ERROR_SHARE, Usual};
 
 /// Errors of a quarter of an hour may be a mild overload.
@@ -17,16 +17,17 @@ pub(super) struct Bursts {
 }
 
 impl Bursts {
-    pub fn note_good(&mut self, step: &Step) {
+    pub fn note_good(&mut self, step: &TrafficStep) {
         self.highest_fine_load = self.highest_fine_load.max(step.good_load().unwrap_or(0.0));
     }
 
     /// Marks the errors with which these steps begin, if they are a burst so far.
-    pub fn mark(&mut self, steps: &mut [Step], usual: Usual) {
+    pub fn mark(&mut self, steps: &mut [TrafficStep], usual: Usual) {
         let length = steps.iter().take_while(|step| usual.has_errors(&step.responses)).count();
         let (run, later) = steps.split_at_mut(length);
         let Some(first) = run.first() else { return };
-        let share = run.iter().map(Step::error_share).fold(0.0, f64::max) - usual.error_share;
+        let share =
+            run.iter().map(TrafficStep::error_share).fold(0.0, f64::max) - usual.error_share;
         let is_slow = run.iter().any(|step| usual.is_slow(&step.responses));
         if length >= LASTING_STEPS || share > MAX_GOOD_ERROR_SHARE {
             return;

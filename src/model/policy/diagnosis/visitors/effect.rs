@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::Timeline;
 use super::bottleneck::is_taken_back;
-use super::step::{CLEARLY_MORE, NOISE, Step, differ, whole_droplets};
+use super::step::{CLEARLY_MORE, NOISE, TrafficStep, differ, whole_droplets};
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use crate::model::cluster::{Member, ScalingRecord};
 use crate::model::policy::diagnosis::retry::{JUDGED_STEPS, LEAST_EFFECT, has_fallen};
@@ -32,10 +32,10 @@ pub(super) struct Addition<'a> {
     pub record: &'a ScalingRecord,
     pub trouble: &'a Trouble,
     /// The last bad step before it, and the droplets of that time.
-    pub before: &'a Step,
+    pub before: &'a TrafficStep,
     pub droplets_before: f64,
     /// The first steps during which the new droplets have served.
-    after: &'a [Step],
+    after: &'a [TrafficStep],
     target_ms: Option<f64>,
 }
 
@@ -120,7 +120,7 @@ impl<'a> Addition<'a> {
 
     /// Returns true if a later step shows the same trouble as without these droplets: as many
     /// requests succeed, or all do and are as slow.
-    pub fn has_changed_nothing(&self, later: &Step) -> bool {
+    pub fn has_changed_nothing(&self, later: &TrafficStep) -> bool {
         let before = self.before;
         if before.symptom != later.symptom {
             return false;
@@ -141,7 +141,7 @@ impl<'a> Addition<'a> {
         (1.0 + self.growth() * LEAST_EFFECT).min(CLEARLY_MORE)
     }
 
-    fn effect_in(&self, after: &Step) -> Effect {
+    fn effect_in(&self, after: &TrafficStep) -> Effect {
         if after.symptom.is_none() {
             return Effect::Ended;
         }
@@ -179,7 +179,7 @@ impl<'a> Addition<'a> {
         self.growth() / (1.0 + self.growth())
     }
 
-    fn is_faster(&self, after: &Step) -> bool {
+    fn is_faster(&self, after: &TrafficStep) -> bool {
         let times_ms = self.before.p95_ms().zip(after.p95_ms());
         times_ms.is_some_and(|(before_ms, after_ms)| has_fallen(before_ms, after_ms, self.share()))
     }
@@ -190,7 +190,7 @@ impl<'a> Addition<'a> {
 fn first_step_with(
     record: &ScalingRecord,
     serving_before: f64,
-    later: &[Step],
+    later: &[TrafficStep],
     timeline: &Timeline<'_>,
 ) -> Option<usize> {
     let members = &timeline.evidence.observation.members;
@@ -202,7 +202,7 @@ fn first_step_with(
     }
 
     // The droplets may have joined during the first step that counts them.
-    let has_more = |step: &Step| step.serving.is_some_and(|it| it > serving_before + 0.01);
+    let has_more = |step: &TrafficStep| step.serving.is_some_and(|it| it > serving_before + 0.01);
     let by_count = later.iter().position(has_more).map(|index| index + 1);
     let Some(shows_at) = clones.iter().map(|clone| timeline.effect_shows_at(clone)).max() else {
         // The droplets are gone. Whatever began to serve after the next scaling is not one of them.

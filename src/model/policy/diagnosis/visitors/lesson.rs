@@ -4,7 +4,7 @@
 
 use super::effect::{Addition, Effect};
 use super::limit::{PLANNED_SHARE, cpu_per_request};
-use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, Step, whole_droplets};
+use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, TrafficStep, whole_droplets};
 use super::trouble::{ERROR_FACTOR, Symptom, Trouble};
 use super::{MEMORY, Timeline};
 use crate::model::cluster::{Certainty, LearnedLimit, elapsed, last, quantile};
@@ -134,7 +134,7 @@ impl Ending {
     /// Overloaded droplets get slow, fail their check, or at least serve as much as before. Quick
     /// errors in place of responses are something else.
     fn looks_like_overload(&self, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
-        let is_slow = |step: &Step| trouble.is_slow(step, timeline.target_ms());
+        let is_slow = |step: &TrafficStep| trouble.is_slow(step, timeline.target_ms());
         let fine = self.load_after.max(load_before(trouble, timeline).unwrap_or(0.0));
         timeline.steps_of(trouble).iter().any(is_slow)
             || have_droplets_failed(trouble, timeline)
@@ -145,7 +145,9 @@ impl Ending {
 /// Returns true if a trouble may only be several of the site's usual bursts in a row.
 fn resembles_bursts(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let bursts = timeline.steps[..trouble.first].iter().filter(|step| step.is_in_burst);
-    let Some(largest_share) = bursts.map(Step::error_share).reduce(f64::max) else { return false };
+    let Some(largest_share) = bursts.map(TrafficStep::error_share).reduce(f64::max) else {
+        return false;
+    };
     timeline.steps_of(trouble).iter().all(|step| {
         step.error_share() <= largest_share * ERROR_FACTOR
             && !trouble.is_slow(step, timeline.target_ms())
@@ -163,7 +165,7 @@ fn have_droplets_failed(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
 /// Returns by which factor the requests of a trouble's first steps exceeded what was served. Without
 /// errors, the rest has gone into a queue, whose length is the response time.
 fn queue_growth(trouble: &Trouble, timeline: &Timeline<'_>) -> f64 {
-    let times_ms = timeline.steps_of(trouble).iter().take(2).filter_map(Step::p95_ms);
+    let times_ms = timeline.steps_of(trouble).iter().take(2).filter_map(TrafficStep::p95_ms);
     let queue_s = times_ms.fold(0.0, f64::max) / 1000.0;
     1.0 + queue_s / timeline.step_length().as_secs_f64()
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::lesson::{Lesson, load_of_failed_removal};
-use super::step::{CLEARLY_MORE, NOISE, Step};
+use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::{Evidence, MEMORY, Timeline};
 use crate::model::cluster::{Certainty, LearnedLimit, Metric, Observation, elapsed, quantile};
 use crate::model::policy::Policy;
@@ -211,8 +211,8 @@ pub(super) fn is_stored_one_disproved(timeline: &Timeline<'_>) -> bool {
     stored.is_some_and(|limit| is_of_size(&limit) && is_disproved(&limit, &timeline.steps))
 }
 
-fn is_disproved(limit: &LearnedLimit, steps: &[Step]) -> bool {
+fn is_disproved(limit: &LearnedLimit, steps: &[TrafficStep]) -> bool {
     let later = steps.iter().filter(|step| step.at > limit.at);
-    let above = later.filter_map(Step::good_load).filter(|load| *load > limit.load * NOISE);
+    let above = later.filter_map(TrafficStep::good_load).filter(|load| *load > limit.load * NOISE);
     above.count() >= ERASING_STEPS
 }

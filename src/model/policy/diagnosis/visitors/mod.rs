@@ -26,7 +26,7 @@ pub(super) use bottleneck::{Backfire, Plateau};
 use jiff::Timestamp;
 pub(super) use limit::Limit;
 pub(super) use overload::Overload;
-use step::Step;
+use step::TrafficStep;
 pub(crate) use step::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served, known_good_load};
 pub(super) use trial::VisitorTrial;
 pub(crate) use trouble::Symptom;
@@ -53,7 +53,7 @@ const MAX_GROWTH: f64 = 4.0;
 pub struct Visitors {
     /// Whether recent responses were read.
     pub are_known: bool,
-    pub harm: Option<Harm>,
+    pub harm: Option<RecentTrouble>,
     pub overload: Option<Overload>,
     pub trial: Option<VisitorTrial>,
     pub plateau: Option<Plateau>,
@@ -80,7 +80,7 @@ pub struct Visitors {
 
 /// A trouble that goes on, or has only just ended.
 #[derive(Debug, Clone)]
-pub struct Harm {
+pub struct RecentTrouble {
     /// What the last bad sample showed.
     pub symptom: Symptom,
     pub error_share: f64,
@@ -119,7 +119,7 @@ impl Visitors {
             let load = newest.rate / timeline.present_droplets().max(1) as f64;
             visitors.has_load_risen = load > known_good * CLEARLY_MORE;
         }
-        visitors.harm = trouble.map(|trouble| Harm::new(trouble, known_good, &timeline));
+        visitors.harm = trouble.map(|trouble| RecentTrouble::new(trouble, known_good, &timeline));
         if let Some(trouble) = trouble {
             visitors.plateau = Plateau::find(trouble, &timeline);
             visitors.backfire = Backfire::find(trouble, &timeline);
@@ -154,8 +154,9 @@ impl Visitors {
             steps.iter().filter(|step| !step.is_in_trouble && is_mostly_served(&step.responses));
         self.highest_good_rate = good_steps.map(|step| step.rate).reduce(f64::max);
 
-        let is_current = |step: &&Step| !step.is_in_trouble && step.at >= timeline.resized_at;
-        let loads = steps.iter().rev().take_while(is_current).filter_map(Step::good_load);
+        let is_current =
+            |step: &&TrafficStep| !step.is_in_trouble && step.at >= timeline.resized_at;
+        let loads = steps.iter().rev().take_while(is_current).filter_map(TrafficStep::good_load);
         self.highest_good_load = loads.chain(self.known_good_load).reduce(f64::max);
 
         self.shared_limit = match self.plateau {
@@ -177,7 +178,7 @@ impl Visitors {
     }
 }
 
-impl Harm {
+impl RecentTrouble {
     /// Slow responses only need a person if they miss a target.
     pub fn is_serious(&self) -> bool {
         self.misses_target || self.symptom == Symptom::Errors
@@ -216,7 +217,7 @@ pub(super) fn are_visitors_fine(evidence: Evidence<'_>) -> Option<bool> {
 struct Timeline<'a> {
     evidence: Evidence<'a>,
     /// The oldest first, like the troubles.
-    steps: Vec<Step>,
+    steps: Vec<TrafficStep>,
     troubles: Vec<Trouble>,
     /// Nothing that droplets have served before this time says anything about those of today.
     resized_at: Timestamp,
@@ -243,12 +244,12 @@ impl<'a> Timeline<'a> {
         (!self.evidence.ignores_errors || misses_target) && !bottleneck::forbids_guess(self)
     }
 
-    fn age(&self, step: &Step) -> Duration {
+    fn age(&self, step: &TrafficStep) -> Duration {
         elapsed(step.at, self.evidence.observation.at)
     }
 
     /// Returns the newest step, unless it is too old to act on.
-    fn newest(&self) -> Option<&Step> {
+    fn newest(&self) -> Option<&TrafficStep> {
         let max_age = self.evidence.spec.timing.longest_sample_delay();
         self.steps.last().filter(|step| self.age(step) <= max_age)
     }
@@ -273,7 +274,7 @@ impl<'a> Timeline<'a> {
         trouble.last + 1 == self.steps.len() && self.newest().is_some()
     }
 
-    fn steps_of(&self, trouble: &Trouble) -> &[Step] {
+    fn steps_of(&self, trouble: &Trouble) -> &[TrafficStep] {
         &self.steps[trouble.first..=trouble.last]
     }
 
@@ -302,7 +303,7 @@ impl<'a> Timeline<'a> {
 
     fn good_load_between(&self, start: Timestamp, until: usize) -> Option<f64> {
         let steps = self.steps[..until].iter().filter(|step| step.at >= start);
-        known_good_load(steps.filter_map(Step::good_load).collect())
+        known_good_load(steps.filter_map(TrafficStep::good_load).collect())
     }
 
     /// Returns the droplets that are meant to get requests. A droplet that has been failing its

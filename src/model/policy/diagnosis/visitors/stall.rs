@@ -1,7 +1,7 @@
 //! Notices droplets that seem to wait for something. Full workers serve fewer requests than arrive,
 //! but each response takes as much CPU as ever. Behind a stalled database, it takes less.
 
-use super::step::Step;
+use super::step::TrafficStep;
 use super::trouble::Trouble;
 use super::{Evidence, Timeline};
 use crate::model::cluster::{Member, last, quantile};
@@ -16,7 +16,7 @@ const STEPS_NOW: usize = 2;
 
 /// The shares of the processors of all droplets together.
 #[derive(Clone, Copy)]
-struct Work {
+struct ProcessorUse {
     total: f64,
     per_success: f64,
 }
@@ -46,7 +46,7 @@ pub(super) fn has_work_fallen(trouble: &Trouble, timeline: &Timeline<'_>) -> boo
 }
 
 /// Leaves out what only one droplet has, or the end of its backup would look like a stall.
-fn work_for_requests(step: &Step, timeline: &Timeline<'_>) -> Option<Work> {
+fn work_for_requests(step: &TrafficStep, timeline: &Timeline<'_>) -> Option<ProcessorUse> {
     let Evidence { observation, policy, past, .. } = timeline.evidence;
     let all = work(step, timeline)?;
     let metric = *policy.processor_metrics().first()?;
@@ -55,13 +55,13 @@ fn work_for_requests(step: &Step, timeline: &Timeline<'_>) -> Option<Work> {
         return Some(all);
     };
     let total = all.total.min(processor_share(metric, median) * step.serving?);
-    Some(Work { total, per_success: total / step.successes })
+    Some(ProcessorUse { total, per_success: total / step.successes })
 }
 
-fn work(step: &Step, timeline: &Timeline<'_>) -> Option<Work> {
+fn work(step: &TrafficStep, timeline: &Timeline<'_>) -> Option<ProcessorUse> {
     let metric = *timeline.evidence.policy.processor_metrics().first()?;
     let history = &timeline.evidence.observation.history;
     let sample = history.iter().rfind(|it| it.at == step.at && it.values.contains_key(&metric))?;
     let total = processor_share(metric, sample.values.get(&metric)?.value) * sample.serving;
-    (step.successes > 0.0).then(|| Work { total, per_success: total / step.successes })
+    (step.successes > 0.0).then(|| ProcessorUse { total, per_success: total / step.successes })
 }

@@ -30,7 +30,7 @@ const KNOWN_GOOD_RANK: usize = 3;
 pub(super) const MAX_GOOD_ERROR_SHARE: f64 = 0.2;
 
 #[derive(Debug, Clone)]
-pub(super) struct Step {
+pub(super) struct TrafficStep {
     pub at: Timestamp,
     pub responses: Responses,
     /// The responses per second, and those among them that are no server errors.
@@ -48,7 +48,7 @@ pub(super) struct Step {
     pub is_in_burst: bool,
 }
 
-impl Step {
+impl TrafficStep {
     pub fn error_share(&self) -> f64 {
         self.responses.error_share()
     }
@@ -102,7 +102,7 @@ pub(crate) fn known_good_load(mut loads: Vec<f64>) -> Option<f64> {
     loads.get(KNOWN_GOOD_RANK - 1).copied()
 }
 
-pub(super) fn read(evidence: Evidence<'_>) -> Vec<Step> {
+pub(super) fn read(evidence: Evidence<'_>) -> Vec<TrafficStep> {
     let Evidence { observation, spec, .. } = evidence;
     let step = spec.timing.metrics_step;
     // Like in the history, a later sample may not have reached a service that runs already.
@@ -115,7 +115,7 @@ pub(super) fn read(evidence: Evidence<'_>) -> Vec<Step> {
     for responses in observation.responses.iter().flatten().filter(|it| it.at <= until) {
         let at = responses.at;
         while history.next_if(|sample| sample.at < at).is_some() {}
-        steps.push(Step {
+        steps.push(TrafficStep {
             at,
             responses: *responses,
             rate: responses.all / step.as_secs_f64(),
@@ -133,7 +133,7 @@ pub(super) fn read(evidence: Evidence<'_>) -> Vec<Step> {
 }
 
 /// A mean does not tell when droplets have joined or left, so the neighbouring steps count too.
-fn fill_in_most_serving(steps: &mut [Step], observation: &Observation) {
+fn fill_in_most_serving(steps: &mut [TrafficStep], observation: &Observation) {
     let serving_now = observation.serving().count() as f64;
     for index in 0..steps.len() {
         let Some(serving) = steps[index].serving else { continue };

@@ -3,7 +3,7 @@
 
 use super::effect::{Addition, Effect};
 use super::limit::PLANNED_SHARE;
-use super::step::{CLEARLY_MORE, NOISE, Step, differ};
+use super::step::{CLEARLY_MORE, NOISE, TrafficStep, differ};
 use super::trouble::{Symptom, Trouble};
 use super::{HOUR, Timeline};
 use crate::model::cluster::{Member, Metric, RecordedReason, ScalingRecord, elapsed};
@@ -69,7 +69,7 @@ impl VisitorTrial {
         }
     }
 
-    fn next(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> Self {
+    fn next(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) -> Self {
         let present = timeline.present_droplets();
         let additions = Addition::find_all(trouble, timeline);
         if let Some(addition) = additions.last() {
@@ -104,7 +104,7 @@ impl VisitorTrial {
 }
 
 /// Only bad samples since the last release count, because its canary is the likelier cause.
-fn has_lasted(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
+fn has_lasted(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) -> bool {
     let steps = timeline.steps_of(trouble).iter().rev().take_while(|step| !step.is_in_release);
     let bad_steps = steps.filter(|step| step.symptom.is_some()).count();
 
@@ -121,7 +121,7 @@ pub(super) fn is_trial(record: &ScalingRecord) -> bool {
 }
 
 /// Returns the droplets with which the requests that fail now would be served too.
-fn droplets_for_errors(trouble: &Trouble, newest: &Step, present: usize) -> usize {
+fn droplets_for_errors(trouble: &Trouble, newest: &TrafficStep, present: usize) -> usize {
     let served_share = (1.0 - newest.error_share()) / (1.0 - trouble.usual_error_share());
     if trouble.symptom != Symptom::Errors || served_share <= 0.0 {
         return present + 1;
@@ -134,7 +134,7 @@ fn droplets_for_errors(trouble: &Trouble, newest: &Step, present: usize) -> usiz
 fn do_droplets_fail_in_turns(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let Some(droplets) = trouble.droplets_at_start() else { return false };
     let steps = timeline.steps_of(trouble);
-    let has_fewer = |step: &&Step| step.serving.is_some_and(|it| it < droplets - 0.01);
+    let has_fewer = |step: &&TrafficStep| step.serving.is_some_and(|it| it < droplets - 0.01);
     let Some(first_failure) = steps.iter().find(has_fewer) else { return false };
 
     // A clone that has never passed has been failing since its creation.
@@ -149,7 +149,7 @@ fn do_droplets_fail_in_turns(trouble: &Trouble, timeline: &Timeline<'_>) -> bool
 
 /// Returns true unless the guesses of this bad spell say that another clone would be useless.
 /// Otherwise each stall of a series would add one. No such verdict is final.
-fn may_try(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
+fn may_try(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) -> bool {
     let additions = timeline.spell().iter().flat_map(|it| Addition::find_all(it, timeline));
     let is_guess = |it: &Addition<'_>| is_trial(it.record) || it.effect() == Effect::None;
     let guesses: Vec<Addition<'_>> = additions.filter(is_guess).collect();
@@ -164,7 +164,7 @@ fn may_try(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
     }
 
     let do_requests_queue =
-        |step: &Step| step.is_failing() && trouble.is_slow(step, timeline.target_ms());
+        |step: &TrafficStep| step.is_failing() && trouble.is_slow(step, timeline.target_ms());
     if do_requests_queue(newest) {
         return !do_requests_queue(last.before) || has_moved(last.before, newest, NOISE);
     }
@@ -173,7 +173,7 @@ fn may_try(trouble: &Trouble, newest: &Step, timeline: &Timeline<'_>) -> bool {
 
 /// Returns true if the site serves another amount. While requests fail, traffic alone only moves
 /// either the number of successes or their share.
-fn has_moved(then: &Step, now: &Step, factor: f64) -> bool {
+fn has_moved(then: &TrafficStep, now: &TrafficStep, factor: f64) -> bool {
     if then.is_failing() != now.is_failing() {
         return true;
     }

@@ -2,7 +2,7 @@
 //! a missed target.
 
 use super::burst::Bursts;
-use super::step::{Step, telling_p95_ms, whole_droplets};
+use super::step::{TrafficStep, telling_p95_ms, whole_droplets};
 use super::{Evidence, MEMORY, RESPONSE_STEPS};
 use crate::model::cluster::{
     FEW_ERRORS, Metric, RecordedReason, Responses, ScalingRecord, elapsed, last, quantile,
@@ -76,7 +76,7 @@ impl Trouble {
         self.usual.map_or(0.0, |usual| usual.error_share)
     }
 
-    pub fn is_slow(&self, step: &Step, target_ms: Option<f64>) -> bool {
+    pub fn is_slow(&self, step: &TrafficStep, target_ms: Option<f64>) -> bool {
         step.misses(target_ms) || self.usual.is_some_and(|usual| usual.is_slow(&step.responses))
     }
 }
@@ -167,14 +167,14 @@ impl Calm {
     }
 
     /// Takes a trouble for the new normal.
-    fn of_lasting(steps: &[Step]) -> Self {
+    fn of_lasting(steps: &[TrafficStep]) -> Self {
         let responses: Vec<Responses> = steps.iter().map(|step| step.responses).collect();
         Self { usual: Usual::of(&responses, 50), responses, period: 0 }
     }
 }
 
 /// Returns the troubles, the oldest first, and marks their steps.
-pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Trouble> {
+pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec<Trouble> {
     let Evidence { spec, policy, .. } = evidence;
     let max_gap = spec.timing.metrics_step * (MAX_GAP_STEPS + 1);
     let longest = policy.paced(MEMORY);
@@ -186,7 +186,7 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
     for index in 0..steps.len() {
         let at = steps[index].at;
         if let Some(open) = troubles.last_mut().filter(|trouble| !trouble.is_over) {
-            let is_too_long = |step: &Step| elapsed(steps[open.first].at, step.at) > longest;
+            let is_too_long = |step: &TrafficStep| elapsed(steps[open.first].at, step.at) > longest;
             if is_too_long(&steps[index]) && !is_too_long(&steps[index - 1]) {
                 calm = Calm::of_lasting(&steps[open.first..index]);
             }
@@ -231,7 +231,11 @@ pub(super) fn find_all(steps: &mut [Step], evidence: Evidence<'_>) -> Vec<Troubl
     troubles
 }
 
-fn find_symptom(step: &Step, usual: Option<Usual>, target_ms: Option<f64>) -> Option<Symptom> {
+fn find_symptom(
+    step: &TrafficStep,
+    usual: Option<Usual>,
+    target_ms: Option<f64>,
+) -> Option<Symptom> {
     if !step.is_in_burst && usual.is_some_and(|usual| usual.has_errors(&step.responses)) {
         return Some(Symptom::Errors);
     }
@@ -243,7 +247,7 @@ fn find_symptom(step: &Step, usual: Option<Usual>, target_ms: Option<f64>) -> Op
 
 /// Starts a trouble at the last of these steps.
 fn begin(
-    steps: &[Step],
+    steps: &[TrafficStep],
     symptom: Symptom,
     usual: Option<Usual>,
     evidence: Evidence<'_>,
@@ -267,14 +271,18 @@ fn begin(
     Trouble { first, last: first, symptom, usual, is_over: false, droplets_before, removal }
 }
 
-fn is_recent_removal(record: &ScalingRecord, steps: &[Step], evidence: Evidence<'_>) -> bool {
+fn is_recent_removal(
+    record: &ScalingRecord,
+    steps: &[TrafficStep],
+    evidence: Evidence<'_>,
+) -> bool {
     let window = evidence.spec.timing.metrics_step * REMOVAL_STEPS;
     record.to < record.from
         && steps.last().is_some_and(|step| elapsed(record.at, step.at) <= window)
 }
 
 /// Returns what autoscaling has removed for a low load shortly before the last of these steps.
-fn find_removal(steps: &[Step], evidence: Evidence<'_>) -> Option<Removal> {
+fn find_removal(steps: &[TrafficStep], evidence: Evidence<'_>) -> Option<Removal> {
     let start = steps.last()?.at;
     let record = evidence.past.records.iter().rfind(|record| record.at < start)?;
     if !is_removal_for_load(record) || !is_recent_removal(record, steps, evidence) {
