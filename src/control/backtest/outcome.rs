@@ -8,9 +8,10 @@ use super::Bottlenecks;
 use super::replay::{Count, Droplets};
 use super::traffic::{TICK, Traffic, duration};
 use crate::model::cluster::Price;
+use crate::model::policy::levels::OVERLOADED_SHARE;
 
 /// Droplets that are busier than this count as overloaded.
-pub const OVERLOAD: f64 = 0.9;
+pub const OVERLOAD: f64 = OVERLOADED_SHARE;
 
 const HOURS_PER_MONTH: f64 = 730.0;
 const SECONDS_PER_HOUR: f64 = 3600.0;

@@ -8,13 +8,13 @@ use jiff::Timestamp;
 use super::Situation;
 use crate::control::scaling::advise_addition;
 use crate::model::cluster::{DropletId, LoadSample, Metric, Observation, Role, elapsed};
-use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::policy::levels::{BUSY_SHARE, OVERLOADED_PERCENT};
 use crate::model::policy::{
     Decision, Policy, Reason, Refusal, RemainingLoad, Rule, ScalingAction, Vote,
 };
 
 /// Above their target, the remaining queue workers still cope up to this share of their processors.
-const BEARABLE_SHARE: f64 = 0.8;
+const BEARABLE_SHARE: f64 = BUSY_SHARE;
 
 /// For this many metric steps after a droplet has joined or returned, the samples may show its
 /// absence or its boot instead of the traffic.

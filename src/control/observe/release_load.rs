@@ -16,6 +16,7 @@ use crate::model::cluster::{
     Observation, Reading, ReleaseState, Sample, elapsed,
 };
 use crate::model::policy::Policy;
+use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::policy::target::LOOKBACK_STEPS;
 use crate::model::release::Rollout;
 
@@ -24,7 +25,7 @@ const MOST_DROPLETS: usize = 8;
 
 /// If two droplets of a large cluster would stay below this CPU usage, the others are not read.
 /// Such a release is as fast as its requests allow.
-const SURELY_CALM_PERCENT: f64 = 80.0;
+const SURELY_CALM_PERCENT: f64 = BUSY_PERCENT;
 
 /// Operations get a copy, so that they plan with the load that has led to them.
 #[derive(Debug, Clone, Default)]

@@ -9,6 +9,7 @@ use super::{
     Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Timeline, Track, format_bytes,
 };
 use crate::model::cluster::{DropletId, Role, format_duration};
+use crate::model::policy::levels::OVERLOADED_PERCENT;
 use crate::util::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.
@@ -22,7 +23,7 @@ const RUNAWAY_RULES: [RunawayRule; 2] = [
 const RUNAWAY_CANDIDATES: usize = 3;
 const SATURATED_S: i64 = 3;
 const LOW_MEMORY_S: i64 = 5;
-const SATURATED_PERCENT: f64 = 90.0;
+const FULL_MEMORY_PERCENT: f64 = 90.0;
 const MEMORY_DISTANCE_PERCENT: f64 = 20.0;
 const STOLEN_PERCENT: f64 = 10.0;
 const STOLEN_S: i64 = 10;
@@ -251,7 +252,7 @@ impl<'a> Suspect<'a, '_> {
 
         // A job that may be intended only matters if no CPU is left.
         let may_be_intended = has_no_peers || is_job_of_base;
-        if may_be_intended && !self.has_stayed_at(Gauge::Cpu, SATURATED_PERCENT, SATURATED_S) {
+        if may_be_intended && !self.has_stayed_at(Gauge::Cpu, OVERLOADED_PERCENT, SATURATED_S) {
             return None;
         }
 
@@ -278,7 +279,7 @@ impl<'a> Suspect<'a, '_> {
 
     fn low_memory(&self) -> Option<Anomaly> {
         let percent = self.sample.get(Gauge::Memory)?;
-        if percent < SATURATED_PERCENT {
+        if percent < FULL_MEMORY_PERCENT {
             return None;
         }
         let limit = self.usual(Measure::Memory)? + MEMORY_DISTANCE_PERCENT;

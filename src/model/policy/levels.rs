@@ -1,5 +1,6 @@
-//! How busy a droplet's processors are, in percent. Every rule takes its levels from here, so that
-//! one word means one number. They are in ascending order.
+//! How busy a droplet's processors are, in percent and in ascending order. Whatever asks whether
+//! they are busy, overloaded or full takes its level from here, so that one word means one number.
+//! A value that only tunes one rule, such as the usage that it aims for, stays with that rule.
 
 /// The most that the forecast plans for. From here on, requests start to wait for each other.
 pub(crate) const BUSY_PERCENT: f64 = 80.0;
@@ -20,6 +21,7 @@ pub(crate) const FULL_PERCENT: f64 = 95.0;
 pub(crate) const NEVER_IDLE_PERCENT: f64 = 98.0;
 
 /// The same levels as shares of the processors, which a load average can be compared with, too.
+pub(crate) const BUSY_SHARE: f64 = BUSY_PERCENT / 100.0;
 pub(crate) const CROWDED_SHARE: f64 = CROWDED_PERCENT / 100.0;
 pub(crate) const OVERLOADED_SHARE: f64 = OVERLOADED_PERCENT / 100.0;
 pub(crate) const FULL_SHARE: f64 = FULL_PERCENT / 100.0;

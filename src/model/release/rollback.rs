@@ -7,9 +7,10 @@ use super::rollout::TEMPORARY;
 use super::{NextStep, Rollout, StepAction};
 use crate::model::cluster::{DropletId, MassFailure, Member, Observation, ReleaseKind, Role};
 use crate::model::policy::Refusal;
+use crate::model::policy::levels::BUSY_PERCENT;
 
-/// The CPU usage in percent up to which droplets may take over the requests of others.
-const BEARABLE_CPU: f64 = 80.0;
+/// The CPU usage up to which droplets may take over the requests of others.
+const BEARABLE_PERCENT: f64 = BUSY_PERCENT;
 
 impl Rollout<'_> {
     pub fn is_rolling_back(&self) -> bool {
@@ -140,6 +141,6 @@ impl Rollout<'_> {
         let observation = self.observation;
         let cpu = observation.trial.as_ref()?.good_cpu?;
         let rest = observation.serving().filter(|member| !ids.contains(&member.droplet.id)).count();
-        Some(cpu * observation.serving().count() as f64 <= BEARABLE_CPU * rest as f64)
+        Some(cpu * observation.serving().count() as f64 <= BEARABLE_PERCENT * rest as f64)
     }
 }

@@ -17,14 +17,12 @@ use crate::io::live::{Anomaly, Gauge, KEPT_S, Silence};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{DropletId, Member, format_duration, short_list};
 use crate::model::findings::Level;
+use crate::model::policy::levels::CROWDED_PERCENT;
 use crate::tui::Theme;
 use crate::tui::format::{UNKNOWN, clock};
 use crate::tui::live::Live;
 use crate::tui::view::{Context, Effect, Hint};
 use crate::util::sort::Sort;
-
-/// Single seconds cross a scaling target all the time, so only this counts as busy.
-const BUSY_PERCENT: f64 = 85.0;
 
 /// The seconds for each dot of a chart, at each zoom level.
 const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
@@ -33,7 +31,8 @@ const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
 const PAGE_S: i64 = 60;
 
 pub fn gauge_style(theme: &Theme, gauge: Gauge, value: f64) -> Style {
-    if gauge.is_percent() && value >= BUSY_PERCENT { theme.busy } else { theme.calm }
+    // Single seconds cross a scaling target all the time, so that does not count as busy.
+    if gauge.is_percent() && value >= CROWDED_PERCENT { theme.busy } else { theme.calm }
 }
 
 /// Returns the past of a droplet for a chart.
