@@ -12,7 +12,7 @@ use super::health::Graded;
 use crate::io::cloud::Window;
 use crate::model::cluster::{
     Estimate, LoadSample, Member, Metric, Observation, Role, Sample, ScalingRecord, Scope, Timing,
-    elapsed, quantile,
+    elapsed, median, quantile,
 };
 use crate::model::policy::cap_load_averages;
 use crate::model::policy::target::is_saturated;
@@ -323,11 +323,8 @@ impl Past<'_> {
 
         let per_request =
             |sample: &LoadSample| Some(total_work(sample, Metric::Cpu)? / rate(sample.at)?);
-        let mut ratios: Vec<f64> =
-            earlier.iter().rev().filter_map(per_request).take(REFERENCE_SAMPLES).collect();
-        ratios.sort_by(f64::total_cmp);
-        let median = ratios.get(ratios.len() / 2)?;
-        Some(median * rate(at)?)
+        let ratios = earlier.iter().rev().filter_map(per_request).take(REFERENCE_SAMPLES);
+        Some(median(ratios)? * rate(at)?)
     }
 
     fn value(&self, member: &Member, metric: Metric, at: Timestamp) -> Option<f64> {

@@ -16,7 +16,8 @@ use super::Policy;
 use super::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
 use super::target::round_up;
 use crate::model::cluster::{
-    Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed, format_duration, plural,
+    Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed, format_duration, median,
+    plural,
 };
 
 /// How far back the forecast looks.
@@ -315,10 +316,8 @@ impl RecentLoad {
             });
         }
 
-        let mut ratios: Vec<f64> =
-            samples.iter().filter_map(|sample| sample.work_per_request(target)).collect();
-        ratios.sort_by(f64::total_cmp);
-        let median_ratio = *ratios.get(ratios.len() / 2)?;
+        let median_ratio =
+            median(samples.iter().filter_map(|sample| sample.work_per_request(target)))?;
 
         let levels = samples.iter().map(|sample| sample.level(target, median_ratio)).collect();
         Some(Self { levels, per_request: median_ratio })

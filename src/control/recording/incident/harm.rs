@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::coverage::OUTAGE_PERCENT;
 use super::episode::{Ending, Episode, EpisodeKind};
-use super::{RELEASE_STEPS, RecordedFacts, median};
+use super::{RELEASE_STEPS, RecordedFacts, usual_value};
 use crate::model::cluster::{FEW_ERRORS, Metric, Sample};
 use crate::model::policy::{LASTING_SAMPLES, is_far_slower};
 
@@ -67,7 +67,7 @@ fn mark_slow(samples: &[Sample]) -> Vec<bool> {
     for sample in samples {
         let recent = &usual[usual.len().saturating_sub(window)..];
         let is_slower =
-            median(recent).is_some_and(|usual_ms| is_far_slower(sample.value, usual_ms));
+            usual_value(recent).is_some_and(|usual_ms| is_far_slower(sample.value, usual_ms));
         let is_slow = is_slower || sample.value >= SEVERE_MS;
         are_slow.push(is_slow);
 

@@ -28,10 +28,9 @@ use self::response::{Operations, Response};
 use self::title::Title;
 use super::entry::{RecordedEvent, RecordedRelease, ReleaseResult, time};
 use super::{Lane, Playback, RecordedPeriod};
-use crate::model::cluster::{DropletId, Metric, Sample};
+use crate::model::cluster::{DropletId, Metric, Sample, median};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
-use crate::util::sort::Sort;
 
 /// What came this long before an incident can be a part of its story, and has to be read.
 pub(crate) const STORY_BEFORE_S: i64 = 2 * 3600;
@@ -153,10 +152,8 @@ pub fn closing_headline(incidents: &[Incident], since: Timestamp) -> Option<Stri
     Some(worst.headline())
 }
 
-fn median(samples: &[Sample]) -> Option<f64> {
-    let mut values: Vec<f64> = samples.iter().map(|sample| sample.value).collect();
-    values.stable_sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied()
+fn usual_value(samples: &[Sample]) -> Option<f64> {
+    median(samples.iter().map(|sample| sample.value))
 }
 
 /// Everything that incidents are derived from.

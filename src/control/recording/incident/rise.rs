@@ -1,6 +1,6 @@
 //! Whether requests rose in the hour before an incident, or during it.
 
-use super::{RELEASE_STEPS, RecordedFacts, median};
+use super::{RELEASE_STEPS, RecordedFacts, usual_value};
 use crate::model::cluster::Metric;
 
 /// Requests have risen if they are this many times as many as before.
@@ -30,7 +30,7 @@ pub fn find(facts: &RecordedFacts, period: [i64; 2]) -> Option<Rise> {
     let [period_start, _] = period;
     let until_peak = with_hour_before(facts, [period_start, peak.at.as_second()]);
     let samples = coverage.samples_within(Metric::Requests, until_peak);
-    let lowest_level = samples.windows(LEVEL_SAMPLES).filter_map(median).reduce(f64::min)?;
+    let lowest_level = samples.windows(LEVEL_SAMPLES).filter_map(usual_value).reduce(f64::min)?;
     if peak.value < lowest_level.max(1.0) * RISE {
         return None;
     }

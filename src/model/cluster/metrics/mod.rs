@@ -6,3 +6,4 @@ pub(super) mod outliers;
 pub(super) mod own_metric;
 pub(super) mod responses;
 pub(super) mod series;
+pub(super) mod statistics;

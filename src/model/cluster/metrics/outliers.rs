@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::model::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration};
+use crate::model::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration, median};
 use crate::util::sort::Sort;
 
 /// With fewer droplets, none of them is usual.
@@ -157,15 +157,15 @@ struct Usual {
 
 impl Usual {
     fn new(members: &[Member], metric: Metric) -> Option<Self> {
-        let mut values: Vec<f64> =
+        let values: Vec<f64> =
             members.iter().filter_map(|member| Some(member.readings.get(&metric)?.value)).collect();
         if values.len() < MIN_DROPLETS {
             return None;
         }
 
-        let middle = median(&mut values);
-        let mut deviations: Vec<f64> = values.iter().map(|value| (value - middle).abs()).collect();
-        let distance = (median(&mut deviations) * MIN_RATIO).max(MIN_DISTANCE);
+        let middle = median(values.iter().copied())?;
+        let deviations = values.iter().map(|value| (value - middle).abs());
+        let distance = (median(deviations)? * MIN_RATIO).max(MIN_DISTANCE);
         Some(Self { metric, median: middle, distance })
     }
 
@@ -193,12 +193,6 @@ impl Oddity {
             }
         }
     }
-}
-
-fn median(values: &mut [f64]) -> f64 {
-    let middle = values.len() / 2;
-    let (_, median, _) = values.select_nth_unstable_by(middle, f64::total_cmp);
-    *median
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::statistics::quantile;
 use crate::model::cluster::LabelledSeries;
 
 /// Fewer server errors are no problem, whatever their share.
@@ -94,25 +95,4 @@ impl Responses {
 fn status_class(series: &LabelledSeries) -> Option<&String> {
     let mut labels = series.labels.values();
     labels.find(|label| label.len() == 3 && label.starts_with(['1', '2', '3', '4', '5']))
-}
-
-/// Returns the value that this percentage of the others does not exceed.
-pub(crate) fn quantile(values: impl IntoIterator<Item = f64>, percent: usize) -> Option<f64> {
-    let mut values: Vec<f64> = values.into_iter().collect();
-    let index = values.len().checked_sub(1)? * percent / 100;
-    select(&mut values, index)
-}
-
-/// Returns the value that a sort would put at this index. It is not generic, so it is compiled once.
-fn select(values: &mut [f64], index: usize) -> Option<f64> {
-    if index >= values.len() {
-        return None;
-    }
-    let (_, value, _) = values.select_nth_unstable_by(index, f64::total_cmp);
-    Some(*value)
-}
-
-/// Returns the last items, at most this many.
-pub(crate) fn last<T>(items: &[T], count: usize) -> &[T] {
-    &items[items.len().saturating_sub(count)..]
 }

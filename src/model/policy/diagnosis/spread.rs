@@ -10,7 +10,8 @@ use super::steady::{STEADY_SAMPLES, Steady};
 use super::visitors::are_visitors_fine;
 use super::{Evidence, mean, processor_share};
 use crate::model::cluster::{
-    DropletId, Health, LoadSample, Member, Metric, RecordedReason, Role, elapsed, last, quantile,
+    DropletId, Health, LoadSample, Member, Metric, RecordedReason, Role, elapsed, last, median,
+    quantile,
 };
 use crate::model::policy::levels::{
     CROWDED_SHARE, FULL_SHARE, NOTABLE_EXCESS_PERCENT, OVERLOADED_SHARE,
@@ -433,8 +434,7 @@ impl<'a> Comparison<'a> {
 
     fn median_of_others(&self, member: &Member, at: Timestamp) -> Option<f64> {
         // Of two in the middle, the higher one counts, so that one idle droplet hides no traffic.
-        let negated = self.others(member).filter_map(|other| Some(-self.value(other.member, at)?));
-        Some(-quantile(negated, 50)?)
+        median(self.others(member).filter_map(|other| self.value(other.member, at)))
     }
 
     fn loads(&self, member: &Member, is_steady: bool) -> Vec<Loads> {
