@@ -24,7 +24,9 @@ const RUNAWAY_CANDIDATES: usize = 3;
 const SATURATED_S: i64 = 3;
 const LOW_MEMORY_S: i64 = 5;
 const FULL_MEMORY_PERCENT: f64 = 90.0;
+/// Full memory is only an anomaly if it is this many percentage points above the other droplets'.
 const MEMORY_DISTANCE_PERCENT: f64 = 20.0;
+/// Stolen CPU time is an anomaly if it has reached this level in most of the last seconds.
 const STOLEN_PERCENT: f64 = 10.0;
 const STOLEN_S: i64 = 10;
 const STOLEN_SHARE_OF_SAMPLES: f64 = 0.7;

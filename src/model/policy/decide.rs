@@ -22,6 +22,7 @@ use crate::model::cluster::{
 };
 
 /// With the fast path, the load removes no droplet until the newest clone has this age.
+/// DigitalOcean's samples lag, so until then they may not show the surge that it was added for.
 const SURGE_HOLD: Duration = Duration::from_secs(10 * 60);
 
 /// The load removes no droplet for this long after a person has added one, who may need it to start

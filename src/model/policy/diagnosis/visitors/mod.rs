@@ -45,6 +45,7 @@ const MEMORY: Duration = Duration::from_secs(6 * 3600);
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Additions stop at this multiple of the droplets before a bad spell, unless more requests succeed.
+/// Retries and bots could otherwise raise the requests, and so the bill, without limit.
 const MAX_GROWTH: f64 = 4.0;
 
 /// What the rules conclude from the responses.
