@@ -10,13 +10,11 @@ pub use crate::model::policy::{
     ScalingMode, Schedule, ScheduleEntry, SchedulePeriod, Surge, Thresholds, Vote, decide,
     forecast, target,
 };
-use crate::model::release::{NextStep, Rollout, StepAction};
+pub use crate::model::release::rollout::is_replaceable;
 #[doc(hidden)]
-pub use crate::model::release::{
-    batches::{release_batches, release_step_duration},
-    rollout::is_replaceable,
-    verdict::{CHECKS as RELEASE_CHECKS, differences},
-};
+pub use crate::model::release::step::batches::{release_batches, release_step_duration};
+pub use crate::model::release::verdict::{CHECKS as RELEASE_CHECKS, differences};
+use crate::model::release::{NextStep, Rollout, StepAction};
 
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]

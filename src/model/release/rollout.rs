@@ -1,6 +1,6 @@
 //! A running release: which droplets it has to replace, and whether there is room for new ones.
 
-use super::batches::next_batch;
+use super::step::batches::next_batch;
 use crate::model::cluster::{
     ClusterSpec, DropletId, Image, Member, Observation, Price, Problem, Release, ReleaseKind,
     ReleaseRecord, ReleaseState, Role, Version,

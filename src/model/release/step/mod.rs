@@ -1,13 +1,25 @@
 //! The state machine of a release. The next step follows from the cluster, its limits and the
 //! prices, so that any machine can make it: new droplets each name the one that they replace, are
 //! judged, and then the old ones leave.
+//!
+//! `batches` sizes the steps, and `pace` holds back those that the load does not allow. `base_return`
+//! puts the base droplet back, and `rollback` hurries after a failure. `blockage` finds the way out
+//! where a release cannot go on, and `withdrawal` ends one that an overload keeps from being judged.
+
+pub(super) mod base_problem;
+mod base_return;
+pub(crate) mod batches;
+pub(super) mod blockage;
+pub(super) mod pace;
+mod rollback;
+mod withdrawal;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::evidence::ResponseVerdict;
 use super::rollout::is_removable;
 use super::verdict::CheckResult;
+use super::verdict::evidence::ResponseVerdict;
 use super::{Blockage, Rollout, is_replaceable};
 use crate::model::cluster::{
     Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, Problem,

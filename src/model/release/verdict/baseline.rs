@@ -4,14 +4,14 @@
 
 use jiff::Timestamp;
 
-use super::Rollout;
-use super::verdict::CHECKS;
+use super::CHECKS;
 use crate::model::cluster::{
     FEW_ERRORS, LoadSample, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord, Responses,
     Trial, last, quantile,
 };
 use crate::model::policy::target::LOOKBACK_STEPS;
 use crate::model::policy::{ReleasePolicy, is_far_slower, is_mostly_served, known_good_load};
+use crate::model::release::Rollout;
 
 /// The level before a release is the median of this many samples.
 const LEVEL_SAMPLES: usize = 9;
@@ -246,7 +246,7 @@ fn times_at_loads(samples: &[Responses], observation: &Observation) -> Vec<TimeA
 }
 
 /// What responses are compared with.
-pub(super) struct Baseline<'a> {
+pub(crate) struct Baseline<'a> {
     observation: &'a Observation,
     limits: &'a ReleasePolicy,
     is_trial: bool,

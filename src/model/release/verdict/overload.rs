@@ -4,13 +4,13 @@
 
 use jiff::Timestamp;
 
-use super::Rollout;
+use super::CHECKS;
 use super::baseline::Baseline;
-use super::pace::NOISE_PERCENT;
-use super::verdict::CHECKS;
 use crate::model::cluster::{LoadSample, Member, Metric, Responses, elapsed};
 use crate::model::policy::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEVER_IDLE_PERCENT};
 use crate::model::policy::target::is_saturated;
+use crate::model::release::Rollout;
+use crate::model::release::step::pace::NOISE_PERCENT;
 
 /// If new droplets are full while the old ones stay below this, the version needs more CPU.
 const ROOMY_CPU_PERCENT: f64 = BUSY_PERCENT;
@@ -23,7 +23,7 @@ pub(super) const LONGEST_OVERLOAD_STEPS: usize = 30;
 
 /// The samples of a trial, divided by what they say about the version.
 #[derive(Debug, Default)]
-pub(super) struct SortedSamples {
+pub(crate) struct SortedSamples {
     pub counted: Vec<Responses>,
     /// The times of the bad samples that the load explains.
     pub overloaded: Vec<Timestamp>,
@@ -52,7 +52,7 @@ impl SortedSamples {
 }
 
 /// How busy the old droplets were during a trial.
-pub(super) struct TrialLoad<'a> {
+pub(crate) struct TrialLoad<'a> {
     rollout: &'a Rollout<'a>,
     baseline: &'a Baseline<'a>,
     /// The number of new droplets, if those are full while the old ones have room.

@@ -30,7 +30,7 @@ pub fn release_batches(clones: usize) -> Vec<usize> {
 }
 
 /// Like [`release_batches`], with room for only so many additional droplets.
-pub(super) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
+pub(crate) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
     let mut batches = vec![1];
     let mut replaced = 1;
     while replaced < clones {
@@ -49,7 +49,7 @@ pub fn release_step_duration(timing: &Timing) -> Duration {
 }
 
 /// Returns about how long the old droplets of a step take to leave.
-pub(super) fn removal_duration(timing: &Timing) -> Duration {
+pub(crate) fn removal_duration(timing: &Timing) -> Duration {
     timing.drain + timing.shutdown / 6
 }
 

@@ -1,9 +1,9 @@
 //! What to do with the new snapshot of a release that has not started. The same command would take
 //! and bill a second one, so all advice names the one that exists.
 
-use super::{Deployment, NOT_TAKEN};
 use crate::model::cluster::{ClusterSpec, Observation};
 use crate::model::policy::{NotReleased, Policy, Refusal};
+use crate::model::release::{Deployment, NOT_TAKEN};
 
 impl Deployment {
     /// Says why the release of its new snapshot was refused, and how to go on.

@@ -3,8 +3,8 @@
 
 use jiff::Timestamp;
 
+use super::CHECKS;
 use super::baseline::Baseline;
-use super::verdict::CHECKS;
 use crate::model::cluster::{ReleaseFailure, Responses, last};
 
 pub(super) struct Suspicion {

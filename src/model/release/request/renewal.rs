@@ -2,10 +2,10 @@
 //! keys. It is a release whose two versions are the same, so its start tells old clones from new
 //! ones.
 
-use super::{Deployment, Rollout};
 use crate::model::cluster::{
     Member, Observation, Release, ReleaseKind, ReleaseRecord, ReleaseState,
 };
+use crate::model::release::{Deployment, Rollout};
 
 impl Deployment {
     /// Asks for a renewal if its version is in use. Any other version replaces all clones anyway.
@@ -49,7 +49,7 @@ impl Rollout<'_> {
 
     /// Returns true if a renewal does not want a clone. One that has stopped only drops those that
     /// have not replaced theirs yet: any successor would be created like them.
-    pub(super) fn is_dropped_by_renewal(&self, clone: &Member) -> bool {
+    pub(crate) fn is_dropped_by_renewal(&self, clone: &Member) -> bool {
         if !self.is_renewal() {
             return false;
         }

@@ -3,8 +3,8 @@
 
 use jiff::Timestamp;
 
+use super::CHECKS;
 use super::baseline::{Baseline, DEVIATIONS};
-use super::verdict::CHECKS;
 use crate::model::cluster::{ReleaseFailure, Responses};
 
 /// The counts are derived from rates, so a whole error can arrive as a little less than one.

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use super::rollout::TEMPORARY;
-use super::{NextStep, Rollout, StepAction};
 use crate::model::cluster::{DropletId, MassFailure, Member, Observation, ReleaseKind, Role};
 use crate::model::policy::Refusal;
 use crate::model::policy::levels::BUSY_PERCENT;
+use crate::model::release::rollout::TEMPORARY;
+use crate::model::release::{NextStep, Rollout, StepAction};
 
 /// The CPU usage up to which droplets may take over the requests of others.
 const BEARABLE_PERCENT: f64 = BUSY_PERCENT;
@@ -50,7 +50,7 @@ impl Rollout<'_> {
     }
 
     /// Returns a bad clone whose removal makes room for its successor, unless the minimum needs it.
-    pub(super) fn clone_to_make_room(&self) -> Option<DropletId> {
+    pub(crate) fn clone_to_make_room(&self) -> Option<DropletId> {
         if !self.may_remove_first() {
             return None;
         }

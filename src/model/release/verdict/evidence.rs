@@ -4,26 +4,26 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::Rollout;
 use super::baseline::Baseline;
 use super::overload::{SortedSamples, TrialLoad};
 use super::quiet::ScatteredErrors;
 use super::suspicion::Suspicion;
-use super::verdict::{CHECKS, JUDGED_STEPS, passed_checks, since_joining};
+use super::{CHECKS, JUDGED_STEPS, passed_checks, since_joining};
 use crate::model::cluster::{Caveats, Member, ReleaseFailure, Responses, Trial, elapsed, last};
+use crate::model::release::Rollout;
 
 /// A doubt ends while its first samples are still read.
 const LONGEST_DOUBT_STEPS: u32 = JUDGED_STEPS - 10;
 
 /// What the responses say about a version so far.
-pub(super) enum ResponseVerdict {
+pub(crate) enum ResponseVerdict {
     Fine,
     Doubt(ReleaseFailure),
     Against(ReleaseFailure),
 }
 
 impl Rollout<'_> {
-    pub(super) fn evidence(&self) -> ResponseVerdict {
+    pub(crate) fn evidence(&self) -> ResponseVerdict {
         let Some(trial) = self.open_trial() else { return ResponseVerdict::Fine };
         let baseline = Baseline::new(trial, self);
         self.weigh(&trial.since, self.observation.at, trial, &baseline)
@@ -122,7 +122,7 @@ impl Rollout<'_> {
         self.spec.timing.metrics_step * LONGEST_DOUBT_STEPS
     }
 
-    pub(super) fn duration_of_steps(&self, steps: usize) -> Duration {
+    pub(crate) fn duration_of_steps(&self, steps: usize) -> Duration {
         self.spec.timing.metrics_step * u32::try_from(steps).unwrap_or(JUDGED_STEPS)
     }
 
@@ -142,7 +142,7 @@ impl Rollout<'_> {
 
     /// Returns true once every droplet that has to be replaced has a successor, and those have
     /// passed. What happens afterwards is for a person to judge.
-    pub(super) fn has_last_batch_passed(&self) -> bool {
+    pub(crate) fn has_last_batch_passed(&self) -> bool {
         let observation = self.observation;
         let is_ready = |clone: &&Member| !clone.is_unfinished() && self.has_target(clone);
         let successors: Vec<&Member> = observation.replacements().filter(is_ready).collect();
@@ -190,7 +190,7 @@ impl Rollout<'_> {
     }
 
     /// Returns the samples so far, divided by what they say about the version.
-    pub(super) fn sorted_samples(&self) -> SortedSamples {
+    pub(crate) fn sorted_samples(&self) -> SortedSamples {
         let Some(trial) = self.open_trial() else { return SortedSamples::default() };
         let baseline = Baseline::new(trial, self);
         TrialLoad::new(self, &baseline).sort(&trial.since)

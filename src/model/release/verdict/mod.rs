@@ -1,12 +1,25 @@
 //! Judges the droplets of a new version.
+//!
+//! `evidence` compares their responses with a `baseline`. It leaves out what an `overload` or an
+//! `overrun` explains, holds a `suspicion`, rejects a `broken` canary early, and adds up the errors
+//! of a `quiet` site. `blame` says who may be at fault.
+
+pub(super) mod baseline;
+pub(super) mod blame;
+mod broken;
+pub(super) mod evidence;
+pub(super) mod overload;
+mod overrun;
+mod quiet;
+mod suspicion;
 
 use super::Rollout;
-use super::baseline::Baseline;
-use super::overload::SortedSamples;
 use crate::model::cluster::{
     FEW_RESPONSES, Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role,
     Timing, Trial, Unchecked, Verdict, elapsed, last,
 };
+use baseline::Baseline;
+use overload::SortedSamples;
 
 /// A new droplet must pass this many health checks in a row.
 pub const CHECKS: usize = 3;

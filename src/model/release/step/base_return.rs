@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use super::Rollout;
-use super::rollout::LASTING;
 use crate::model::cluster::{
     Member, Milestone, Observation, RETIRED_TAG, ReleaseKind, ReleaseRecord, ReleaseState, Role,
 };
+use crate::model::release::Rollout;
+use crate::model::release::rollout::LASTING;
 
 impl Observation {
     /// Returns true if a release puts the base droplet back, unless a person has taken it out again.
@@ -71,7 +71,7 @@ impl<'a> Rollout<'a> {
 
     /// The cluster ran without its base droplet before the release, so a clone only takes its place
     /// if the minimum or the load has come to need it.
-    pub(super) fn needs_successor_of_bad_base(&self, base: &Member) -> bool {
+    pub(crate) fn needs_successor_of_bad_base(&self, base: &Member) -> bool {
         if !base.serves() {
             return false;
         }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::Rollout;
 use super::baseline::Baseline;
 use super::overload::LONGEST_OVERLOAD_STEPS;
-use super::verdict::{passed_checks, response_lag};
+use super::{passed_checks, response_lag};
 use crate::model::cluster::{FEW_ERRORS, Health, Member, Responses, elapsed, last};
+use crate::model::release::Rollout;
 
 /// A failed check may belong to any of this many samples of responses.
 const RECENT_STEPS: usize = 2;
@@ -72,7 +72,7 @@ impl Rollout<'_> {
 
     /// Returns for how much longer droplets stay because requests queue and fail, which the CPU usage
     /// may not show. The whole release waits for an hour at most.
-    pub(super) fn time_left_in_overload(&self) -> Duration {
+    pub(crate) fn time_left_in_overload(&self) -> Duration {
         let Some(trial) = &self.observation.trial else { return Duration::ZERO };
         let baseline = Baseline::new(trial, self);
         let is_overloaded = |sample: &Responses| baseline.is_overloaded(sample);

@@ -1,5 +1,10 @@
 //! What a person asks for: a version, or a rollback. It is checked before a snapshot or a tag
 //! exists, and again under the lock.
+//!
+//! `named_rollback` decides what `rollback --from` does, and a `renewal` keeps the version in use.
+
+pub(super) mod named_rollback;
+mod renewal;
 
 use super::rollout::LASTING;
 use super::{NextStep, Rollout, StepAction, is_replaceable};

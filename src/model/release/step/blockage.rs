@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::Rollout;
-use super::advice::AdvisedCommand;
 use crate::model::cluster::{Member, Problem};
 use crate::model::policy::{NotReleased, Refusal};
+use crate::model::release::Rollout;
+use crate::model::release::advice::AdvisedCommand;
 
 /// Why a release cannot go on.
 #[derive(Debug, Clone, PartialEq)]
@@ -82,7 +82,7 @@ impl fmt::Display for Blockage {
 
 impl Rollout<'_> {
     /// Finds the way out for a running release.
-    pub(super) fn blockage(&self, refusal: Refusal) -> Blockage {
+    pub(crate) fn blockage(&self, refusal: Refusal) -> Blockage {
         let again = self.command_to_continue();
         let is_lasting = self.outdated().is_empty() && self.needs_lasting_clone();
 
@@ -169,7 +169,7 @@ impl Rollout<'_> {
     }
 
     /// Finds the way out for a release that cannot start.
-    pub(super) fn reason(&self, refusal: Refusal) -> Blockage {
+    pub(crate) fn reason(&self, refusal: Refusal) -> Blockage {
         let is_lasting = self.needs_lasting_clone();
         let way_out = match &refusal {
             Refusal::AtMaximum { .. } if self.is_extra_enough(is_lasting) => WayOut::advise(

@@ -10,21 +10,21 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::batches::TRIAL_HALF_STEPS;
-use super::evidence::ResponseVerdict;
-use super::rollout::{LASTING, TEMPORARY};
-use super::verdict::{CHECKS, passed_checks};
-use super::{NextStep, Rollout, StepAction, Waiting, droplet_names, next_step};
 use crate::model::cluster::{
     ClusterSpec, DropletId, LoadSample, Member, Metric, Milestone, Nonce, Observation, elapsed,
     format_time_left,
 };
 use crate::model::policy::levels::OVERLOADED_PERCENT;
 use crate::model::policy::{Policy, RemainingLoad, usage_of_smallest};
+use crate::model::release::rollout::{LASTING, TEMPORARY};
+use crate::model::release::verdict::evidence::ResponseVerdict;
+use crate::model::release::verdict::{CHECKS, passed_checks};
+use crate::model::release::{NextStep, Rollout, StepAction, Waiting, droplet_names, next_step};
 
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
 /// Samples of a steady load differ by this much.
-pub(super) const NOISE_PERCENT: f64 = 3.0;
+pub(crate) const NOISE_PERCENT: f64 = 3.0;
 
 /// The next step of a release, as far as the load allows it.
 #[derive(Debug, Clone, PartialEq)]
@@ -282,7 +282,7 @@ impl Rollout<'_> {
             .is_some_and(|mean| usage_of_smallest(mean * share, &serving) >= OVERLOADED_PERCENT)
     }
 
-    pub(super) fn usage_at_start(&self) -> Option<f64> {
+    pub(crate) fn usage_at_start(&self) -> Option<f64> {
         let started_at = self.record.at;
         let mean = cpu(self.cpu_sample_before(started_at)?)?;
         let old: Vec<&Member> =

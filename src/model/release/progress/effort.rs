@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::batches::{batches_within, release_step_duration};
-use super::rollout::TEMPORARY;
-use super::{BaseProblem, Rollout};
 use crate::model::cluster::{DropletId, Role, round_estimate};
 use crate::model::policy::Policy;
+use crate::model::release::rollout::TEMPORARY;
+use crate::model::release::step::batches::{batches_within, release_step_duration};
+use crate::model::release::{BaseProblem, Rollout};
 
 /// Droplets that are not judged only wait for their health check, which saves this many samples.
 const SAMPLES_FOR_VERDICT: u32 = 2;

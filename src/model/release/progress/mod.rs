@@ -1,4 +1,11 @@
 //! Where a release stands, as one value for the command, `status` and the interface.
+//!
+//! `outline` has the steps that every screen shows, and `time_left` the clock, from the `effort`.
+
+pub(super) mod effort;
+pub(super) mod outline;
+pub(super) mod time_left;
+pub(super) mod waiting_base;
 
 use std::collections::BTreeMap;
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::batches::removal_duration;
-use super::{NextStep, PacedStep, Rollout, StepAction, Waiting, next_paced_step};
 use crate::model::cluster::{elapsed, format_duration, round_estimate};
+use crate::model::release::step::batches::removal_duration;
+use crate::model::release::{NextStep, PacedStep, Rollout, StepAction, Waiting, next_paced_step};
 
 /// How long a release still takes, as of one observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

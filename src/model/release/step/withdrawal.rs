@@ -1,12 +1,12 @@
 //! Ends a release that an hour of overload has kept from being judged. A broken version can hide
 //! behind the load, so it is not accepted. It is not blamed either, and can be released again.
 
-use super::Rollout;
-use super::baseline::Baseline;
-use super::evidence::ResponseVerdict;
-use super::overload::TrialLoad;
-use super::verdict::CHECKS;
 use crate::model::cluster::{ReleaseFailure, Responses, last};
+use crate::model::release::Rollout;
+use crate::model::release::verdict::CHECKS;
+use crate::model::release::verdict::baseline::Baseline;
+use crate::model::release::verdict::evidence::ResponseVerdict;
+use crate::model::release::verdict::overload::TrialLoad;
 
 impl Rollout<'_> {
     /// Returns what the responses have shown, if the release has to be withdrawn now.

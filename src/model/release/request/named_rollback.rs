@@ -1,11 +1,11 @@
 //! `rollback --from NAME`: a rollback that names the snapshot to leave. Unlike a plain rollback, it
 //! can be run late or twice, because it never affects another version.
 
-use super::{Deployment, Rollout, rollback_command};
 use crate::model::cluster::{
     ClusterSpec, Image, Observation, Release, ReleaseKind, ReleaseState, Version,
 };
 use crate::model::policy::Policy;
+use crate::model::release::{Deployment, Rollout, rollback_command};
 use crate::util::suggest::did_you_mean;
 
 /// Why `rollback --from` starts no rollback.

@@ -2,11 +2,11 @@
 //! load balancer only counts the errors of all droplets together, so they have to begin with the
 //! canary, and have the size of its share of the traffic.
 
-use super::Rollout;
+use super::CHECKS;
 use super::baseline::{Baseline, DEVIATIONS, MATCH, chance, load_of, newly_failing};
 use super::overload::TrialLoad;
-use super::verdict::CHECKS;
 use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed};
+use crate::model::release::Rollout;
 
 /// With fewer old droplets, a short outage of all of them looks too much like a broken canary.
 const LEAST_OLD_DROPLETS: usize = 3;

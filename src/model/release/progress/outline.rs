@@ -1,11 +1,11 @@
 //! The steps of a release as people see them, in `deploy` and in the interface. They follow from
 //! the cluster, so it does not matter which machine or which version of dropscale makes them.
 
-use super::{BaseProblem, Deployment, ReleaseStart, Rollout, remark_on_times};
 use crate::model::cluster::{
     ClusterSpec, Member, Observation, ReleaseKind, Role, Verdict, plural, short_list,
 };
 use crate::model::policy::Policy;
+use crate::model::release::{BaseProblem, Deployment, ReleaseStart, Rollout, remark_on_times};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StepKind {

@@ -4,6 +4,8 @@
 //! harmless whatever has happened since. `rollback --from` is. `deploy NAME` and a plain `rollback`
 //! are not, so only views of the present name them, and everything else points to `status`.
 
+mod unreleased;
+
 use jiff::civil::DateTime;
 
 use super::{Deployment, Rollout};
