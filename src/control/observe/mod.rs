@@ -2,94 +2,57 @@
 //! refresh, metrics only when the API can have new samples, and names are looked up rarely.
 //! Independent requests run in parallel.
 //!
-//! `read` gets the resources, and `measure` their metrics.
-//! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them,
-//! `failing` delays those that fail, and `unknown` finds those that lack their expected `form`.
-//! `counts` compares responses with requests, and `grade` says what a health value means.
-//! `convert` turns the API's series into metrics, and `samples` keeps them. `health` reads the
-//! health checks, `load` calculates the past load. `own` reads the metrics of other sources, and
-//! `own_check` the health of droplets without a load balancer. `resolve` finds the resources that
-//! the configuration names, and `budget` limits how often detail pages are updated. `snapshots`
-//! reads what in the account uses them, and `certificates` those of the load balancer. `trial` and
-//! `release_load` read what a release needs. `unwritten` adds the tags that are only in memory.
-//!
-//! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance`
-//! limits the requests of both.
+//! An observation consists of `resources`, their `health` and their `metrics`, for which `fetch`
+//! plans the requests. `release` adds what a release needs. `account` lists a whole account, and
+//! `past` reads the traffic for a backtest.
 
 mod account;
-mod account_tags;
-mod allowance;
-mod assemble;
-mod budget;
-mod cached;
-mod certificates;
-mod convert;
-mod counts;
-mod creation;
-mod failing;
-pub(crate) mod form;
-mod grade;
+mod fetch;
 pub(crate) mod health;
-mod imbalance;
-mod job;
-mod load;
-mod measure;
-mod memory;
-mod other_droplets;
-mod own;
-mod own_check;
+pub(crate) mod metrics;
 mod past;
-mod preparation;
-mod read;
-mod rebuild;
-mod release_load;
-mod resolve;
-mod samples;
-mod sampling;
-mod schedule;
-mod snapshot_request;
-mod snapshots;
-mod trial;
-mod unknown;
-mod unwritten;
-mod watched;
+mod release;
+mod resources;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use account::allowance::Allowance;
+pub(crate) use account::watched::{Interest, MetricResponses, WatchedMetrics};
 pub(crate) use account::{Gap, listing_requests, read_account};
-use account_tags::AccountTags;
-pub(crate) use allowance::Allowance;
-pub use budget::{detail_interval, steps_per_reading};
-pub(crate) use cached::{
+pub use fetch::budget::{detail_interval, steps_per_reading};
+pub(crate) use fetch::cached::{
     CacheOwner, CachedFirewalls, CachedMetrics, CachedResponse, CachedSeries, CachedStatus,
 };
-pub(crate) use certificates::CertificateWatch;
-pub(crate) use creation::CreationTime;
-use failing::FailingSources;
+use fetch::failing::FailingSources;
+use fetch::schedule::FetchSchedule;
 use futures::future::BoxFuture;
-pub(crate) use grade::Grade;
 use health::Checked;
-pub(crate) use imbalance::Imbalance;
+pub(crate) use health::grade::Grade;
+use health::own_check::OwnChecks;
 use jiff::Timestamp;
-use memory::MemoryTotals;
-use other_droplets::OtherDroplets;
-use own_check::OwnChecks;
+use metrics::memory::MemoryTotals;
+pub use metrics::samples::Samples;
+pub(crate) use past::imbalance::Imbalance;
 pub use past::{Capacity, PastTraffic};
 pub(crate) use past::{PastLoad, read_traffic};
-use rebuild::RebuildCheck;
-use resolve::NameCache;
-pub use resolve::find_image;
-pub use samples::Samples;
-use schedule::FetchSchedule;
-use snapshot_request::SnapshotCheck;
-pub(crate) use snapshots::{SnapshotUsesError, read_snapshot_uses, read_unneeded_snapshots};
-use trial::CanaryReader;
-pub(crate) use trial::has_sticky_sessions;
-pub(crate) use unwritten::UnwrittenTags;
-pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
+use release::rebuild::RebuildCheck;
+use release::snapshot_request::SnapshotCheck;
+pub(crate) use release::snapshots::{
+    SnapshotUsesError, read_snapshot_uses, read_unneeded_snapshots,
+};
+use release::trial::CanaryReader;
+pub(crate) use release::trial::has_sticky_sessions;
+use resources::account_tags::AccountTags;
+pub(crate) use resources::certificates::CertificateWatch;
+pub(crate) use resources::creation::CreationTime;
+use resources::other_droplets::OtherDroplets;
+use resources::resolve::NameCache;
+pub use resources::resolve::find_image;
+pub(crate) use resources::unwritten::UnwrittenTags;
 
+use self::metrics::own;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary, Window};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, ScalingRecord, Series};

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::fields::Listed;
 use super::survey::Survey;
 use super::{Assumption, Detail, Word, allowed};
-use crate::control::observe::form;
+use crate::control::observe::metrics::form;
 use crate::io::cloud::{DynCloud, Window};
 use crate::model::cluster::{
     Droplet, DropletSeries, DropletStatus, LabelledSeries, LoadBalancer, LoadBalancerSeries,

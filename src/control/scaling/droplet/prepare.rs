@@ -6,7 +6,7 @@
 //! 1. **`dropscale:prepare:<prefix>:<seconds>` on the base droplet** says that clones need the hook.
 //!    A machine with the setting writes it when it starts autoscaling (`demand_preparation`), or at
 //!    the latest when an operation has the lock (`run::start`). Machines without the setting, and
-//!    versions that cannot read the tag, then change nothing (`observe::preparation`).
+//!    versions that cannot read the tag, then change nothing (`observe::resources::preparation`).
 //! 2. **`dropscale:unprepared` on the clone** is part of the request that creates it
 //!    (`up::first_tags`), so no crash can leave a new clone without it. `attach` refuses such a
 //!    clone, and `recover` runs the hook again. If a person has put the clone behind the load

@@ -1,7 +1,7 @@
 //! Compares this machine's `clone.prepare` with what the base droplet says about it.
 //! `scaling::droplet::prepare` describes the tags.
 
-use super::ClusterObserver;
+use crate::control::observe::ClusterObserver;
 use crate::model::cluster::{Observation, Problem, preparation_tag};
 
 impl ClusterObserver {

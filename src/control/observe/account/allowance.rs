@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::schedule::HOUR;
+use crate::control::observe::fetch::schedule::HOUR;
 use crate::io::cloud::Usage;
 
 /// The shares of the hourly limit that can be used at once, and that return each hour. Together

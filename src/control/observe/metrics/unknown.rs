@@ -1,9 +1,9 @@
 //! Finds the sources that are unknown, because their answers are empty or have never made sense.
 
-use super::ClusterObserver;
 use super::form::Defect;
-use super::job::Span;
-use super::schedule::{FetchKey, HOUR};
+use crate::control::observe::ClusterObserver;
+use crate::control::observe::fetch::job::Span;
+use crate::control::observe::fetch::schedule::{FetchKey, HOUR};
 use crate::model::cluster::{Member, Metric, Observation, Problem, elapsed};
 
 impl ClusterObserver {

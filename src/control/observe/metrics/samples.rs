@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::counts::Counts;
 use super::form::{Defect, LONGEST_USUAL_RESPONSE_S};
-use super::health::HealthChecks;
+use crate::control::observe::health::HealthChecks;
 use crate::model::cluster::{
     DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, Timing, last,
 };
@@ -29,11 +29,11 @@ pub struct Samples {
     balancer: BTreeMap<Metric, Series>,
     /// The user's own metrics, as their sources report them.
     own: BTreeMap<Metric, Series>,
-    pub(super) checks: HealthChecks,
-    pub(super) counts: Counts,
+    pub(crate) checks: HealthChecks,
+    pub(crate) counts: Counts,
     pub(super) cpu_defect: Option<Defect>,
     /// The last responses of the load balancer, once they were read.
-    pub(super) responses: Option<Vec<Responses>>,
+    pub(crate) responses: Option<Vec<Responses>>,
     /// The response times, kept for as long as the responses.
     response_times: Series,
     /// The number of healthy droplets, kept for as long as the responses.
@@ -46,7 +46,7 @@ pub struct Samples {
 }
 
 impl Samples {
-    pub(super) fn add_droplet(
+    pub(crate) fn add_droplet(
         &mut self,
         id: DropletId,
         metric: Metric,
@@ -63,11 +63,11 @@ impl Samples {
         }
     }
 
-    pub(super) fn copy_droplets(&mut self, from: &Self, ids: impl Iterator<Item = DropletId>) {
+    pub(crate) fn copy_droplets(&mut self, from: &Self, ids: impl Iterator<Item = DropletId>) {
         self.droplets.extend(ids.filter_map(|id| Some((id, from.droplets.get(&id)?.clone()))));
     }
 
-    pub(super) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
+    pub(crate) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
         if metric == Metric::Requests
             && let Some(newest) = samples.last()
         {
@@ -96,11 +96,11 @@ impl Samples {
         }
     }
 
-    pub(super) fn own(&self, metric: Metric) -> &[Sample] {
+    pub(crate) fn own(&self, metric: Metric) -> &[Sample] {
         self.own.get(&metric).map(Series::samples).unwrap_or_default()
     }
 
-    pub(super) fn add_responses(&mut self, fetched: Vec<Responses>) {
+    pub(crate) fn add_responses(&mut self, fetched: Vec<Responses>) {
         let error_percentages =
             fetched.iter().map(|step| Sample { at: step.at, value: step.error_share() * 100.0 });
         self.add_balancer(Metric::Errors, error_percentages.collect());
@@ -191,7 +191,7 @@ impl Samples {
         }
     }
 
-    pub(super) fn record_serving_count(&mut self, at: Timestamp, serving: usize) {
+    pub(crate) fn record_serving_count(&mut self, at: Timestamp, serving: usize) {
         if self.first_refresh.is_none() {
             self.first_refresh = Some(at);
         }
@@ -215,13 +215,13 @@ impl Samples {
     }
 
     /// Adds the numbers of healthy droplets before the first refresh to the serving counts.
-    pub(super) fn add_past_serving_counts(&mut self, healthy: BTreeMap<Timestamp, usize>) {
+    pub(crate) fn add_past_serving_counts(&mut self, healthy: BTreeMap<Timestamp, usize>) {
         let is_past = |at: &Timestamp| self.first_refresh.is_none_or(|first| *at < first);
         let past = healthy.into_iter().filter(|(at, _)| is_past(at));
         self.serving_counts.merge(past.map(|(at, count)| Sample { at, value: count as f64 }));
     }
 
-    pub(super) fn forget_before(&mut self, from: Timestamp) {
+    pub(crate) fn forget_before(&mut self, from: Timestamp) {
         let droplets = self.droplets.values_mut().flat_map(BTreeMap::values_mut);
         for series in droplets.chain(self.balancer.values_mut()).chain(self.own.values_mut()) {
             series.forget_before(from);
@@ -233,23 +233,23 @@ impl Samples {
         self.fetched_at.retain(|_, fetched_at| *fetched_at >= from);
     }
 
-    pub(super) fn droplet(&self, id: DropletId, metric: Metric) -> Option<&Series> {
+    pub(crate) fn droplet(&self, id: DropletId, metric: Metric) -> Option<&Series> {
         self.droplets.get(&id)?.get(&metric)
     }
 
-    pub(super) fn balancer(&self, metric: Metric) -> Option<&Series> {
+    pub(crate) fn balancer(&self, metric: Metric) -> Option<&Series> {
         self.balancer.get(&metric)
     }
 
     /// Returns the times of all samples after `since`, up to `until`.
-    pub(super) fn times(&self, since: Timestamp, until: Timestamp) -> BTreeSet<Timestamp> {
+    pub(crate) fn times(&self, since: Timestamp, until: Timestamp) -> BTreeSet<Timestamp> {
         let droplets = self.droplets.values().flat_map(BTreeMap::values);
         let samples = droplets.chain(self.balancer.values()).flat_map(|series| series.after(since));
         samples.map(|sample| sample.at).filter(|at| *at <= until).collect()
     }
 
     /// Returns the recent mean of each metric of a droplet.
-    pub(super) fn droplet_means(
+    pub(crate) fn droplet_means(
         &self,
         id: DropletId,
         since: Timestamp,
@@ -274,19 +274,19 @@ impl Samples {
     }
 
     /// When the metrics of a droplet's agent were last fetched, even if the response was empty.
-    pub(super) fn fetched_at(&self, id: DropletId) -> Option<Timestamp> {
+    pub(crate) fn fetched_at(&self, id: DropletId) -> Option<Timestamp> {
         self.fetched_at.get(&id).copied()
     }
 
     /// The time of the newest sample from a droplet's agent.
-    pub(super) fn last_agent_sample(&self, id: DropletId) -> Option<Timestamp> {
+    pub(crate) fn last_agent_sample(&self, id: DropletId) -> Option<Timestamp> {
         let metrics = self.droplets.get(&id)?.iter().filter(|(metric, _)| is_from_agent(**metric));
         metrics.filter_map(|(_, series)| series.last()).map(|sample| sample.at).max()
     }
 
     /// Returns the recent mean of each metric of the load balancer. Requests are divided by the
     /// number of serving droplets.
-    pub(super) fn cluster_means(
+    pub(crate) fn cluster_means(
         &self,
         since: Timestamp,
         window: Duration,

@@ -1,5 +1,10 @@
 //! Lists a whole account. Only the droplets are required: without the rest, they are grouped less
 //! well.
+//!
+//! `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
+
+pub(super) mod allowance;
+pub(super) mod watched;
 
 use std::fmt;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::form;
-use super::job::Fetched;
+use crate::control::observe::fetch::job::Fetched;
 use crate::model::cluster::{DropletSeries, LabelledSeries, Metric, Sample, Series, Size};
 
 /// Calculates a metric of a droplet.

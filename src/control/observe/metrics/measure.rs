@@ -7,12 +7,12 @@ use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
 
 use super::form::{self, Defect};
-use super::health::HealthChecks;
-use super::job::{Fetched, Job, Span};
-use super::schedule::{HttpCoverage, before};
-use super::{
-    ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, creation, job, load, schedule,
-};
+use super::{convert, load};
+use crate::control::observe::fetch::job::{self, Fetched, Job, Span};
+use crate::control::observe::fetch::schedule::{self, HttpCoverage, before};
+use crate::control::observe::health::HealthChecks;
+use crate::control::observe::resources::creation;
+use crate::control::observe::{ClusterObserver, MetricSelection, PARALLEL_REQUESTS};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     Droplet, DropletSeries, Health, LoadSample, Metric, Observation, Problem, Reading, Responses,
@@ -40,7 +40,7 @@ impl ClusterObserver {
         observer.measure(observation).await
     }
 
-    pub(super) async fn measure(
+    pub(crate) async fn measure(
         &mut self,
         mut observation: Observation,
     ) -> Result<Observation, CloudError> {

@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures::future;
 use jiff::Timestamp;
 
-use super::{ClusterObserver, schedule};
+use crate::control::observe::ClusterObserver;
+use crate::control::observe::fetch::schedule;
 use crate::io::cloud::Window;
 use crate::io::sources::{self, SampleSource, SourceError, SourceValue};
 use crate::model::cluster::{
@@ -23,7 +24,7 @@ const MAX_PAST_SAMPLES: u32 = 3000;
 const MAX_MISSED_POLLS: u32 = 6;
 
 /// One of the user's metrics, with its last result.
-pub(super) struct CustomMetricReader {
+pub(crate) struct CustomMetricReader {
     metric: Metric,
     source: Arc<dyn SampleSource>,
     last: Option<LastReading>,
@@ -100,7 +101,7 @@ impl ClusterObserver {
     }
 
     /// Reads the sources that are due. Refreshes during an operation come too often to read all.
-    pub(super) async fn read_custom_metrics(&mut self, now: Timestamp) {
+    pub(crate) async fn read_custom_metrics(&mut self, now: Timestamp) {
         let timing = &self.spec.timing;
         let range = self.selection.range.max(schedule::decision_range(timing));
 

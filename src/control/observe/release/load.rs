@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use futures::future;
 use jiff::Timestamp;
 
-use super::health::OUTAGE_PATIENCE;
-use super::job::{self, Job, Span};
-use super::schedule::before;
-use super::{Samples, convert, load};
+use crate::control::observe::Samples;
+use crate::control::observe::fetch::job::{self, Job, Span};
+use crate::control::observe::fetch::schedule::before;
+use crate::control::observe::health::OUTAGE_PATIENCE;
+use crate::control::observe::metrics::{convert, load};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletSeries, LoadBalancerSeries, LoadSample, Member, Metric,
@@ -184,7 +185,7 @@ async fn is_surely_calm(
     true
 }
 
-pub(super) async fn read_cpu(
+pub(crate) async fn read_cpu(
     cloud: &dyn DynCloud,
     droplet: &Droplet,
     window: Window,

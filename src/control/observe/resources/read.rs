@@ -7,9 +7,10 @@ use futures::future::{self, BoxFuture, OptionFuture};
 use jiff::Timestamp;
 
 use super::assemble::{assemble, read_release};
-use super::resolve::Resolved;
-use super::trial::Unread;
-use super::{ClusterObserver, creation, health, resolve, trial};
+use super::creation;
+use super::resolve::{self, Resolved};
+use crate::control::observe::release::trial::{self, Unread};
+use crate::control::observe::{ClusterObserver, health};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Responses, Role, Stage,
@@ -205,7 +206,7 @@ impl ClusterObserver {
 
     /// Adds the health checks to an observation. A clone that is being added has no health yet,
     /// unless its addition is set aside, or has only waited for a good result.
-    pub(super) fn fill_in_health(&self, observation: &mut Observation) {
+    pub(crate) fn fill_in_health(&self, observation: &mut Observation) {
         let set_aside: Vec<DropletId> =
             observation.set_aside().iter().map(|member| member.droplet.id).collect();
         for member in &mut observation.members {

@@ -10,8 +10,8 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 
-use super::ClusterObserver;
-use super::health::Checked;
+use super::Checked;
+use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{DynCloud, ServerClock};
 use crate::io::hook::{CloneCall, Contact, HookError, Hooks};
 use crate::model::cluster::{DropletId, Health, Member, Observation, Problem, elapsed};
@@ -119,7 +119,7 @@ async fn check(
 }
 
 /// The checks that have started. Dropping this kills them.
-pub(super) struct OwnChecks {
+pub(crate) struct OwnChecks {
     /// Whether slow checks continue after a refresh, for a later one.
     are_beside_refresh: bool,
     tasks: JoinSet<CheckResult>,
@@ -225,7 +225,7 @@ impl ClusterObserver {
 
     /// Checks the droplets that have no recent result. Does nothing if the load balancer checks
     /// them.
-    pub(super) async fn run_own_checks(&mut self, observation: &mut Observation) {
+    pub(crate) async fn run_own_checks(&mut self, observation: &mut Observation) {
         if !self.spec.has_own_checks() {
             return;
         }

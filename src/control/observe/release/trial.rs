@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures::{TryFutureExt, future};
 use jiff::Timestamp;
 
-use super::Grade;
-use super::counts::Counts;
-use super::form::Defect;
-use super::health::{self, HealthChecks, OUTAGE_PATIENCE};
-use super::release_load::{ReleaseLoadReader, read_cpu};
+use super::load::{ReleaseLoadReader, read_cpu};
+use crate::control::observe::Grade;
+use crate::control::observe::health::{self, HealthChecks, OUTAGE_PATIENCE};
+use crate::control::observe::metrics::counts::Counts;
+use crate::control::observe::metrics::form::Defect;
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LabelledSeries, LoadBalancerSeries, Member,

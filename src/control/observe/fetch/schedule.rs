@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::MetricSelection;
 use super::job::{Job, Span};
 use super::sampling::Sampling;
+use crate::control::observe::MetricSelection;
 use crate::io::cloud::{Usage, Window};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerSeries, Metric, Observation,
@@ -36,7 +36,7 @@ const BALANCER_REQUESTS: f64 = 5.0;
 
 /// The longest window, in steps, for which the API returns every sample. Longer windows come in
 /// coarser steps.
-pub(super) const FINE_STEPS: u32 = 400;
+pub(crate) const FINE_STEPS: u32 = 400;
 
 /// Enough for every sample at steps of a minute. Shorter steps would take hundreds of requests, and
 /// tell the forecast no more.
@@ -47,7 +47,7 @@ const MAX_FORECAST_WINDOWS: u32 = 52;
 const MAX_SHOWN_STEPS: u32 = 15;
 
 /// In this many steps, at most this many disks are read, each once.
-pub(super) const DISK_STEPS: u32 = 15;
+pub(crate) const DISK_STEPS: u32 = 15;
 const MAX_DISKS: usize = 50;
 
 /// A window overlaps with the last one, because rates need the sample before, and samples can be
@@ -58,10 +58,10 @@ const EVERY_STEP: u32 = 1;
 
 const RESPONSE_METRICS: [Metric; 2] = [Metric::Errors, Metric::ResponseTime];
 
-pub(super) const HOUR: Duration = Duration::from_secs(3600);
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum FetchKey {
+pub(crate) enum FetchKey {
     Droplet(DropletId, Metric, Span),
     LoadBalancer(Metric, Span),
     Health(Span),
@@ -161,7 +161,7 @@ impl FetchSchedule {
     }
 
     /// Returns true if a source has just answered, without a sample that is at most late.
-    pub(super) fn is_silent(&self, source: &FetchKey, now: Timestamp, timing: &Timing) -> bool {
+    pub(crate) fn is_silent(&self, source: &FetchKey, now: Timestamp, timing: &Timing) -> bool {
         let Some(&fetched_at) = self.fetched_at.get(source) else { return false };
         let newest = self.newest.get(source).copied().flatten();
         elapsed(fetched_at, now) <= timing.metrics_step * 2
@@ -689,7 +689,7 @@ pub fn decision_range(timing: &Timing) -> Duration {
 }
 
 /// Returns the time that long before `at`, or `at` itself if there is no such time.
-pub(super) fn before(at: Timestamp, duration: Duration) -> Timestamp {
+pub(crate) fn before(at: Timestamp, duration: Duration) -> Timestamp {
     at.checked_sub(duration).unwrap_or(at)
 }
 

@@ -45,7 +45,7 @@ struct Failure {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct FailingSources(BTreeMap<Key, Failure>);
+pub(crate) struct FailingSources(BTreeMap<Key, Failure>);
 
 impl FailingSources {
     /// Leaves out the jobs that have to wait.

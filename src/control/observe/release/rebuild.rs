@@ -3,13 +3,13 @@
 
 use jiff::Timestamp;
 
-use super::resolve::CACHE_DURATION;
+use crate::control::observe::resources::resolve::CACHE_DURATION;
 use crate::io::cloud::{ActionStatus, DropletAction, DynCloud};
 use crate::model::cluster::{DropletId, Image, Observation, elapsed};
 
 /// Remembers the last answer, so that the base droplet's actions are rarely read.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct RebuildCheck {
+pub(crate) struct RebuildCheck {
     last: Option<Answer>,
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::timeout;
 
-use super::ClusterObserver;
+use crate::control::observe::ClusterObserver;
 use crate::model::cluster::{Observation, elapsed};
 
 /// How long the count is used. The list of a large account takes many requests.
@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The last attempt to count the droplets outside the cluster.
 #[derive(Clone, Copy)]
-pub(super) struct OtherDroplets {
+pub(crate) struct OtherDroplets {
     at: Timestamp,
     count: Option<usize>,
 }

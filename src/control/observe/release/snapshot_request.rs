@@ -18,7 +18,7 @@ const RELEASE_DELAY: Duration = Duration::from_secs(60);
 const LONGEST_SNAPSHOT: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct SnapshotCheck {
+pub(crate) struct SnapshotCheck {
     last: Option<Answer>,
 }
 

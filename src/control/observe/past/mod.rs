@@ -1,16 +1,19 @@
 //! Reads the traffic of past days for a backtest. The load balancer's series describe the whole
 //! cluster, so that the number of requests does not depend on its size.
 
+pub(super) mod imbalance;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 use jiff::Timestamp;
 
+use super::fetch::job::{Job, Span, fetch};
+use super::fetch::schedule::FINE_STEPS;
 use super::health::HealthChecks;
-use super::job::{Job, Span, fetch};
-use super::schedule::FINE_STEPS;
-use super::{Imbalance, PARALLEL_REQUESTS, convert};
+use super::metrics::convert;
+use super::{Imbalance, PARALLEL_REQUESTS};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series,

@@ -10,7 +10,7 @@ use crate::model::cluster::{
 
 /// Returns true if a clone would be judged too early without the creation time: a slow creation
 /// makes a clone look older than it is.
-pub(super) fn matters(observation: &Observation, spec: &ClusterSpec) -> bool {
+pub(crate) fn matters(observation: &Observation, spec: &ClusterSpec) -> bool {
     has_new_queue_workers(observation, spec)
         || observation.members.iter().any(|member| seems_broken(member, observation, spec))
 }

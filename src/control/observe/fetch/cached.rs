@@ -6,10 +6,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::ClusterObserver;
-use super::creation::CreationTime;
 use super::job::{Fetched, Job, Span};
 use super::schedule::{before, decision_range, is_same_step};
+use crate::control::observe::ClusterObserver;
+use crate::control::observe::resources::creation::CreationTime;
 use crate::io::cloud::{DynCloud, Window};
 use crate::model::cluster::{
     DropletId, Firewall, LabelledSeries, LoadBalancerId, Metric, Observation, Series, Timing,
@@ -125,7 +125,7 @@ impl ClusterObserver {
 
     /// Forgets the cache if the first observation shows that it is about another cluster. Returns
     /// true in that case, because the observation may have used it.
-    pub(super) fn forget_foreign_cache(&mut self, observation: &Observation) -> bool {
+    pub(crate) fn forget_foreign_cache(&mut self, observation: &Observation) -> bool {
         let Some(owner) = self.cache_owner.take() else { return false };
         if owner == CacheOwner::of(observation) {
             return false;
@@ -209,7 +209,7 @@ impl ClusterObserver {
     }
 
     /// Takes over the cached series for which the API has no newer sample yet.
-    pub(super) fn restore_cached_series(&mut self, now: Timestamp) {
+    pub(crate) fn restore_cached_series(&mut self, now: Timestamp) {
         let mut usable = mem::take(&mut self.cached_series);
         usable.retain(|cached| self.is_only_shown(cached.metric));
         let of_policy = mem::take(&mut self.cached_policy_series);
@@ -223,7 +223,7 @@ impl ClusterObserver {
     }
 
     /// Returns the response to a job and its time, if the API has no newer sample yet.
-    pub(super) fn cached_response(
+    pub(crate) fn cached_response(
         &self,
         job: &Job,
         now: Timestamp,
@@ -239,7 +239,7 @@ impl ClusterObserver {
         Some((Fetched::of_balancer(cached.series.clone()), cached.fetched_at))
     }
 
-    pub(super) fn keep_response(&mut self, job: &Job, response: &Fetched, now: Timestamp) {
+    pub(crate) fn keep_response(&mut self, job: &Job, response: &Fetched, now: Timestamp) {
         let Job::LoadBalancer { id, metric, window, span: Span::Recent, .. } = job else { return };
         self.responses.retain(|cached| cached.metric != *metric);
         self.responses.push(CachedResponse {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::Samples;
-use super::health::Graded;
+use crate::control::observe::Samples;
+use crate::control::observe::health::Graded;
 use crate::io::cloud::Window;
 use crate::model::cluster::{
     Estimate, LoadSample, Member, Metric, Observation, Role, Sample, ScalingRecord, Scope, Timing,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::job::{Fetched, Job};
+use crate::control::observe::fetch::job::{Fetched, Job};
 use crate::model::cluster::{DropletId, DropletSeries, Observation, Size};
 
 const MIB: f64 = 1_048_576.0;

@@ -7,11 +7,12 @@ use std::time::Duration;
 use futures::future;
 use jiff::Timestamp;
 
-use super::health::Checked;
-use super::job::{self, Fetched, Job, Span};
-use super::memory::MemoryTotals;
-use super::schedule::{DISK_STEPS, before};
-use super::{Allowance, Gap, Samples, convert};
+use crate::control::observe::fetch::job::{self, Fetched, Job, Span};
+use crate::control::observe::fetch::schedule::{DISK_STEPS, before};
+use crate::control::observe::health::Checked;
+use crate::control::observe::metrics::convert;
+use crate::control::observe::metrics::memory::MemoryTotals;
+use crate::control::observe::{Allowance, Gap, Samples};
 use crate::io::cloud::{CloudError, DynCloud, Usage, Window};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Group, Health, LoadBalancerId, Member, Metric, Observation,

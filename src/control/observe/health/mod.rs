@@ -1,6 +1,11 @@
 //! Reads the load balancer's health checks. The API does not document the label that names the
 //! droplet. It has been `server="node-<id>"`, but any label counts whose values are ids, names or
 //! addresses of droplets.
+//!
+//! `grade` says what a value means, and `own_check` stands in where there is no load balancer.
+
+pub(super) mod grade;
+pub(super) mod own_check;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,8 +13,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::Grade;
-use super::form::{Defect, FULL_HEALTH_PERCENT};
-use super::schedule::{FINE_STEPS, before};
+use super::fetch::schedule::{FINE_STEPS, before};
+use super::metrics::form::{Defect, FULL_HEALTH_PERCENT};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     Droplet, DropletId, FEW_ERRORS, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries,

@@ -1,0 +1,12 @@
+//! Reads what a cluster consists of. `resolve` finds what the configuration names, `read` gets the
+//! droplets, tags and load balancer, and `assemble` combines them. The others each add one fact.
+
+pub(super) mod account_tags;
+mod assemble;
+pub(super) mod certificates;
+pub(super) mod creation;
+pub(super) mod other_droplets;
+mod preparation;
+mod read;
+pub(super) mod resolve;
+pub(super) mod unwritten;
