@@ -7,7 +7,7 @@ use crossterm::event::Event;
 use tokio::sync::{mpsc, watch};
 
 use super::worker::{Command, convert};
-use crate::app::commands::palette;
+use crate::app::commands::line::palette;
 use crate::config::keymap::KeyContext;
 use crate::config::keymap::released::KeyAction;
 use crate::control::worker::AppState;

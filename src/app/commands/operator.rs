@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::scale::{is_done, outcome};
+use super::scaling::scale::{is_done, outcome};
 use super::steps::{REPAIR, end_of, repeat_remarks, reporter};
 use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};

@@ -10,7 +10,8 @@ pub use args::{
 };
 use clap::{Parser, Subcommand};
 
-use crate::app::commands::{self as program, CliCommand as New, accept_yes, help};
+use crate::app::commands::line::help;
+use crate::app::commands::{self as program, CliCommand as New, accept_yes};
 pub use crate::app::commands::{
     ColorChoice, Console, DropletCount, EXAMPLES, EXIT_CODES, Exit, Failure, Global, Output,
     OutputFormat, Style, complete,

@@ -1,0 +1,126 @@
+//! `detach`: takes a droplet out of the load balancer. If the cluster needs that droplet, a clone
+//! can take its place first.
+
+use crate::app::commands::find::find_member;
+use crate::app::commands::operator::Operator;
+use crate::app::commands::scaling::scale::{self, CONFIRMED, DropletArgs, is_done, outcome};
+use crate::app::commands::{steps, text};
+use crate::app::program::console::{Console, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::Session;
+use crate::control::scaling::{Change, Operation, Plan, Shortage};
+use crate::control::worker::{ClusterController, Evaluation};
+use crate::model::cluster::{Member, Role, plural};
+use crate::model::policy::Refusal;
+use crate::util::text::capitalize;
+
+const DETACH: &str = "Detach";
+
+const FOR_QUEUE_WORKERS: &str = "A queue worker takes jobs for as long as it runs, so build new \
+                                 versions on another droplet, and release them with `dropscale \
+                                 deploy NAME`";
+
+pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    scale::read_cpu(&mut controller);
+    let evaluation = controller.evaluate().await?;
+    let member = find_member(&evaluation.observation, &args.name, Role::Clone)?;
+    let change = Change::Detach(member.droplet.id);
+
+    let refusal = plan(&change, &evaluation, session).err();
+    if let Some(refusal @ Refusal::Incomplete { .. }) = &refusal
+        && member.role == Role::Base
+        && !session.spec().has_load_balancer()
+    {
+        return Err(Failure::new(Exit::Refused, format!("{refusal}. {FOR_QUEUE_WORKERS}")));
+    }
+
+    let could_leave = matches!(refusal, None | Some(Refusal::AtMinimum { .. }));
+    if could_leave
+        && let Some(shortage) =
+            Shortage::without(member, &evaluation.observation, &evaluation.policy)
+    {
+        let counted = controller.count_other_droplets(&evaluation).await;
+        let addition = plan(&Change::Up(shortage.clones), &counted, session);
+        if scale::may_offer(args.yes, session, console)
+            && let Ok(addition) = &addition
+            && offer(addition, &shortage, member, console)?
+        {
+            return add_and_detach(addition, member, &counted, controller, session, console).await;
+        }
+        if refusal.is_some() {
+            return Err(refuse(&shortage, addition.err(), &counted));
+        }
+    }
+    scale::scale(&change, args.yes, &evaluation, controller, session, console).await
+}
+
+/// Plans a change. An addition that a limit would cut short is refused.
+fn plan(change: &Change, evaluation: &Evaluation, session: &Session) -> Result<Plan, Refusal> {
+    let plan =
+        change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED)?;
+    match plan.limit {
+        Some(limit) => Err(limit),
+        None => Ok(plan),
+    }
+}
+
+/// Asks once for both steps, so that nobody has to wait at the terminal while the clone starts.
+fn offer(
+    addition: &Plan,
+    shortage: &Shortage,
+    member: &Member,
+    console: Console,
+) -> Result<bool, Failure> {
+    let reason = safe(&capitalize(&shortage.reason), console.style);
+    console.print(&console.style.wrap(&format!("{reason}.\n")))?;
+    console.print(&text::plan(addition, console.style))?;
+
+    let clones = plural(shortage.clones, "clone");
+    let question = format!("Add {clones} first, and then take {} out?", member.droplet.name);
+    Ok(console.confirm(&safe(&question, console.style)).is_ok())
+}
+
+/// Says that the minimum needs the droplet, and what to do. `obstacle` prevents new clones.
+fn refuse(shortage: &Shortage, obstacle: Option<Refusal>, evaluation: &Evaluation) -> Failure {
+    let observation = &evaluation.observation;
+    let way_out = match obstacle {
+        None => shortage.advice(),
+        Some(Refusal::AtMaximum { .. }) => {
+            // One more place is for the canary of the release that usually follows.
+            let max = observation.count() + shortage.clones + 1;
+            format!(
+                "The maximum leaves no room for a clone in its place, so first run `dropscale \
+                 limits --max {max} --until 6h`"
+            )
+        }
+        Some(other) => format!("No clone can take its place: {}", other.explain(observation)),
+    };
+    Failure::new(Exit::Refused, format!("{}. {way_out}", shortage.reason))
+}
+
+async fn add_and_detach(
+    addition: &Plan,
+    member: &Member,
+    evaluation: &Evaluation,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let mut operator = Operator::new(controller, session, console)?;
+    steps::begin(addition, &evaluation.observation, session.spec(), console);
+    console.board(|board| board.announce(vec![DETACH]));
+    let added = operator.scale(Operation::requested(addition.change.clone()), evaluation).await?;
+    if !is_done(&added) || operator.signals.was_received {
+        let exit = if is_done(&added) { Exit::Failed } else { operator.exit_code(&added) };
+        let text = format!("{}. {} still gets requests", outcome(&added), member.droplet.name);
+        return Err(Failure::new(exit, safe(&text, console.style)));
+    }
+    operator.say(outcome(&added));
+    console.board(|board| board.begin(DETACH, member.droplet.name.clone(), None));
+
+    let detachment = Operation::requested(Change::Detach(member.droplet.id));
+    let known = operator.observation().unwrap_or_else(|| evaluation.observation.clone());
+    let state = operator.run(detachment, &known).await?;
+    scale::conclude(state, &operator, session, console)
+}

@@ -1,0 +1,10 @@
+//! The commands that inspect and repair droplets. `series` serves those that take turns.
+
+pub(super) mod detach;
+pub(super) mod logs;
+pub(super) mod reboot;
+pub(super) mod replace;
+pub(super) mod run;
+mod series;
+pub(super) mod ssh;
+pub(super) mod unlock;

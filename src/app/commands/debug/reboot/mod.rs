@@ -1,0 +1,90 @@
+//! `reboot`: reboots a droplet while it is out of service. `series` does that for one after
+//! another.
+
+mod series;
+
+use clap::Args;
+
+use crate::app::commands::find::find_member;
+use crate::app::commands::scaling::scale;
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::Session;
+use crate::control::scaling::Change;
+use crate::io::cloud::RebootMethod;
+use crate::model::cluster::Role;
+use crate::util::advice;
+
+#[derive(Debug, Clone, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
+pub struct RebootArgs {
+    /// Names or IDs of the droplets. Each is healthy again before the next one starts
+    #[arg(id = "name", value_name = "NAME|ID", required_unless_present = "all")]
+    pub(crate) names: Vec<String>,
+    /// Reboot all clones and then the base droplet
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    yes: bool,
+    /// Cut the power, for a droplet that ignores a reboot. Data that is not on disk yet is lost
+    #[arg(long)]
+    power_cycle: bool,
+    /// Reboot a queue worker although it may have jobs. --yes does not confirm that
+    #[arg(long)]
+    interrupt_jobs: bool,
+}
+
+impl RebootArgs {
+    pub(crate) fn method(&self) -> RebootMethod {
+        if self.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful }
+    }
+
+    /// Returns the command that does the same to these droplets.
+    fn command_for(&self, droplets: impl Iterator<Item = String>) -> String {
+        let mut arguments = vec!["reboot".to_owned()];
+        arguments.extend(droplets);
+        if self.power_cycle {
+            arguments.push("--power-cycle".to_owned());
+        }
+        if self.interrupt_jobs {
+            arguments.push("--interrupt-jobs".to_owned());
+        }
+        advice::command(arguments)
+    }
+
+    fn confirm_interruption(
+        &self,
+        change: &Change,
+        session: &Session,
+        console: Console,
+    ) -> Result<(), Failure> {
+        let Some(question) = change.question_about_jobs(session.spec()) else { return Ok(()) };
+        if self.interrupt_jobs {
+            return Ok(());
+        }
+        if self.yes {
+            let text =
+                "the queue worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
+            return Err(Failure::new(Exit::Refused, text));
+        }
+        console.confirm(question)
+    }
+}
+
+pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    scale::read_cpu(&mut controller);
+    let evaluation = controller.evaluate().await?;
+    let [name] = &args.names[..] else {
+        return Box::pin(series::run(args, &evaluation, controller, session, console)).await;
+    };
+
+    let id = find_member(&evaluation.observation, name, Role::Clone)?.droplet.id;
+    let change = Change::Reboot(id, args.method());
+    let Some(plan) = scale::ask(&change, args.yes, &evaluation, session, console)? else {
+        return Ok(Exit::Done);
+    };
+    args.confirm_interruption(&change, session, console)?;
+    scale::execute(&plan, &evaluation, controller, session, console).await
+}

@@ -1,0 +1,229 @@
+//! Chooses the droplets for a series of reboots, shows its plan, and reports how far it has come.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::RebootArgs;
+use crate::app::commands::debug::series::{Offer, find_overload, limit_warning};
+use crate::app::commands::find::find_member;
+use crate::app::commands::operator::Operator;
+use crate::app::commands::scaling::scale::{self, CONFIRMED, Preview};
+use crate::app::commands::steps;
+use crate::app::program::console::{Console, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::{Board, StepEnd};
+use crate::app::program::session::Session;
+use crate::app::program::{Stream, json as documents};
+use crate::control::scaling::{Change, Plan};
+use crate::control::worker::{ClusterController, Driver, Evaluation, RebootSeries};
+use crate::model::cluster::{Member, Observation, Role, plural, short_list, start_sentence};
+use crate::util::message::Message;
+
+pub async fn run(
+    args: &RebootArgs,
+    evaluation: &Evaluation,
+    mut controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let mut series = choose(args, &evaluation.observation)?;
+    let batches: Vec<_> = series.waiting.iter().map(|droplet| vec![droplet.id]).collect();
+    let offer =
+        Offer::find(&batches, args.yes, evaluation, &mut controller, session, console).await;
+    let (start, overload) = match &offer {
+        Some(offer) => (offer.cluster_after(&evaluation.observation, session), None),
+        None => ((*evaluation.observation).clone(), find_overload(&batches, evaluation, session)),
+    };
+
+    let mut plan = plan(&series, args, &start, evaluation, session)?;
+    if let Some(overload) = &overload
+        && session.dry_run
+    {
+        plan.warnings.push(format!("the series would stop at once: {overload}"));
+    }
+    if offer.is_none() {
+        plan.warnings.extend(limit_warning(&batches, evaluation, session));
+    }
+    scale::add_command_flags(&mut plan, session);
+    scale::add_time(&mut plan, &evaluation.observation, session, console);
+    let preview = Preview::new(&plan, console.style);
+
+    let droplets = plural(series.waiting.len(), "droplet");
+    if let Some(offer) = &offer {
+        offer.confirm(&preview.text, &format!("reboot {droplets}"), console)?;
+    } else {
+        // A person is not asked about a series that cannot start.
+        let yes = args.yes || (overload.is_some() && console.can_ask);
+        if !preview.confirm(yes, &format!("Reboot {droplets}?"), Stream::Out, session, console)? {
+            return Ok(Exit::Done);
+        }
+    }
+    if let Some(overload) = overload {
+        let failure = SeriesFailure { exit: Exit::Failed, message: overload.to_string().into() };
+        return report(&series, Some(failure), args, &evaluation.observation, session, console);
+    }
+    args.confirm_interruption(&plan.change, session, console)?;
+
+    let mut operator = Operator::new(controller, session, console)?;
+    let mut reboot = async |driver: &mut Driver<'_>| {
+        steps::begin(&plan, &evaluation.observation, session.spec(), console);
+        driver.reboot_series(&mut series, args.method()).await
+    };
+    let work = async |driver: &mut Driver<'_>| match &offer {
+        Some(offer) => offer.run_before(driver, reboot, session, console).await,
+        None => reboot(driver).await,
+    };
+    let failure = match operator.drive(None, "interrupted", work).await {
+        Ok(()) => failed_operation(&series, &operator),
+        Err(Failure { exit, message }) => {
+            Some(SeriesFailure { exit, message: operator.message(&message.unwrap_or_default()) })
+        }
+    };
+
+    let observation = operator.observation();
+    let observation = observation.as_ref().unwrap_or(&evaluation.observation);
+    report(&series, failure, args, observation, session, console)
+}
+
+/// With `--all`, the base droplet comes last, because no snapshot can replace it.
+fn choose(args: &RebootArgs, observation: &Observation) -> Result<RebootSeries, Failure> {
+    let named = args.names.iter().map(|name| find_member(observation, name, Role::Clone));
+    let mut members: Vec<&Member> = named.collect::<Result<_, _>>()?;
+    let mut series = RebootSeries::default();
+    if args.all {
+        let with_role = |role| observation.members.iter().filter(move |member| member.role == role);
+        members.extend(with_role(Role::Clone).chain(with_role(Role::Base)));
+        for guest in with_role(Role::Guest) {
+            series.skip(&guest.droplet, "was not created by dropscale");
+        }
+    }
+
+    let mut seen = BTreeSet::new();
+    for member in members {
+        if seen.insert(member.droplet.id) {
+            series.add(member);
+        }
+    }
+    Ok(series)
+}
+
+/// Joins the plans of all droplets. If one of them would be refused, none starts.
+fn plan(
+    series: &RebootSeries,
+    args: &RebootArgs,
+    observation: &Observation,
+    evaluation: &Evaluation,
+    session: &Session,
+) -> Result<Plan, Failure> {
+    let spec = session.spec();
+    let mut plans = Vec::new();
+    for droplet in &series.waiting {
+        let change = Change::RebootInSeries(droplet.id, args.method());
+        let plan = change.plan(observation, spec, &evaluation.policy, CONFIRMED);
+        plans.push(plan.map_err(|refusal| scale::refuse(refusal, evaluation))?);
+    }
+    let Some(mut plan) = plans.into_iter().reduce(Plan::followed_by) else {
+        let mut sentences = vec!["there is no droplet to reboot".to_owned()];
+        sentences.extend(describe_skipped(series));
+        return Err(Failure::new(Exit::Refused, sentences.join(". ")));
+    };
+
+    let is_checked = spec.has_load_balancer() || spec.has_own_checks();
+    let promise = if is_checked { ", each healthy again before the next" } else { "" };
+    plan.text.prepend(format!("One at a time{promise}:"));
+    plan.add_hold();
+    for droplet in &series.skipped {
+        plan.warnings.push(format!("{} is skipped: it {}", droplet.name, droplet.reason));
+    }
+    Ok(plan)
+}
+
+/// Why a series has ended early.
+struct SeriesFailure {
+    exit: Exit,
+    message: Message,
+}
+
+fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<SeriesFailure> {
+    let state = series.failed.as_ref()?;
+    let start = if state.kind.id().is_recovery() {
+        "cannot finish an earlier operation, so nothing else was started: ".to_owned()
+    } else {
+        format!("stopped at {}: ", series.waiting.front()?.name)
+    };
+    let message = operator.message(scale::outcome(state)).after(&start);
+    Some(SeriesFailure { exit: operator.exit_code(state), message })
+}
+
+/// The step names all droplets of the plan, but some may have been skipped since.
+fn show_rebooted(board: &mut Board, rebooted: &[String]) {
+    if rebooted.is_empty() {
+        board.end_step(StepEnd::Incomplete);
+    } else {
+        board.conclude_step(StepEnd::Done, short_list(rebooted, String::clone));
+    }
+}
+
+fn describe_skipped(series: &RebootSeries) -> Option<String> {
+    let skipped: Vec<String> = series
+        .skipped
+        .iter()
+        .map(|droplet| format!("{} {}", droplet.name, droplet.reason))
+        .collect();
+    if skipped.is_empty() { None } else { Some(format!("Skipped: {}", skipped.join(", "))) }
+}
+
+fn report(
+    series: &RebootSeries,
+    failure: Option<SeriesFailure>,
+    args: &RebootArgs,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let exit = failure.as_ref().map_or(Exit::Done, |failure| failure.exit);
+
+    let mut messages = Vec::from_iter(failure.map(|failure| failure.message));
+    if !series.rebooted.is_empty() {
+        messages.push(format!("Rebooted: {}", series.rebooted.join(", ")).into());
+    } else if series.operations.is_empty() {
+        messages.push("Rebooted: none".into());
+    }
+    messages.extend(describe_skipped(series).map(Message::new));
+    if !series.waiting.is_empty() {
+        let continuation = args
+            .command_for(series.waiting.iter().map(|droplet| observation.argument_for(droplet)));
+        messages.push(Message::new("Not done").and(format!("To go on, run `{continuation}`")));
+    }
+
+    for message in &mut messages {
+        *message = message.map(|text| session.command_flags.complete(text));
+    }
+    let lines: Vec<String> = messages.iter().map(Message::to_string).collect();
+    if console.is_live()
+        && let Some(result) = messages.first_mut()
+    {
+        let end = if exit == Exit::Done { StepEnd::Done } else { steps::end_of(None) };
+        if exit == Exit::Done && !series.skipped.is_empty() {
+            console.board(|board| show_rebooted(board, &series.rebooted));
+        }
+        result.headline = start_sentence(&result.headline, Some(observation));
+        console.conclude(end, result, &lines[1..])?;
+        return Ok(exit);
+    }
+
+    let document = || {
+        json!({
+            "success": exit == Exit::Done,
+            "msg": lines.join(". "),
+            "rebooted": series.rebooted,
+            "skipped": series.skipped.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),
+            "remaining": series.waiting.iter().map(|droplet| &droplet.name).collect::<Vec<_>>(),
+            "operations": series.operations.iter().map(documents::progress).collect::<Vec<_>>(),
+        })
+    };
+    console
+        .show(document, || lines.iter().map(|line| safe(line, console.style) + "\n").collect())?;
+    Ok(exit)
+}

@@ -1,0 +1,118 @@
+//! `replace`: adds a clone, and then removes the named one.
+
+use serde_json::json;
+
+use crate::app::commands::find::find_member;
+use crate::app::commands::operator::Operator;
+use crate::app::commands::scaling::scale::{self, CONFIRMED, DropletArgs, Preview};
+use crate::app::commands::steps;
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
+use crate::app::program::session::Session;
+use crate::app::program::{Stream, json as documents};
+use crate::control::scaling::{NotReplaced, Outcome, Plan, ReplacementPlan};
+use crate::control::worker::{Driver, Evaluation, Replacement};
+use crate::model::cluster::{Droplet, DropletId, Role, start_sentence};
+
+pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    scale::read_cpu(&mut controller);
+    let evaluation = controller.evaluate().await?;
+    let droplet = find_member(&evaluation.observation, &args.name, Role::Clone)?.droplet.clone();
+
+    let evaluation = controller.count_other_droplets(&evaluation).await;
+    let mut plan = plan(droplet.id, &evaluation, session)?;
+    if plan.removes_first() {
+        let assessment = evaluation.assess(session.spec());
+        plan.removal
+            .warnings
+            .extend(assessment.limit_warning(&[droplet.id], &evaluation.observation));
+    }
+    let preview = preview(&plan, session, console);
+    if !preview.confirm(args.yes, "Replace it?", Stream::Out, session, console)? {
+        return Ok(Exit::Done);
+    }
+
+    let mut operator = Operator::new(controller, session, console)?;
+    let mut replacement = Replacement::new(droplet, plan.removes_first());
+    let spec = session.spec();
+    let begin = |step: &Plan| steps::begin(step, &evaluation.observation, spec, console);
+    let replace =
+        async |driver: &mut Driver<'_>| driver.replace_clone(&mut replacement, &begin).await;
+    let failure = operator.drive(None, "interrupted", replace).await.err();
+
+    report(&replacement, failure, &operator, session, console)
+}
+
+fn plan(
+    id: DropletId,
+    evaluation: &Evaluation,
+    session: &Session,
+) -> Result<ReplacementPlan, Failure> {
+    let Evaluation { observation, policy, .. } = evaluation;
+    match ReplacementPlan::new(id, observation, session.spec(), policy, CONFIRMED) {
+        Ok(plan) => Ok(plan),
+        Err(NotReplaced::Refused(refusal)) => Err(scale::refuse(refusal, evaluation)),
+        Err(needed) => Err(Failure::new(Exit::Refused, needed.explain(observation))),
+    }
+}
+
+fn preview(plan: &ReplacementPlan, session: &Session, console: Console) -> Preview {
+    let mut summary = plan.summary();
+    scale::add_command_flags(&mut summary, session);
+
+    let mut preview = Preview::new(&summary, console.style);
+    preview.document["plan"]["removes_first"] = json!(plan.removes_first());
+    preview.document["plan"]["new_name"] = json!(plan.addition.new_names().first());
+    preview
+}
+
+fn report(
+    replacement: &Replacement,
+    failure: Option<Failure>,
+    operator: &Operator<'_>,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let exit = failure.as_ref().map_or(Exit::Done, |failure| failure.exit);
+
+    let observation = operator.observation();
+    let state = replacement.describe(observation.as_deref());
+    let message = match failure.and_then(|failure| failure.message) {
+        Some(failure) => operator.message(&failure).and(state),
+        None => state,
+    };
+    let mut message = message.map(|text| session.command_flags.complete(text));
+    let text = message.to_string();
+
+    if console.is_live() {
+        let end = match exit {
+            Exit::Done => StepEnd::Done,
+            Exit::Refused => StepEnd::Incomplete,
+            _ => steps::end_of(None),
+        };
+        message.headline = start_sentence(&message.headline, observation.as_deref());
+        console.conclude(end, &message, &[])?;
+        return Ok(exit);
+    }
+
+    let identify = |droplet: &Droplet| json!({ "id": droplet.id, "name": droplet.name });
+    let removed = if replacement.is_removed { Some(&replacement.droplet) } else { None };
+    let document = || {
+        json!({
+            "success": exit == Exit::Done,
+            "msg": text,
+            "added": replacement.added.as_ref().map(identify),
+            "removed": removed.map(identify),
+            "operations": replacement.operations.iter().map(documents::progress).collect::<Vec<_>>(),
+        })
+    };
+    let outcome = match exit {
+        Exit::Done => Outcome::Done(text.clone()),
+        Exit::Refused => Outcome::Refused(text.clone()),
+        _ => Outcome::Failed(text.clone()),
+    };
+    console.show(document, || scale::outcome_line(&outcome, console.style))?;
+    Ok(exit)
+}

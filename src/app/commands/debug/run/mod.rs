@@ -1,0 +1,405 @@
+//! `run`: runs a command on many droplets, and groups equal results.
+
+mod rolling;
+mod stdin;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use futures::FutureExt;
+use futures::stream::{self, StreamExt};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::app::commands::find::DropletChoice;
+use crate::app::commands::scaling::scale::confirm;
+use crate::app::program::console::{Console, Ink, Style};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::lookup::Lookup;
+use crate::app::program::options::interval;
+use crate::app::program::session::Session;
+use crate::app::program::signals::Signals;
+use crate::app::program::subject::Subject;
+use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
+use crate::model::cluster::{Droplet, Observation, plural, short_list};
+use crate::model::policy::Refusal;
+use crate::util::sort::Sort;
+use crate::util::text::escape;
+use rolling::RollingCommand;
+use stdin::{check_unused_input, read_input};
+
+#[derive(Debug, Clone, Args)]
+pub struct RunArgs {
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but unmanaged
+    /// droplets]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub on: Vec<String>,
+    /// How long to wait for the command on each droplet
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)]
+    pub timeout: Duration,
+    /// Pass the standard input to the command on each droplet, 16 MiB at most
+    #[arg(long)]
+    pub stdin: bool,
+    /// Take one droplet after another out of the load balancer for the command
+    #[arg(long)]
+    pub rolling: bool,
+    /// With --rolling, how many droplets at a time
+    #[arg(long, value_name = "NUMBER", requires = "rolling", default_value = "1")]
+    pub batch: std::num::NonZeroUsize,
+    /// Any droplet, load balancer, Autoscale Pool or tag of the account [default: the cluster]
+    pub name: Option<String>,
+    /// A program and its arguments, or one quoted line for the shell
+    #[arg(last = true, required = true)]
+    pub command: Vec<String>,
+    /// Do not ask before running outside the cluster, and do not offer clones for --rolling
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+impl RunArgs {
+    pub fn target(&self) -> Lookup<'_> {
+        Lookup::named(self.name.as_deref(), &self.on)
+    }
+}
+
+/// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
+const PARALLEL_COMMANDS: usize = 50;
+
+/// How often the droplets are named that have not finished.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The largest group is only counted if it has more droplets than this.
+const MAX_NAMES: usize = 3;
+
+/// What the command did on one droplet.
+struct DropletResult<'a> {
+    droplet: &'a Droplet,
+    result: RemoteResult,
+}
+
+pub async fn run(
+    args: &RunArgs,
+    subject: Subject<'_>,
+    is_dry_run: bool,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let session = match subject {
+        Subject::Cluster(session) => Some(session),
+        Subject::Group(_) if args.rolling => {
+            return Err(Failure::new(
+                Exit::Usage,
+                "--rolling only works on a cluster. There, --on chooses droplets",
+            ));
+        }
+        Subject::Group(_) => None,
+    };
+    if subject.config().read_only && !is_dry_run {
+        return Err(Refusal::ReadOnly.into());
+    }
+
+    let observation = DropletChoice::read_cluster(&args.on, subject).await?;
+    let droplets = choose_droplets(&args.on, &observation, subject, console)?;
+    let remote = remote_command(args, console)?;
+    let mut rolling = None;
+    if args.rolling
+        && let Some(session) = session
+    {
+        let mut command =
+            RollingCommand::new(&droplets, args.batch.get(), &remote, session, console);
+        Box::pin(command.check(args.yes)).await?;
+        rolling = Some(command);
+    }
+
+    if is_dry_run {
+        return show_dry_run(&remote.line, &droplets, console);
+    }
+    let is_only_watched = session.is_none();
+    if is_only_watched && !droplets.is_empty() {
+        let question = format!("Run `{}` on {}?", escape(&remote.line), names(&droplets));
+        confirm(args.yes, &question, console)?;
+    }
+
+    let ssh = &subject.config().ssh;
+    let (results, failure) = match rolling {
+        Some(rolling) => roll(&rolling, &droplets, args.timeout, ssh, console).await?,
+        None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
+    };
+    let exit = report(&droplets, &results, failure, session, console)?;
+
+    // Nothing tells whether a command has changed a droplet, but these flags are made for commands
+    // that do.
+    let may_have_changed_files = args.rolling || args.stdin;
+    if may_have_changed_files && let Some(session) = session {
+        note_new_clones(&results, &observation, session, console);
+    }
+    Ok(exit)
+}
+
+fn choose_droplets<'a>(
+    names: &[String],
+    observation: &'a Observation,
+    subject: Subject<'_>,
+    console: Console,
+) -> Result<Vec<&'a Droplet>, Failure> {
+    let mut choice = DropletChoice::new(names, observation, subject)?;
+    if matches!(subject, Subject::Cluster(_)) {
+        choice = choice.without_unmanaged(observation, console);
+    }
+    let chosen = observation.members.iter().filter(|member| choice.contains(member));
+    Ok(chosen.map(|member| &member.droplet).collect())
+}
+
+fn remote_command(args: &RunArgs, console: Console) -> Result<RemoteCommand, Failure> {
+    let line = match &args.command[..] {
+        [line] => line.clone(),
+        words => join_for_any_shell(words),
+    };
+    let input = if args.stdin {
+        read_input()?
+    } else {
+        check_unused_input(console)?;
+        Vec::new()
+    };
+    Ok(RemoteCommand { line, input: input.into(), limit: args.timeout })
+}
+
+fn show_dry_run(command: &str, droplets: &[&Droplet], console: Console) -> Result<Exit, Failure> {
+    let planned: Vec<Value> =
+        droplets.iter().map(|droplet| json!({ "id": droplet.id, "name": droplet.name })).collect();
+    console.show(
+        || json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }),
+        || format!("Would run `{}` on {}\n", escape(command), names(droplets)),
+    )?;
+    Ok(Exit::Done)
+}
+
+fn note_new_clones(
+    results: &[DropletResult<'_>],
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) {
+    let reached: Vec<_> =
+        results.iter().filter(|run| run.result.exit.is_ok()).map(|run| run.droplet.id).collect();
+    if reached.is_empty() {
+        return;
+    }
+
+    let ran_on_base = observation.base.is_some_and(|base| reached.contains(&base));
+    let preparation = if ran_on_base { "" } else { "make them on the base droplet and " };
+    let deploy = session.command_flags.command("deploy");
+    console.note(&format!(
+        "New clones will not have changes to files. To keep them, {preparation}run `{deploy}`"
+    ));
+}
+
+/// Prints the results. `failure` says why a rolling command has stopped early.
+fn report(
+    droplets: &[&Droplet],
+    results: &[DropletResult<'_>],
+    failure: Option<Failure>,
+    session: Option<&Session>,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let success = failure.is_none() && results.iter().all(|run| run.result.exit == Ok(0));
+    let exit = match &failure {
+        Some(Failure { exit: Exit::Unauthorized, .. }) => Exit::Unauthorized,
+        _ if success => Exit::Done,
+        _ => Exit::Failed,
+    };
+
+    let has_run_on = |id| results.iter().any(|run| run.droplet.id == id);
+    let skipped: Vec<&Droplet> =
+        droplets.iter().copied().filter(|droplet| !has_run_on(droplet.id)).collect();
+
+    let mut document =
+        json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
+    let mut text = describe(results, console.style);
+    if !skipped.is_empty() {
+        document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
+        let _ = writeln!(text, "{}: not run", names(&skipped));
+    }
+    if let Some(why) = failure.and_then(|failure| failure.message)
+        && let Some(session) = session
+    {
+        let why = session.command_flags.complete(&escape(&why));
+        let _ = writeln!(text, "stopped: {why}");
+        document["error"] = why.into();
+    }
+
+    console.show(|| document, || text)?;
+    Ok(exit)
+}
+
+/// Returns the results of a rolling command, and why it has stopped early.
+async fn roll<'a>(
+    rolling: &RollingCommand<'_>,
+    droplets: &[&'a Droplet],
+    limit: Duration,
+    ssh: &Ssh,
+    console: Console,
+) -> Result<(Vec<DropletResult<'a>>, Option<Failure>), Failure> {
+    check_logins(droplets, limit, ssh, console).await?;
+    let end = Box::pin(rolling.run()).await;
+
+    let mut results = Vec::new();
+    for droplet in droplets {
+        if let Some(result) = rolling.result(droplet.id) {
+            results.push(DropletResult { droplet, result });
+        }
+    }
+    match end {
+        Ok(()) => Ok((results, None)),
+        Err(failure) if results.is_empty() => Err(failure),
+        Err(failure) => Ok((results, Some(failure))),
+    }
+}
+
+/// Fails unless a login works on each droplet.
+async fn check_logins(
+    droplets: &[&Droplet],
+    limit: Duration,
+    ssh: &Ssh,
+    console: Console,
+) -> Result<(), Failure> {
+    let login = RemoteCommand { line: "true".to_owned(), input: Arc::default(), limit };
+    let mut unreachable = run_on_all(ssh, droplets, &login, console).await?;
+    unreachable.retain(|run| run.result.exit != Ok(0));
+    if unreachable.is_empty() {
+        return Ok(());
+    }
+
+    let problem = "nothing was run, because a login failed. --on chooses droplets";
+    let list = describe(&unreachable, Style { color: false, ..console.style });
+    Err(Failure::new(Exit::Failed, format!("{problem}\n{}", list.trim_end())))
+}
+
+/// Returns a result for each droplet, also after Ctrl-C.
+async fn run_on_all<'a>(
+    ssh: &Ssh,
+    droplets: &[&'a Droplet],
+    command: &RemoteCommand,
+    console: Console,
+) -> Result<Vec<DropletResult<'a>>, Failure> {
+    let mut signals = Signals::listen()?;
+    let stop = signals.receive().shared();
+    let commands = droplets.iter().map(|droplet| {
+        ssh.run_until(droplet, command, stop.clone()).map(|result| (droplet.id, result))
+    });
+    let mut running = stream::iter(commands).buffer_unordered(PARALLEL_COMMANDS);
+
+    let mut results = BTreeMap::new();
+    while results.len() < droplets.len() {
+        tokio::select! {
+            biased;
+            result = running.next() => results.extend(result),
+            () = sleep(PROGRESS_INTERVAL) => {
+                let mut pending = droplets.to_vec();
+                pending.retain(|droplet| !results.contains_key(&droplet.id));
+                let names = short_list(&pending, |droplet| escape(&droplet.name));
+                console.progress(&format!("Waiting for {names}"));
+            }
+        }
+    }
+
+    let mut in_order = Vec::new();
+    for droplet in droplets {
+        let result = results.remove(&droplet.id).unwrap_or_else(|| SshError::Interrupted.into());
+        in_order.push(DropletResult { droplet, result });
+    }
+    Ok(in_order)
+}
+
+fn to_json(DropletResult { droplet, result }: &DropletResult<'_>) -> Value {
+    json!({
+        "id": droplet.id,
+        "name": escape(&droplet.name),
+        "exit_code": result.exit.as_ref().ok(),
+        "error": result.exit.as_ref().err().map(ToString::to_string),
+        "stdout": result.stdout.lines().join("\n"),
+        "stderr": result.stderr.lines().join("\n"),
+        "skipped_bytes": result.stdout.skipped_bytes + result.stderr.skipped_bytes,
+    })
+}
+
+/// Lists the most common result first, and failures last.
+fn describe(results: &[DropletResult<'_>], style: Style) -> String {
+    if results.is_empty() {
+        return "No droplet matches, so nothing was run\n".to_owned();
+    }
+
+    let mut groups = group_equal_results(results);
+    groups.stable_sort_by_key(|group| {
+        let has_failed = group.result.exit != Ok(0);
+        (has_failed, Reverse(group.droplets.len()))
+    });
+
+    let mut text = String::new();
+    for (index, ResultGroup { result, droplets }) in groups.iter().enumerate() {
+        // The first group needs no names: it has every droplet that the others do not list.
+        let is_first = index == 0;
+        let omits_names = is_first && droplets.len() > MAX_NAMES && !style.wide;
+        let label = if omits_names { plural(droplets.len(), "droplet") } else { names(droplets) };
+        let label = style.paint(Ink::Strong, &label);
+        let _ = writeln!(text, "{label}:{}", describe_result(result, style));
+    }
+    text
+}
+
+struct ResultGroup<'a> {
+    result: &'a RemoteResult,
+    droplets: Vec<&'a Droplet>,
+}
+
+fn group_equal_results<'a>(results: &'a [DropletResult<'_>]) -> Vec<ResultGroup<'a>> {
+    let mut groups: Vec<ResultGroup> = Vec::new();
+    for DropletResult { droplet, result } in results {
+        match groups.iter_mut().find(|group| group.result == result) {
+            Some(group) => group.droplets.push(droplet),
+            None => groups.push(ResultGroup { result, droplets: vec![droplet] }),
+        }
+    }
+    groups
+}
+
+/// Returns what follows the names: one line of output beside them, or several below.
+fn describe_result(result: &RemoteResult, style: Style) -> String {
+    let lines = output_lines(result, style);
+    let failure = match &result.exit {
+        Ok(0) => None,
+        Ok(code) => Some(format!(" exit code {code}")),
+        Err(error) => Some(format!(" {error}")),
+    };
+    match (failure.map(|text| style.paint(Ink::Bad, &text)), &lines[..]) {
+        (None, []) => style.paint(Ink::Faint, " done, no output"),
+        (None, [line]) => format!(" {line}"),
+        (Some(failure), [line]) => format!("{failure}: {line}"),
+        (failure, lines) => {
+            let mut text = failure.unwrap_or_default();
+            for line in lines {
+                let _ = write!(text, "\n  {line}");
+            }
+            text
+        }
+    }
+}
+
+fn output_lines(result: &RemoteResult, style: Style) -> Vec<String> {
+    let mut lines = [result.stdout.lines(), result.stderr.lines()].concat();
+    let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;
+    if skipped > 0 {
+        lines.push(
+            style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))),
+        );
+    }
+    lines
+}
+
+fn names(droplets: &[&Droplet]) -> String {
+    let names: Vec<_> = droplets.iter().map(|droplet| escape(&droplet.name)).collect();
+    if names.is_empty() { "no droplet".to_owned() } else { names.join(", ") }
+}

@@ -1,0 +1,185 @@
+//! `run --rolling`: runs a command on one batch of droplets after another, while they get no
+//! requests.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::FutureExt;
+
+use crate::app::commands::debug::series::{Offer, find_overload, limit_warning};
+use crate::app::commands::operator::Operator;
+use crate::app::commands::scaling::scale::{self, CONFIRMED};
+use crate::app::program::console::{Console, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::screen::StepEnd;
+use crate::app::program::session::Session;
+use crate::control::scaling::{Change, RollingTask};
+use crate::control::worker::{Driver, DriverError, Evaluation};
+use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
+use crate::model::cluster::{Droplet, DropletId, Observation, plural};
+use crate::model::policy::{Refusal, RemainingLoad};
+
+const INTERRUPTED: &str = "interrupted";
+
+/// Runs the command on single droplets, and keeps the results.
+struct Runner {
+    ssh: Ssh,
+    command: RemoteCommand,
+    results: Mutex<BTreeMap<DropletId, RemoteResult>>,
+}
+
+impl Runner {
+    /// Returns true if the command has succeeded.
+    async fn run_on(self: Arc<Self>, droplet: Droplet) -> bool {
+        // This result stays if the operation is cancelled while the command runs.
+        self.results().insert(droplet.id, SshError::Interrupted.into());
+        let result = self.ssh.run_until(&droplet, &self.command, std::future::pending()).await;
+        let is_success = result.exit == Ok(0);
+        self.results().insert(droplet.id, result);
+        is_success
+    }
+
+    fn results(&self) -> MutexGuard<'_, BTreeMap<DropletId, RemoteResult>> {
+        self.results.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A command for some droplets.
+pub struct RollingCommand<'a> {
+    batches: Vec<RollingTask>,
+    runner: Arc<Runner>,
+    /// The clones to add first, if a person has accepted them.
+    offer: Option<Offer>,
+    session: &'a Session,
+    console: Console,
+}
+
+impl<'a> RollingCommand<'a> {
+    /// Divides the droplets into batches. The base droplet comes last, because no snapshot can
+    /// replace it.
+    pub fn new(
+        droplets: &[&Droplet],
+        batch_size: usize,
+        command: &RemoteCommand,
+        session: &'a Session,
+        console: Console,
+    ) -> Self {
+        let runner = Arc::new(Runner {
+            ssh: session.config.ssh.clone(),
+            command: command.clone(),
+            results: Mutex::default(),
+        });
+
+        let ids: Vec<DropletId> = droplets.iter().rev().map(|droplet| droplet.id).collect();
+        let mut batches = Vec::new();
+        for batch in ids.chunks(batch_size) {
+            let runner = Arc::clone(&runner);
+            let run = move |droplet: Droplet| Arc::clone(&runner).run_on(droplet).boxed();
+            batches.push(RollingTask { droplets: batch.to_vec(), run: Arc::new(run) });
+        }
+        Self { batches, runner, offer: None, session, console }
+    }
+
+    /// Refuses if the cluster cannot spare the batches, unless a person lets clones be added first.
+    pub async fn check(&mut self, yes: bool) -> Result<(), Failure> {
+        let Self { session, console, .. } = *self;
+        let mut controller = session.scaling_controller();
+        scale::read_cpu(&mut controller);
+        let evaluation = controller.evaluate().await?;
+
+        let batches: Vec<_> = self.batches.iter().map(|batch| batch.droplets.clone()).collect();
+        let count: usize = batches.iter().map(Vec::len).sum();
+        let is_series = count > 1;
+        if is_series
+            && let Some(offer) =
+                Offer::find(&batches, yes, &evaluation, &mut controller, session, console).await
+        {
+            self.check_plans(offer.cluster_after(&evaluation.observation, session))?;
+            let task = format!("run the command on {}", plural(count, "droplet"));
+            offer.confirm("", &task, console)?;
+            self.offer = Some(offer);
+            return Ok(());
+        }
+
+        self.check_plans((*evaluation.observation).clone())?;
+        if is_series && let Some(overload) = find_overload(&batches, &evaluation, session) {
+            if !session.dry_run {
+                return Err(Failure::new(Exit::Failed, overload.to_string()));
+            }
+            self.warn(&format!("the series would stop at once: {overload}"));
+        } else if let Some(warning) = limit_warning(&batches, &evaluation, session) {
+            self.warn(&warning);
+        } else if let Some(warning) = load_warning(&batches, &evaluation) {
+            self.warn(&warning);
+        }
+        Ok(())
+    }
+
+    fn warn(&self, text: &str) {
+        self.console.warn(&safe(&self.session.command_flags.complete(text), self.console.style));
+    }
+
+    /// Refuses if any batch could not leave the load balancer.
+    fn check_plans(&self, mut observation: Observation) -> Result<(), Failure> {
+        // Each batch waits for other operations, and lets interrupted ones be finished first. So
+        // neither an unfinished operation nor a lock is a reason to refuse.
+        if observation.unfinished().next().is_some() {
+            return Ok(());
+        }
+        observation.locks.clear();
+
+        let policy = self.session.policy().in_force(&observation);
+        for batch in &self.batches {
+            let change = Change::Roll(batch.clone());
+            match change.plan(&observation, self.session.spec(), &policy, CONFIRMED) {
+                Ok(_) => {}
+                Err(refusal @ Refusal::NoneToSpare { .. }) if batch.droplets.len() > 1 => {
+                    return Err(Failure::new(
+                        Exit::Refused,
+                        format!("{refusal}, or use a smaller --batch"),
+                    ));
+                }
+                Err(refusal) => return Err(refusal.into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the batches until one fails. Droplets that are then outside the load balancer without a
+    /// reason are put back.
+    pub async fn run(&self) -> Result<(), Failure> {
+        let mut operator =
+            Operator::new(self.session.scaling_controller(), self.session, self.console)?;
+        let roll = async |driver: &mut Driver<'_>| {
+            // The output of the command follows, so the step of an addition ends here.
+            self.console.close_board(StepEnd::Done);
+            match driver.roll_series(&self.batches).await {
+                Ok(()) => Ok(None),
+                Err(DriverError::Interrupted) => Ok(Some(INTERRUPTED.to_owned())),
+                Err(DriverError::StepFailed(outcome)) => Ok(Some(outcome.text().to_owned())),
+                Err(error) => Err(error),
+            }
+        };
+        let work = async |driver: &mut Driver<'_>| match &self.offer {
+            Some(offer) => offer.run_before(driver, roll, self.session, self.console).await,
+            None => roll(driver).await,
+        };
+
+        let Some(problem) = operator.drive(None, INTERRUPTED, work).await? else { return Ok(()) };
+        let failure = Failure::new(operator.failure_code(), problem);
+        operator.recover_once().await?;
+        Err(failure)
+    }
+
+    /// Returns what the command did on a droplet, if it was started there.
+    pub fn result(&self, id: DropletId) -> Option<RemoteResult> {
+        self.runner.results().get(&id).cloned()
+    }
+}
+
+/// Returns the warning about the batch that leaves the others the most work.
+fn load_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
+    let Evaluation { observation, policy, .. } = evaluation;
+    let loads = batches.iter().filter_map(|it| RemainingLoad::without(it, observation, policy));
+    loads.max_by(|left, right| left.after_percent.total_cmp(&right.after_percent))?.warning()
+}

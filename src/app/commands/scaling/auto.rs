@@ -1,0 +1,96 @@
+//! `auto`: scales once if the metrics require it. It asks for no confirmation, and it respects the
+//! cooldown. `service` has the variant that continues.
+
+use serde_json::Value;
+
+use super::scale;
+use crate::app::commands::operator::Operator;
+use crate::app::commands::text;
+use crate::app::commands::watch::status;
+use crate::app::program::auto::AutoResult;
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::json::{self, DropletHistory, StatusValues};
+use crate::app::program::session::Session;
+use crate::control::worker::{ClusterController, Evaluation};
+use crate::model::policy::Refusal;
+
+pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    let evaluation = controller.evaluate().await?;
+    let run = AutoRun::new(evaluation, controller, session, console).await?;
+    console.show(|| run.document(session), || run.text(session, console))?;
+    Ok(run.exit)
+}
+
+/// An evaluation and its result.
+struct AutoRun {
+    evaluation: Evaluation,
+    history: DropletHistory,
+    result: AutoResult,
+    exit: Exit,
+}
+
+impl AutoRun {
+    /// Runs the operation that is due, or plans it if nothing may be changed.
+    async fn new(
+        evaluation: Evaluation,
+        controller: ClusterController,
+        session: &Session,
+        console: Console,
+    ) -> Result<Self, Failure> {
+        let (samples, _) = controller.history();
+        let history = samples.droplets().clone();
+        if let Some(refusal) = Refusal::from_flags(session.config.read_only, session.dry_run) {
+            let result = AutoResult::plan(&evaluation, session.spec(), refusal);
+            let exit = match &result {
+                AutoResult::NoChange => status::exit_code(&evaluation.observation),
+                AutoResult::Refused(refusal) => Failure::from(refusal.clone()).exit,
+                AutoResult::Planned(..) | AutoResult::Operation(_) => Exit::Done,
+            };
+            return Ok(Self { evaluation, history, result, exit });
+        }
+
+        let mut operator = Operator::new(controller, session, console)?;
+        operator.controller.start_only_round(&evaluation.observation).await;
+        let stopped = "exited before the run was complete. The next one continues";
+        let mut operations =
+            operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?;
+
+        let Some(operation) = operations.pop() else {
+            let exit = status::exit_code(&evaluation.observation);
+            return Ok(Self { evaluation, history, result: AutoResult::NoChange, exit });
+        };
+        let exit = operator.exit_code(&operation);
+        Ok(Self { evaluation, history, result: AutoResult::Operation(Box::new(operation)), exit })
+    }
+
+    fn status<'a>(&'a self, session: &'a Session) -> StatusValues<'a> {
+        StatusValues {
+            scales_here: true,
+            ..status::status(&self.evaluation, &self.history, session)
+        }
+    }
+
+    fn document(&self, session: &Session) -> Value {
+        let status = json::status(self.status(session));
+        self.result.document(&status, self.evaluation.decision.action)
+    }
+
+    fn text(&self, session: &Session, console: Console) -> String {
+        let status = text::status(self.status(session), console.style);
+        format!("{status}{}", describe(&self.result, console))
+    }
+}
+
+/// Describes what was done, after the status.
+fn describe(result: &AutoResult, console: Console) -> String {
+    match result {
+        AutoResult::NoChange => String::new(),
+        AutoResult::Operation(operation) => scale::result(operation, console.style),
+        AutoResult::Planned(plan) => {
+            text::plan(plan, console.style) + &text::requests(&plan.requests, console.style)
+        }
+        AutoResult::Refused(refusal) => console.style.wrap(&format!("refused: {refusal}\n")),
+    }
+}

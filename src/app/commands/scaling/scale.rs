@@ -1,0 +1,557 @@
+//! `up`, `down`, `scale` and the other commands that run an operation after confirmation.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::Value;
+
+use crate::app::commands::find::find_member;
+use crate::app::commands::operator::Operator;
+use crate::app::commands::{steps, text};
+use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::options::OutputFormat;
+use crate::app::program::session::Session;
+use crate::app::program::{Stream, json};
+use crate::control::scaling::{
+    Change, Kind, Operation, OperationState, Outcome, Plan, PlanLine, PlanOptions, Selection,
+    change_to_count, has_unfinished,
+};
+use crate::control::worker::{ClusterController, Evaluation};
+use crate::io::cloud::ApiRequest;
+use crate::model::cluster::{
+    DropletId, Metric, Observation, Role, format_duration, plural, start_sentence,
+};
+use crate::model::policy::{Policy, Refusal};
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct UpArgs {
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct DownArgs {
+    /// Name or ID of the clone [default: one that does not serve, or the newest]
+    pub name: Option<String>,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct DropletArgs {
+    /// Name or ID of the droplet
+    #[arg(value_name = "NAME|ID")]
+    pub name: String,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct AttachArgs {
+    /// Name or ID of the droplet
+    #[arg(value_name = "NAME|ID", required_unless_present = "all")]
+    pub name: Option<String>,
+    /// Put back all clones that were not taken out on purpose
+    #[arg(long, conflicts_with = "name")]
+    pub all: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ScaleArgs {
+    /// The number of droplets, including the base droplet, or a change such as +1 or -1
+    #[arg(value_name = "NUMBER", allow_negative_numbers = true)]
+    pub droplets: DropletCount,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+/// A number of droplets, or a change of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DropletCount {
+    /// `4`: this many.
+    Exactly(usize),
+    /// `+1`: this many more.
+    More(usize),
+    /// `-1`: this many fewer.
+    Fewer(usize),
+}
+
+impl DropletCount {
+    /// Says which limit forbids it. A change may end outside the limits if it moves towards them.
+    pub(crate) fn broken_limit(self, current: usize, policy: &Policy) -> Option<String> {
+        let (is_too_many, is_too_few) = match self {
+            Self::Exactly(count) => (count > policy.max, count < policy.min),
+            Self::More(count) => (current + count > policy.max, false),
+            Self::Fewer(count) => (false, current < policy.min + count),
+        };
+
+        let request = match self {
+            Self::Exactly(count) => format!("scale to {count}"),
+            Self::More(count) => format!("add {count}"),
+            Self::Fewer(count) => format!("remove {count}"),
+        };
+        let consequence = format!("so a cluster of {current} cannot {request}");
+
+        if is_too_many {
+            return Some(format!(
+                "the maximum is {}, {consequence}",
+                plural(policy.max, "droplet")
+            ));
+        }
+        if is_too_few {
+            return Some(format!(
+                "the minimum is {}, {consequence}",
+                plural(policy.min, "droplet")
+            ));
+        }
+        None
+    }
+}
+
+impl FromStr for DropletCount {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "expected a number such as 4, +1 or -1";
+
+        let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
+        // `parse` alone would accept a second sign.
+        if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(EXPECTED);
+        }
+        let count = usize::from(digits.parse::<u16>().map_err(|_| EXPECTED)?);
+
+        match text.chars().next() {
+            Some('+' | '-') if count == 0 => Err(EXPECTED),
+            Some('+') => Ok(Self::More(count)),
+            Some('-') => Ok(Self::Fewer(count)),
+            _ => Ok(Self::Exactly(count)),
+        }
+    }
+}
+
+/// The plan's warnings are shown to the user.
+pub const CONFIRMED: PlanOptions<'static> = PlanOptions { own: None, force: true };
+
+/// The effect of an operation.
+pub struct Preview {
+    pub text: String,
+    pub document: Value,
+    pub requests: Vec<ApiRequest>,
+    pub warnings: Vec<String>,
+}
+
+/// Runs an operation of this kind on the named droplet, or on one that it chooses.
+pub async fn run(
+    kind: Kind,
+    name: Option<&str>,
+    yes: bool,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    if kind == Kind::Down {
+        read_cpu(&mut controller);
+    }
+    let evaluation = controller.evaluate().await?;
+
+    let droplet = match name {
+        Some(name) => Some(find_droplet(kind, name, &evaluation.observation)?),
+        None => None,
+    };
+    let Some(change) = Change::of_key(kind, droplet) else {
+        return Err(Failure::new(Exit::Usage, "name a droplet"));
+    };
+    scale(&change, yes, &evaluation, controller, session, console).await
+}
+
+fn find_droplet(kind: Kind, name: &str, observation: &Observation) -> Result<DropletId, Failure> {
+    let failure = match find_member(observation, name, Role::Clone) {
+        Ok(member) => return Ok(member.droplet.id),
+        Err(failure) => failure,
+    };
+    match name.parse() {
+        Ok(count) if kind == Kind::Down && (1..=observation.count()).contains(&count) => {
+            let clones = plural(count, "clone");
+            let text = format!(
+                "no droplet is named {name:?}. To remove {clones}, run `dropscale scale -{count}`"
+            );
+            Err(Failure::new(failure.exit, text))
+        }
+        _ => Err(failure),
+    }
+}
+
+/// Puts all clones back that were not taken out on purpose.
+pub async fn attach_all(yes: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    let evaluation = controller.evaluate().await?;
+
+    let change = Change::AttachAll;
+    let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
+    if let Err(refusal @ Refusal::NothingToAttach) = plan {
+        return super::pause::report(&refusal.to_string(), console);
+    }
+    scale(&change, yes, &evaluation, controller, session, console).await
+}
+
+/// Adds or removes clones until this many droplets serve.
+pub async fn set_count(
+    args: &ScaleArgs,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    if !matches!(args.droplets, DropletCount::More(_)) {
+        read_cpu(&mut controller);
+    }
+    let evaluation = controller.evaluate().await?;
+    check_limits(args.droplets, &evaluation)?;
+
+    let change = match args.droplets {
+        DropletCount::More(count) => Change::Up(count),
+        DropletCount::Fewer(count) => Change::Down(Selection::Count(count)),
+        DropletCount::Exactly(wanted) => {
+            return scale_to(wanted, args.yes, evaluation, controller, session, console).await;
+        }
+    };
+    scale(&change, args.yes, &evaluation, controller, session, console).await
+}
+
+/// Makes the change after which this many droplets serve. It never ends with another number than
+/// the confirmed one, even if others scale meanwhile.
+async fn scale_to(
+    wanted: usize,
+    yes: bool,
+    mut evaluation: Evaluation,
+    mut controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    loop {
+        let size = evaluation.observation.count_planned();
+        let Some(change) = change_to_count(&evaluation.observation, session.spec(), wanted) else {
+            return keep_count(wanted, yes, &evaluation, controller, session, console).await;
+        };
+        if change.kind().id() == Kind::Up {
+            evaluation = controller.count_other_droplets(&evaluation).await;
+        }
+        let Some(plan) = ask(&change, yes, &evaluation, session, console)? else {
+            return Ok(Exit::Done);
+        };
+
+        // A question can stay open for a long time.
+        if !yes {
+            let current = controller.evaluate().await?;
+            if current.observation.count_planned() != size {
+                console.warn("the cluster has changed meanwhile");
+                check_limits(DropletCount::Exactly(wanted), &current)?;
+                evaluation = current;
+                continue;
+            }
+        }
+
+        let count = (size + plan.new_names().len()).saturating_sub(plan.existing().len());
+        let operation =
+            Operation { required_count: Some(count), ..Operation::requested(plan.change.clone()) };
+        return run_planned(operation, &plan, &evaluation, controller, session, console).await;
+    }
+}
+
+/// The warning about overload needs the CPU usage, even if the policy does not.
+pub(crate) fn read_cpu(controller: &mut ClusterController) {
+    controller.show(&[Metric::Cpu], Duration::ZERO);
+}
+
+fn check_limits(wanted: DropletCount, evaluation: &Evaluation) -> Result<(), Failure> {
+    let policy = &evaluation.policy;
+    let current = evaluation.observation.count();
+    if current == policy.max && matches!(wanted, DropletCount::More(_)) {
+        // This refusal also names the queue workers that take up room while they leave.
+        return Err(refuse(Refusal::AtMaximum { max: policy.max, off: 0 }, evaluation));
+    }
+    if let Some(problem) = wanted.broken_limit(current, policy) {
+        let text = format!("{problem}. `dropscale limits` changes the limits for a while");
+        return Err(Failure::new(Exit::Refused, text));
+    }
+    Ok(())
+}
+
+/// Says that the cluster has the wanted size, unless an operation has yet to be resumed. Droplets
+/// that are set aside get another attempt.
+async fn keep_count(
+    wanted: usize,
+    yes: bool,
+    evaluation: &Evaluation,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let observation = &evaluation.observation;
+    if has_unfinished(observation) && !observation.is_only_stuck() {
+        let droplets = observation.unfinished().map(|member| member.droplet.name.clone()).collect();
+        return Err(Refusal::Unfinished { droplets }.into());
+    }
+
+    let count = Some(observation.count_planned());
+    let may_change = (yes || console.can_ask) && !session.dry_run && !session.config.read_only;
+    if may_change && has_unfinished(observation) && is_retry_due(observation, count) {
+        ask(&Change::Recover, yes, evaluation, session, console)?;
+        Operator::new(controller, session, console)?.retry_set_aside(count).await;
+    } else if let Some(warning) = observation.describe_set_aside() {
+        console.warn(&safe(&session.command_flags.complete(&warning), console.style));
+    }
+
+    let text = format!("the cluster has {} already", plural(wanted, "droplet"));
+    super::pause::report(&text, console)
+}
+
+/// Returns true if a command that scales also has to try the droplets that are set aside. An
+/// addition among them could exceed the number that was asked for.
+fn is_retry_due(observation: &Observation, required_count: Option<usize>) -> bool {
+    let set_aside = observation.set_aside();
+    let may_add = set_aside.iter().any(|member| observation.is_stuck_addition(member));
+    !set_aside.is_empty() && (required_count.is_none() || !may_add)
+}
+
+/// Shows what a change would do, asks for confirmation, and makes it.
+pub(crate) async fn scale(
+    change: &Change,
+    yes: bool,
+    evaluation: &Evaluation,
+    mut controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let is_addition = change.kind().id() == Kind::Up;
+    let evaluation = &if is_addition {
+        controller.count_other_droplets(evaluation).await
+    } else {
+        evaluation.clone()
+    };
+    let Some(plan) = ask(change, yes, evaluation, session, console)? else { return Ok(Exit::Done) };
+    execute(&plan, evaluation, controller, session, console).await
+}
+
+/// Shows what an operation would do, and asks for confirmation. Returns `None` in a dry run.
+pub fn ask(
+    change: &Change,
+    yes: bool,
+    evaluation: &Evaluation,
+    session: &Session,
+    console: Console,
+) -> Result<Option<Plan>, Failure> {
+    let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
+    let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
+    if let Some(warning) = overload_warning(&plan, evaluation, session) {
+        plan.warnings.push(warning);
+    }
+    add_command_flags(&mut plan, session);
+    add_time(&mut plan, &evaluation.observation, session, console);
+
+    let [about_one, about_several] = change.kind().questions;
+    let question = if plan.droplet_count() > 1 { about_several } else { about_one };
+    let is_confirmed =
+        Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
+    Ok(is_confirmed.then_some(plan))
+}
+
+/// Tells a person who is going to watch how long it takes, unless that is only a moment.
+pub(crate) fn add_time(
+    plan: &mut Plan,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) {
+    const MOMENT: Duration = Duration::from_secs(30);
+
+    if console.is_live()
+        && let Some(time) = steps::expected_duration(plan, observation, session.spec())
+        && time > MOMENT
+    {
+        plan.text.push(PlanLine::Time(format!("about {}.", format_duration(time))));
+    }
+}
+
+/// Warns if the droplets that remain in service can hardly handle the current load.
+fn overload_warning(plan: &Plan, evaluation: &Evaluation, session: &Session) -> Option<String> {
+    let Evaluation { observation, policy, .. } = evaluation;
+    if let Change::Down(Selection::Droplets(removed)) = &plan.change {
+        return evaluation.assess(session.spec()).removal_warning(removed, observation, policy);
+    }
+    let absent = plan.change.absent_droplet()?;
+    evaluation.assess(session.spec()).limit_warning(&[absent], observation)
+}
+
+/// Makes the commands that a plan suggests reach the session's cluster.
+pub(crate) fn add_command_flags(plan: &mut Plan, session: &Session) {
+    for text in plan.text.texts_mut().chain(&mut plan.warnings) {
+        *text = session.command_flags.complete(text);
+    }
+}
+
+/// Returns the failure for a refusal, with the droplets that are its cause.
+pub fn refuse(refusal: Refusal, evaluation: &Evaluation) -> Failure {
+    Failure { message: Some(refusal.explain(&evaluation.observation)), ..refusal.into() }
+}
+
+/// Runs a confirmed operation, and shows its result. If a limit has allowed only a part of it, that
+/// is a refusal.
+pub async fn execute(
+    plan: &Plan,
+    evaluation: &Evaluation,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let operation = Operation::requested(plan.change.clone());
+    run_planned(operation, plan, evaluation, controller, session, console).await
+}
+
+async fn run_planned(
+    operation: Operation,
+    plan: &Plan,
+    evaluation: &Evaluation,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
+    let operation = Operation { shortfall: shortfall.clone(), ..operation };
+    let required_count = operation.required_count;
+    let mut operator = Operator::new(controller, session, console)?;
+    steps::begin(plan, &evaluation.observation, session.spec(), console);
+    let mut state = operator.scale(operation, evaluation).await?;
+
+    state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
+    let exit = conclude(state, &operator, session, console)?;
+
+    // This comes last, so that it holds up no clone that visitors need.
+    let has_scaled = exit == Exit::Done && matches!(plan.change, Change::Up(_) | Change::Down(_));
+    if has_scaled
+        && !operator.signals.was_received
+        && is_retry_due(&evaluation.observation, required_count)
+    {
+        operator.retry_set_aside(required_count).await;
+    }
+    Ok(exit)
+}
+
+/// Shows the result of a command's last operation, and returns the exit code.
+pub(crate) fn conclude(
+    mut state: OperationState,
+    operator: &Operator<'_>,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let message =
+        operator.message(outcome(&state)).map(|text| session.command_flags.complete(text));
+    if let Some(Outcome::Done(text) | Outcome::Refused(text) | Outcome::Failed(text)) =
+        &mut state.outcome
+    {
+        *text = session.command_flags.complete(text);
+    }
+    if console.is_live() {
+        let mut message = message.map(|text| text::shorten_names(text, &state.names()));
+        message.headline = start_sentence(&message.headline, operator.observation().as_deref());
+        console.conclude(steps::end_of(state.outcome.as_ref()), &message, &[])?;
+    } else {
+        console.show(|| json::operation(&state), || result(&state, console.style))?;
+    }
+    Ok(operator.exit_code(&state))
+}
+
+impl Preview {
+    /// Describes the effect of a plan.
+    pub fn new(plan: &Plan, style: Style) -> Self {
+        Self {
+            text: text::plan(plan, style),
+            document: json::planned(plan),
+            requests: plan.requests.clone(),
+            warnings: plan.warnings.clone(),
+        }
+    }
+
+    /// Shows on this stream what would be done, and asks for confirmation. Returns false in a dry
+    /// run.
+    pub fn confirm(
+        &self,
+        yes: bool,
+        question: &str,
+        stream: Stream,
+        session: &Session,
+        console: Console,
+    ) -> Result<bool, Failure> {
+        if session.dry_run {
+            let text = || format!("{}{}", self.text, text::requests(&self.requests, console.style));
+            console.show(|| self.document.clone(), text)?;
+            return Ok(false);
+        }
+        if session.config.read_only {
+            return Err(Refusal::ReadOnly.into());
+        }
+
+        match console.format {
+            OutputFormat::Text => console.print_to(stream, &self.text)?,
+            OutputFormat::Json => {
+                for warning in &self.warnings {
+                    console.warn(&safe(warning, console.style));
+                }
+            }
+        }
+        confirm(yes, question, console)?;
+        Ok(true)
+    }
+}
+
+/// Returns true if a person is there to accept more than the command has asked for.
+pub(crate) fn may_offer(yes: bool, session: &Session, console: Console) -> bool {
+    console.can_ask && !yes && !session.dry_run && !session.config.read_only
+}
+
+/// Asks for confirmation, unless `--yes` has given it.
+pub fn confirm(yes: bool, question: &str, console: Console) -> Result<(), Failure> {
+    if yes {
+        return Ok(());
+    }
+    if !console.can_ask {
+        let text = "no terminal to confirm on. Pass --yes to run without confirmation";
+        return Err(Failure::new(Exit::Refused, text));
+    }
+    console.confirm(question)
+}
+
+pub fn is_done(state: &OperationState) -> bool {
+    state.outcome.as_ref().is_some_and(Outcome::is_done)
+}
+
+/// The text of the result of an operation.
+pub fn outcome(state: &OperationState) -> &str {
+    state.outcome.as_ref().map_or("it did not end", Outcome::text)
+}
+
+/// The result of an operation in one line.
+pub fn result(state: &OperationState, style: Style) -> String {
+    match &state.outcome {
+        Some(outcome) => outcome_line(outcome, style),
+        None => outcome_line(&Outcome::Failed(outcome(state).to_owned()), style),
+    }
+}
+
+pub(crate) fn outcome_line(outcome: &Outcome, style: Style) -> String {
+    let (word, ink) = match outcome {
+        Outcome::Done(_) => ("done", Ink::Good),
+        Outcome::Refused(_) => ("refused", Ink::Warning),
+        Outcome::Failed(_) => ("failed", Ink::Bad),
+    };
+    style.wrap(&format!("{}: {}\n", style.paint(ink, word), safe(outcome.text(), style)))
+}

@@ -1,0 +1,601 @@
+//! `doctor`: explains what is wrong with a cluster and how to solve it. With `--fix` it does what
+//! `auto` does before it scales.
+
+mod rehearse;
+pub mod report;
+
+use std::cmp::Reverse;
+use std::fmt::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{Args, ValueHint};
+use serde_json::{Value, json};
+
+use super::survey;
+use crate::app::commands::operator::Operator;
+use crate::app::commands::scaling::scale::{confirm, result};
+use crate::app::commands::{steps, text};
+use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::json::progress;
+use crate::app::program::options::OutputFormat;
+use crate::app::program::screen::{Activity, StepEnd};
+use crate::app::program::session::Session;
+use crate::app::service::send_test;
+use crate::config::{Origin, Receiver};
+use crate::control::doctor::{
+    AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
+    Survey, SurveyLogin, Topic, Unchecked, UserSource, check_access, check_by_login,
+    check_capacity, check_certificates, check_unneeded_snapshots, diagnose_with,
+};
+use crate::control::next::Goal;
+use crate::control::observe::read_unneeded_snapshots;
+use crate::control::scaling::{OperationState, expired_tags};
+use crate::control::worker::{ClusterController, Evaluation};
+use crate::io::cloud::digitalocean::ScopeCheck;
+use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
+use crate::io::hook::{is_executable, program_name};
+use crate::model::cluster::{Metric, Observation, plural};
+use crate::model::findings::Level;
+use crate::model::policy::Refusal;
+use crate::model::survey::REMEDIES_PAGE;
+use crate::util::sort::Sort;
+
+#[derive(Debug, Clone, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
+pub struct DoctorArgs {
+    /// Finish or undo interrupted operations and delete expired tags
+    #[arg(long, group = "change")]
+    pub fix: bool,
+    /// Add a clone and remove it again, to measure how long that takes in your account
+    #[arg(long, group = "change")]
+    pub rehearse: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long, requires = "change")]
+    pub yes: bool,
+    /// Write to this file how the API behaves in your account, without names, addresses or IDs.
+    /// Needs only a token
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "fix")]
+    pub report: Option<PathBuf>,
+    /// Log in to the base droplet and a clone, to find what breaks on clones and to try the key for
+    /// hooks. This only reads
+    #[arg(long, conflicts_with_all = ["change", "report"])]
+    ssh: bool,
+    /// Like --ssh, and let the survey become root with `sudo -n`, which asks for no password
+    #[arg(long, conflicts_with_all = ["change", "report"])]
+    sudo: bool,
+    /// Send a test to the receivers of notifications
+    #[arg(long, conflicts_with_all = ["change", "report"])]
+    notify: bool,
+}
+
+pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    if args.rehearse {
+        return Box::pin(rehearse::run(args.yes, None, session, console)).await;
+    }
+
+    let checks = Checks::start(console);
+    let mut controller = session.controller();
+    // Only the metrics of the policy matter here, and those that can be a problem.
+    controller.show(&[&Metric::WATCHED[..], &[Metric::Cpu]].concat(), Duration::ZERO);
+    let evaluation = match controller.evaluate().await {
+        Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
+            drop(checks);
+            return report_missing_scopes(error, session, console).await;
+        }
+        evaluation => evaluation?,
+    };
+
+    let observation = &evaluation.observation;
+    let mut found = check(session, &evaluation, checks).await;
+    if args.notify {
+        found.extend(send_notifications(observation, session, console).await?);
+    }
+    if args.ssh || args.sudo {
+        let login = SurveyLogin {
+            ssh: &session.config.ssh,
+            may_use_sudo: args.sudo,
+            user_source: UserSource::Setting,
+        };
+        return Box::pin(log_in_and_report(login, found, observation, session, console)).await;
+    }
+    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
+
+    if args.fix
+        && has_half_done_work(observation)
+        && let Some(lock) = observation.lock()
+    {
+        return Err(Refusal::in_flight(lock, observation.at).into());
+    }
+    if args.fix && !session.dry_run && needs_repair(observation, session) {
+        return repair(args.yes, &found, observation, controller, session, console).await;
+    }
+    report_without_login(found, observation, session, console)
+}
+
+/// Lists all scopes that the token lacks for reading, since `error` only names the first.
+async fn report_missing_scopes(
+    error: CloudError,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let missing = session.client.missing_read_scopes().await;
+    if missing.is_empty() {
+        return Err(error.into());
+    }
+
+    let found = [MissingScopes(missing).explain()];
+    console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
+    Ok(Exit::Unauthorized)
+}
+
+fn check_configuration(session: &Session) -> Vec<Diagnosis> {
+    let mut found = Vec::new();
+    for warning in &session.config.warnings {
+        let mut diagnosis = Diagnosis::of_configuration(warning);
+        if session.config_notes.contains(warning) {
+            diagnosis.level = Level::Info;
+        }
+        found.push(diagnosis);
+    }
+    found
+}
+
+fn has_half_done_work(observation: &Observation) -> bool {
+    observation.members.iter().any(|member| member.stage().needs_operation() || member.is_rolling())
+}
+
+fn needs_repair(observation: &Observation, session: &Session) -> bool {
+    has_half_done_work(observation)
+        || observation.finishing().next().is_some()
+        || !observation.lost.restorable.is_empty()
+        || !expired_tags(observation, session.spec(), session.policy()).is_empty()
+}
+
+/// Shows what was found, repairs the cluster after confirmation, and checks it again.
+async fn repair(
+    yes: bool,
+    found: &[Diagnosis],
+    observation: &Arc<Observation>,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    if session.config.read_only {
+        return Err(Refusal::ReadOnly.into());
+    }
+    if console.format == OutputFormat::Text {
+        console.print(&report(found, session, console.style))?;
+    }
+    confirm(yes, "Finish interrupted operations, and delete expired tags?", console)?;
+
+    let mut operator = Operator::new(controller, session, console)?;
+    operator.controller.clean_up(observation).await;
+    let stopped = "exited before the repair was complete. Run the command again";
+    console.board(|board| {
+        board.begin(steps::REPAIR, "interrupted operations and expired tags".to_owned(), None);
+    });
+    let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
+    let ends = operations.iter().map(|operation| steps::end_of(operation.outcome.as_ref()));
+    console.close_board(ends.max().unwrap_or(StepEnd::Done));
+
+    let after_repair = operator.controller.evaluate().await?;
+    let remaining = check(session, &after_repair, Checks::start(console)).await;
+    let results: String =
+        operations.iter().map(|operation| result(operation, console.style)).collect();
+    let results = console.style.wrap(&session.command_flags.complete(&results));
+    let gap = if console.is_live() { "" } else { "\n" };
+    console.show(
+        || document(&remaining, &operations),
+        || format!("{gap}{results}Now:\n{}", report(&remaining, session, console.style)),
+    )?;
+    match exit_code(&remaining) {
+        Exit::Failed => Ok(operator.failure_code()),
+        exit => Ok(exit),
+    }
+}
+
+async fn send_notifications(
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Vec<Diagnosis>, Failure> {
+    if session.dry_run {
+        return Err(Refusal::DryRun.into());
+    }
+
+    let mut found = Vec::new();
+    for receiver in session.config.notify.iter().map(|notify| &notify.receiver) {
+        // A heartbeat would hide that the service is down.
+        if matches!(receiver, Receiver::Heartbeat(_)) {
+            continue;
+        }
+        let _notifying = console.working_on(&format!("Notifying {receiver} …"), None);
+        let result = send_test(receiver, &session.spec().name, observation.at).await;
+        found.push(Diagnosis::of_notification(&receiver.to_string(), result));
+    }
+    if found.is_empty() {
+        return Err(Failure::new(
+            Exit::Usage,
+            "there is no receiver. docs/production.md explains [[notify]]",
+        ));
+    }
+    Ok(found)
+}
+
+fn report_without_login(
+    mut found: Vec<Diagnosis>,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    // Scripts expect no `checks` from a healthy cluster, so the note on the skipped survey is not
+    // among them.
+    let mut document = document(&found, &[]);
+    if let Some(base) = observation.base_member() {
+        let command = session.command_flags.command("doctor --ssh");
+        let remedy = format!("Run `{command}`, which only reads");
+        let survey = Survey::without_login(&base.droplet, &remedy);
+        document["surveys"] = json!([survey::document(&survey)]);
+        found.extend(survey.notes());
+    }
+    console.show(|| document, || report(&found, session, console.style))?;
+    Ok(exit_code(&found))
+}
+
+async fn log_in_and_report(
+    login: SurveyLogin<'_>,
+    mut found: Vec<Diagnosis>,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let logging_in = console.working_on("Logging in for the survey, which takes up to 20s …", None);
+    let hooks = session.settings.of(&session.spec().name).hooks;
+    let LoginChecks { diagnoses, mut surveys } =
+        check_by_login(login, &session.client, observation, &hooks, session.policy().fast_path)
+            .await;
+    drop(logging_in);
+    for mut diagnosis in diagnoses {
+        diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
+        found.push(diagnosis);
+    }
+    if let Some(of_base) = surveys.first_mut() {
+        of_base.estimate_connections(highest_maximum(session));
+    }
+    for survey in &mut surveys {
+        survey.report.complete_remedies(|remedy| session.command_flags.complete(remedy));
+    }
+    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
+
+    if !console.is_interactive() {
+        for survey in &surveys {
+            survey::print_lines(survey, console);
+        }
+    }
+    match console.format {
+        OutputFormat::Text => {
+            console.print(&report_with_surveys(&found, &surveys, session, console.style))?;
+        }
+        OutputFormat::Json => {
+            found.extend(surveys.iter().flat_map(Survey::notes));
+            let mut document = document(&found, &[]);
+            document["surveys"] = surveys.iter().map(survey::document).collect();
+            console.document(&document)?;
+        }
+    }
+    Ok(exit_code(&found))
+}
+
+/// Returns the most droplets that the configuration allows at any time of its schedule.
+fn highest_maximum(session: &Session) -> usize {
+    let policy = session.policy();
+    policy.schedule.entries.iter().filter_map(|entry| entry.max).fold(policy.max, usize::max)
+}
+
+/// The parts of the examination, in one line that goes away with the report.
+struct Checks(Activity);
+
+impl Checks {
+    const PARTS: [&str; 4] = ["cluster", "token", "setup", "account"];
+
+    /// Most of the time goes into about 60 requests.
+    const EXPECTED: Duration = Duration::from_secs(10);
+
+    fn start(console: Console) -> Self {
+        Self(console.activity(&Self::describe(Self::PARTS[0]), Some(Self::EXPECTED)))
+    }
+
+    fn begin(&self, part: &str) {
+        self.0.set_text(&Self::describe(part));
+    }
+
+    fn describe(running: &str) -> String {
+        let mut text = "Checking".to_owned();
+        let mut symbol = "✓";
+        for part in Self::PARTS {
+            if part == running {
+                let _ = write!(text, "  ● {part}");
+                symbol = "○";
+            } else {
+                let _ = write!(text, "  {symbol} {part}");
+            }
+        }
+        text
+    }
+}
+
+/// Makes all checks. The scopes for changes only matter if changes are allowed.
+async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Vec<Diagnosis> {
+    checks.begin("token");
+    let client = &*session.client;
+    let cluster = session.config.cluster();
+    let scopes = if session.config.read_only {
+        ScopeCheck::default()
+    } else {
+        client.check_write_scopes().await
+    };
+    let mut unchecked = Vec::new();
+    if let Some(error) = scopes.failure {
+        unchecked.push(Unchecked { part: AccountPart::Scopes, error });
+    }
+
+    checks.begin("setup");
+    let program = read_program_facts(session, scopes.missing, &mut unchecked).await;
+    let Evaluation { observation, findings, .. } = evaluation;
+    let (facts, gaps) = Facts::read_with_gaps(
+        client,
+        &cluster.spec,
+        &cluster.policy,
+        observation,
+        findings,
+        program,
+    )
+    .await;
+    unchecked.extend(gaps);
+    let key_need = read_key_need(session, &facts).await;
+
+    let mut found = check_configuration(session);
+    found.extend(diagnose_with(&facts, &key_need));
+    let notices = evaluation.notices_of_load(facts.spec, false);
+    found.extend(notices.into_iter().map(Diagnosis::of_notice));
+    let harm = evaluation.assess(facts.spec).harm;
+    found.extend(check_capacity(harm, findings, observation, &evaluation.policy));
+    found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
+
+    checks.begin("account");
+    found.extend(Box::pin(check_account(session, observation, &mut unchecked)).await);
+    found.extend(Unchecked::notes(&unchecked));
+
+    for diagnosis in &mut found {
+        diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
+    }
+    found
+}
+
+/// Only a cluster without SSH keys costs a request.
+async fn read_key_need(session: &Session, facts: &Facts<'_>) -> KeyNeed {
+    match facts.base() {
+        Some(base) if facts.spec.clone.ssh_keys.is_empty() => {
+            KeyNeed::read(&session.client, base, facts.observation.snapshot.as_ref()).await
+        }
+        _ => KeyNeed::Unknown { distribution: None },
+    }
+}
+
+/// Collects the facts about the token, the configuration and this machine.
+async fn read_program_facts(
+    session: &Session,
+    mut missing_scopes: Vec<&'static str>,
+    unchecked: &mut Vec<Unchecked>,
+) -> Program {
+    let client = &*session.client;
+    let cluster = session.config.cluster();
+
+    let mut ssh_keys = None;
+    if !cluster.spec.clone.ssh_keys.is_empty() {
+        match client.ssh_keys().await {
+            Ok(keys) => ssh_keys = Some(keys),
+            Err(error) => match error.kind {
+                // Only clones with SSH keys need this scope.
+                CloudErrorKind::MissingScope { scope } if !session.config.read_only => {
+                    missing_scopes.push(scope);
+                }
+                _ => unchecked.push(Unchecked { part: AccountPart::SshKeys, error }),
+            },
+        }
+    }
+
+    let has_chosen_thresholds = cluster
+        .settings
+        .iter()
+        .any(|setting| setting.key.starts_with("scale_") && setting.origin != Origin::Default);
+    Program {
+        missing_scopes,
+        ssh_keys,
+        missing_drain: missing_drain(session),
+        clock_offset: client.clock().offset(),
+        usage: client.usage(),
+        has_default_thresholds: !has_chosen_thresholds,
+    }
+}
+
+/// Returns the name of the drain program if it should run on this machine, but cannot.
+fn missing_drain(session: &Session) -> Option<String> {
+    let spec = &session.config.cluster().spec;
+    let is_local = session.settings.of(&spec.name).hooks.remote_drain.is_none();
+    let program = spec.clone.drain.first()?;
+    if is_local && !is_executable(program) { Some(program_name(&spec.clone.drain)) } else { None }
+}
+
+/// Checks the resources around the cluster, which need requests and scopes of their own.
+async fn check_account(
+    session: &Session,
+    observation: &Observation,
+    unchecked: &mut Vec<Unchecked>,
+) -> Vec<Diagnosis> {
+    let client = &*session.client;
+    let spec = session.spec();
+    let retention = session.snapshot_retention();
+    let mut found = Vec::new();
+    match client.account_status().await {
+        Ok(status) => found.extend(Diagnosis::of_account_status(&status)),
+        Err(error) => unchecked.push(Unchecked { part: AccountPart::Status, error }),
+    }
+
+    if let Some(base) = observation.base_member().map(|base| &base.droplet) {
+        let clones = CloneIdentity::of_cluster(base, observation, spec);
+        let observed_firewalls: Vec<&str> =
+            observation.firewalls.iter().map(|firewall| firewall.id.as_str()).collect();
+        let access = check_access(client, base, &clones, &observed_firewalls).await;
+        found.extend(access.findings());
+        unchecked.extend(access.unchecked());
+        if !base.has_volumes {
+            unchecked.extend(AccountPart::Volumes.unless_read(&client.check_volume_scope().await));
+        }
+    }
+
+    found.extend(check_certificates(client, observation).await);
+    let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
+    found.extend(check_unneeded_snapshots(unneeded, &retention));
+    let deletes_snapshots = retention.keep.is_some() && !session.config.read_only;
+    if deletes_snapshots && !client.may_delete_snapshots().await {
+        found.push(Diagnosis::of_missing_deletion_scopes());
+    }
+    found
+}
+
+/// Returns 4 for a token without all scopes, 1 for other problems, and 0 if there are only notes.
+fn exit_code(found: &[Diagnosis]) -> Exit {
+    let problems = || found.iter().filter(|diagnosis| diagnosis.level >= Level::Warning);
+    if problems().any(|diagnosis| diagnosis.about == Topic::Token) {
+        Exit::Unauthorized
+    } else if problems().next().is_some() {
+        Exit::Failed
+    } else {
+        Exit::Done
+    }
+}
+
+/// Returns the known cost per month of droplets that get no traffic, and how many more have no
+/// known price.
+fn waste(found: &[Diagnosis]) -> (f64, usize) {
+    // `sum` returns -0 for an empty list.
+    let monthly = found
+        .iter()
+        .filter_map(|diagnosis| diagnosis.monthly)
+        .fold(0.0, |sum, monthly| sum + monthly);
+    (monthly, found.iter().map(|diagnosis| diagnosis.unpriced).sum())
+}
+
+fn document(found: &[Diagnosis], operations: &[OperationState]) -> Value {
+    let (monthly, unpriced) = waste(found);
+    json!({
+        "success": exit_code(found) == Exit::Done,
+        "checks": found.iter().map(check_document).collect::<Vec<_>>(),
+        "monthly": monthly,
+        "unpriced": unpriced,
+        "operation": operations.last().map(progress),
+        "operations": operations.iter().map(progress).collect::<Vec<_>>(),
+    })
+}
+
+fn check_document(diagnosis: &Diagnosis) -> Value {
+    let mut check = json!(diagnosis);
+    // Scripts for earlier versions read these keys.
+    check["text"] = diagnosis.problem.as_str().into();
+    check["is_wasted"] = (diagnosis.monthly.is_some() || diagnosis.unpriced > 0).into();
+    check
+}
+
+fn report(found: &[Diagnosis], session: &Session, style: Style) -> String {
+    list(found, style) + &summary(found, &session.spec().name, style)
+}
+
+fn report_with_surveys(
+    found: &[Diagnosis],
+    surveys: &[Survey],
+    session: &Session,
+    style: Style,
+) -> String {
+    let mut text = String::new();
+    for survey in surveys {
+        let title = style.paint(Ink::Strong, &safe(&survey.droplet.name, style));
+        let _ = writeln!(text, "{title}\n{}", survey::checklist(&survey.report, style));
+    }
+    text += &list(found, style);
+
+    let findings: usize = surveys.iter().map(|survey| survey.report.findings.len()).sum();
+    // "No problems found" would contradict a finding.
+    let has_problems = exit_code(found) != Exit::Done;
+    if has_problems || findings == 0 {
+        text += &summary(found, &session.spec().name, style);
+    }
+    if findings > 0 {
+        let _ = writeln!(
+            text,
+            "The survey has {}. How to fix each point: {REMEDIES_PAGE}",
+            plural(findings, "finding")
+        );
+    }
+    text
+}
+
+fn list(found: &[Diagnosis], style: Style) -> String {
+    let mut text = String::new();
+    for diagnosis in found {
+        text += &text::finding_line(diagnosis.level, &diagnosis.problem, style);
+        let details = [&diagnosis.consequence, &diagnosis.solution];
+        for line in details.into_iter().filter(|line| !line.is_empty()) {
+            let _ = writeln!(text, "{}", style.wrap(&format!("  {}", safe(line, style))));
+        }
+    }
+    text
+}
+
+fn summary(found: &[Diagnosis], cluster: &str, style: Style) -> String {
+    let problems = found.iter().filter(|diagnosis| diagnosis.level >= Level::Warning).count();
+    let cluster = safe(cluster, style);
+    let mut text = if problems > 0 {
+        format!("{} found in cluster {cluster}.\n", plural(problems, "problem"))
+    } else if found.is_empty() {
+        format!("No problems found in cluster {cluster}.\n")
+    } else {
+        let notes = plural(found.len(), "note");
+        format!("No problems found in cluster {cluster}, apart from {notes}.\n")
+    };
+
+    let (monthly, unpriced) = waste(found);
+    if monthly > 0.0 {
+        let _ = writeln!(text, "Droplets without traffic cost ${monthly:.2}/mo.");
+    }
+    if unpriced > 0 {
+        let _ = writeln!(
+            text,
+            "No price is known for {} without traffic.",
+            plural(unpriced, "droplet")
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_price_is_not_zero() {
+        let wasted = Diagnosis { unpriced: 1, ..Diagnosis::of_configuration("web001 is off") };
+        let found = [wasted.clone(), Diagnosis { monthly: Some(12.0), ..wasted }];
+        let report = document(&found, &[]);
+        assert_eq!((&report["monthly"], &report["unpriced"]), (&json!(12.0), &json!(2)));
+        let text = summary(&found, "web", Style::default());
+        assert!(
+            text.ends_with("cost $12.00/mo.\nNo price is known for 2 droplets without traffic.\n"),
+            "{text}"
+        );
+        assert_eq!(document(&[], &[])["monthly"].to_string(), "0.0");
+    }
+}

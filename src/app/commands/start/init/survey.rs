@@ -1,0 +1,180 @@
+//! Looks at the base droplet and at the account before anything is created.
+
+use super::Init;
+use super::https::Https;
+use super::questions::ask_yes;
+use crate::app::commands::start::survey::{checklist, print_lines};
+use crate::app::program::cluster_flags::ClusterFlags;
+use crate::app::program::console::{Ink, safe};
+use crate::app::program::exit::Failure;
+use crate::control::doctor::{
+    Balancer, CloneIdentity, Survey, SurveyLogin, Unchecked, UserSource, check_access,
+};
+use crate::control::setup::{Proposal, Wanted};
+use crate::io::cloud::NewLoadBalancer;
+use crate::model::cluster::{HealthCheck, LoadBalancer, Membership, ownership_tag};
+use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, Report, Topic};
+
+impl Init<'_> {
+    /// Surveys the base droplet and shows the result. Only a person can stop because of it.
+    pub(super) async fn survey(
+        &self,
+        proposal: &Proposal,
+        https: &Https,
+    ) -> Result<Survey, Failure> {
+        let base = &proposal.base;
+        let mut survey = if self.may_log_in(&base.name)? {
+            let text = safe(&format!("Surveying {} …", base.name), self.console.style);
+            let _surveying = self.console.working_on(&text, None);
+            let balancer = balancer(proposal, https);
+            let login = SurveyLogin {
+                ssh: &self.ssh,
+                may_use_sudo: self.args.sudo,
+                user_source: UserSource::Flag,
+            };
+            Survey::of_base(login, &self.client, base, balancer, &https.domains, None).await
+        } else {
+            Survey::without_login(base, "Pass --ssh, or run `dropscale doctor --ssh` later")
+        };
+
+        if survey.facts.is_some()
+            && let Wanted::Found(snapshot) = &proposal.snapshot
+        {
+            let reason = format!("clones come from {}, which may differ", snapshot.name);
+            survey.report.add_gap(Topic::Snapshot, &reason, "Take a new one with --snapshot NAME");
+        }
+        self.check_account(proposal, &mut survey.report).await;
+
+        let flags = ClusterFlags::as_given(self.global);
+        survey.report.complete_remedies(|remedy| flags.complete(remedy));
+
+        if self.console.is_interactive() {
+            self.show_checklist(&survey)?;
+        } else {
+            print_lines(&survey, self.console);
+        }
+        if !survey.report.findings.is_empty()
+            && self.choices.can_ask(self.console)
+            && !self.global.dry_run
+        {
+            self.console.confirm("Continue anyway?")?;
+        }
+        Ok(survey)
+    }
+
+    fn may_log_in(&self, name: &str) -> Result<bool, Failure> {
+        if self.args.asks_for_survey() {
+            return Ok(true);
+        }
+        // A simulator invents its addresses, which may belong to someone else.
+        if !self.choices.can_ask(self.console) || self.existing.api_url.is_loopback() {
+            return Ok(false);
+        }
+        let question =
+            format!("Log in to {name} to see whether it can be cloned? This only reads.");
+        ask_yes(&safe(&question, self.console.style), self.console)
+    }
+
+    /// Adds what admits the base droplet, but would not admit its clones.
+    async fn check_account(&self, proposal: &Proposal, report: &mut Report) {
+        let access =
+            check_access(&self.client, &proposal.base, &clone_identity(proposal), &[]).await;
+        if let Some(unchecked) = &access.unchecked_addresses {
+            add_unchecked(Topic::Firewalls, unchecked, report);
+        }
+
+        let parts = [
+            (Topic::Firewalls, access.firewalls),
+            (Topic::Firewalls, access.load_balancers),
+            (Topic::Databases, access.databases),
+        ];
+        for (topic, result) in parts {
+            match result {
+                Ok(found) => report.findings.extend(found.into_iter().map(|diagnosis| Finding {
+                    topic,
+                    evidence: diagnosis.problem,
+                    consequence: diagnosis.consequence,
+                    remedy: diagnosis.solution,
+                })),
+                Err(unchecked) => add_unchecked(topic, &unchecked, report),
+            }
+        }
+        report.conclude(Topic::Firewalls, "found no rule that leaves clones out");
+        report.conclude(Topic::Databases, "found no managed database that refuses clones");
+    }
+
+    fn show_checklist(&self, survey: &Survey) -> Result<(), Failure> {
+        let style = self.console.style;
+        self.console.print(&format!("{}\n", checklist(&survey.report, style)))?;
+        if survey.report.findings.is_empty() {
+            return Ok(());
+        }
+
+        let verdict = safe(&format!("{} is not ready to be cloned.", survey.droplet.name), style);
+        let verdict = style.paint(Ink::Bad, &verdict);
+        self.console.print(&format!(
+            "{verdict} This run has created nothing yet.\nHow to fix each point: {REMEDIES_PAGE}\n"
+        ))
+    }
+}
+
+fn balancer<'a>(proposal: &'a Proposal, https: &Https) -> Balancer<'a> {
+    if !proposal.needs_load_balancer {
+        return Balancer::None;
+    }
+    match &proposal.load_balancer {
+        Wanted::Found(balancer) => Balancer::Existing(balancer),
+        Wanted::Missing(new) => Balancer::Planned(Forwarding {
+            site: Some(Endpoint { port: new.port, uses_tls: false }),
+            health_check: Some(HealthCheck {
+                protocol: "http".to_owned(),
+                port: new.port,
+                path: new.health_path.clone(),
+            }),
+            offers_https: https.certificate.is_some(),
+            certificate_names: match &https.certificate {
+                Some(Wanted::Found(certificate)) => certificate.domains.clone(),
+                Some(Wanted::Missing(ordered)) => ordered.domains.clone(),
+                None => Vec::new(),
+            },
+            uses_proxy_protocol: false,
+            is_planned: true,
+        }),
+    }
+}
+
+/// Returns the tag by which the load balancer selects its droplets.
+fn selected_tag(balancer: &Wanted<LoadBalancer, NewLoadBalancer>) -> Option<String> {
+    match balancer {
+        Wanted::Missing(new) => Some(new.tag.clone()),
+        Wanted::Found(balancer) => match &balancer.membership {
+            Membership::ByTag(tag) => Some(tag.clone()),
+            Membership::ById => None,
+        },
+    }
+}
+
+fn clone_identity(proposal: &Proposal) -> CloneIdentity {
+    let balancer_tag =
+        if proposal.needs_load_balancer { selected_tag(&proposal.load_balancer) } else { None };
+    CloneIdentity {
+        cluster_tag: proposal.tag.clone(),
+        tags: vec![proposal.tag.clone()],
+        ownership_tag: ownership_tag(&proposal.tag, &proposal.clone_prefix),
+        balancer_tag,
+        is_in_base_network: true,
+    }
+}
+
+fn add_unchecked(topic: Topic, unchecked: &Unchecked, report: &mut Report) {
+    if let Some(scope) = unchecked.missing_scope() {
+        report.add_gap(
+            topic,
+            &format!("the token lacks {scope}"),
+            "Use a token with that scope once, here or for `doctor`",
+        );
+    } else {
+        let reason = format!("cannot read {}: {}", unchecked.part.name(), unchecked.error);
+        report.add_gap(topic, &reason, "`dropscale doctor` checks this, too");
+    }
+}

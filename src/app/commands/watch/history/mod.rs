@@ -1,0 +1,450 @@
+//! `history`: shows past operations, from the journals of this machine, the scaling records, and
+//! DigitalOcean's list of recent actions.
+
+mod cloud;
+mod own;
+mod queue_workers;
+mod rows;
+mod summary;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use clap::Args;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use shell_words::quote;
+use tokio::time::sleep;
+
+use crate::app::commands::find::find_start;
+use crate::app::commands::text::TextTable;
+use crate::app::program::console::{Console, Style};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::options::{Global, OutputFormat};
+use crate::config::{self, Config, Environment, When};
+use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
+use crate::control::recording::{
+    FinalLogs, Incident, Playback, RecordedEvent, RecordedPeriod, STORY_BEFORE_S, find_incidents,
+};
+use crate::control::worker::PastMetrics;
+use crate::io::cloud::DropletAction;
+use crate::model::cluster::{DropletId, ScalingRecord, plural};
+use crate::model::findings::Level;
+use crate::model::release::PastRelease;
+use crate::util::sort::Sort;
+use cloud::CloudHistory;
+use own::Identity;
+use queue_workers::LaterDeletions;
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct HistoryArgs {
+    /// Only show this period, such as 24h, 7d or 2026-11-28
+    #[arg(long, value_name = "TIME", value_parser = When::since, allow_hyphen_values = true)]
+    pub since: Option<When>,
+    /// Only show the latest entries
+    #[arg(long, value_name = "NUMBER")]
+    pub limit: Option<usize>,
+    /// Show each step of an operation, incidents, and the final logs of failed clones
+    #[arg(long)]
+    pub details: bool,
+    /// Continue with new steps that are recorded on this machine
+    #[arg(short, long)]
+    pub follow: bool,
+}
+
+const USUAL_WIDTH: usize = 140;
+
+/// How often `--follow` reads the journal.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+
+enum HistoryEntry {
+    /// A line of the journal.
+    Step(Box<Record>),
+    /// An action on a droplet, and the droplet's name.
+    Action(DropletAction, String),
+    /// A scaling that the journal does not know.
+    Scaling(ScalingRecord),
+    Release(Box<PastRelease>),
+    /// A problem that was recorded, and the name of its droplet.
+    Problem(RecordedEvent, String),
+    Incident(Box<Incident>),
+    FinalLogs(FinalLogs),
+}
+
+pub async fn run(
+    args: &HistoryArgs,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let config = load_config(global, environment, console);
+    let config = config.as_ref();
+    let cluster = match config {
+        Some(config) => Some(config.cluster().spec.name.as_str()),
+        None => global.flags.cluster.as_deref(),
+    };
+    let Some(folder) = environment.state_folder() else {
+        let text = "there is no folder for the history file: set HOME or XDG_STATE_HOME";
+        return Err(Failure::new(Exit::Usage, text));
+    };
+
+    let mut records = read_journal(&folder, console)?;
+    records.extend(read_service_journal(&folder, config, console));
+    records.stable_sort_by_key(|record| record.at);
+    let tail = Tail::new(&folder);
+    records.retain(|record| is_of_cluster(record, cluster));
+
+    let cloud = match config {
+        Some(config) => cloud::read(config, global, environment, console).await,
+        None => CloudHistory::default(),
+    };
+
+    let start = period_start(args, config, console)?;
+    let mut identity = Identity::new(&cloud, &records, &folder, config);
+    let mut recording = RecordedPeriod::default();
+    let mut incidents = Vec::new();
+    if args.details
+        && let Some(config) = config
+    {
+        let read_from = start.map_or(0, |start| start.as_second() - STORY_BEFORE_S);
+        recording = identity.read_recording(&folder, config, read_from, console);
+        incidents = incidents_in(&recording, config);
+    }
+
+    let mut filter = RecordFilter {
+        cluster,
+        identity,
+        shows_output: args.details,
+        later_deletions: LaterDeletions::default(),
+    };
+    let mut printer = HistoryPrinter::new(args, &cloud, console);
+    let mut entries = merge(filter.select(records), recording, incidents, cloud);
+    if let Some(start) = start {
+        entries.retain(|entry| entry.at() >= start);
+    }
+
+    if entries.is_empty() && !args.follow && console.format == OutputFormat::Text {
+        console.print("No history yet.\n")?;
+        return Ok(Exit::Done);
+    }
+    printer.print(&entries, args.limit)?;
+    if args.follow {
+        return follow(tail, &folder, filter, printer).await;
+    }
+    Ok(Exit::Done)
+}
+
+/// An invalid configuration is only a warning, since the history file can be read without one.
+fn load_config(global: &Global, environment: &Environment, console: Console) -> Option<Config> {
+    let config = config::load_ignoring_hooks(&global.flags, environment);
+    if let Err(errors) = &config {
+        console.warn(&format!(
+            "showing only the history file, because the configuration is invalid: {errors}"
+        ));
+    }
+    config.ok()
+}
+
+/// Returns the time that `--since` means in the cluster's time zone.
+fn period_start(
+    args: &HistoryArgs,
+    config: Option<&Config>,
+    console: Console,
+) -> Result<Option<Timestamp>, Failure> {
+    let Some(since) = &args.since else { return Ok(None) };
+    let schedule =
+        config.map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
+    find_start(since, Timestamp::now(), &schedule, console).map(Some)
+}
+
+fn incidents_in(recording: &RecordedPeriod, config: &Config) -> Vec<Incident> {
+    let playback = Playback::new(recording, &PastMetrics::default(), "");
+    find_incidents(recording, &playback, &config.cluster().policy, Timestamp::now())
+}
+
+/// Prints new steps until the program is stopped.
+async fn follow(
+    mut tail: Tail,
+    folder: &Path,
+    mut filter: RecordFilter<'_>,
+    mut printer: HistoryPrinter,
+) -> Result<Exit, Failure> {
+    loop {
+        sleep(FOLLOW_INTERVAL).await;
+        let records = tail.read().map_err(|error| cannot_read(folder, &error))?;
+        let steps: Vec<HistoryEntry> =
+            filter.select(records).into_iter().map(Box::new).map(HistoryEntry::Step).collect();
+        printer.print(&steps, None)?;
+    }
+}
+
+/// Chooses the records of the journal that are shown.
+struct RecordFilter<'a> {
+    /// `None` for all clusters.
+    cluster: Option<&'a str>,
+    identity: Identity,
+    /// Whether the output of hooks is shown.
+    shows_output: bool,
+    later_deletions: LaterDeletions,
+}
+
+impl RecordFilter<'_> {
+    fn select(&mut self, mut records: Vec<Record>) -> Vec<Record> {
+        records
+            .retain(|record| is_of_cluster(record, self.cluster) && self.identity.may_show(record));
+        if !self.shows_output {
+            records.retain(|record| !record.has_output());
+        }
+        self.later_deletions.rename(&mut records);
+        records
+    }
+}
+
+fn is_of_cluster(record: &Record, cluster: Option<&str>) -> bool {
+    cluster.is_none_or(|cluster| record.cluster == cluster)
+}
+
+struct HistoryPrinter {
+    table: TextTable,
+    is_detailed: bool,
+    /// The cluster's droplets, if they are known.
+    existing: Option<BTreeSet<u64>>,
+    console: Console,
+}
+
+impl HistoryPrinter {
+    fn new(args: &HistoryArgs, cloud: &CloudHistory, console: Console) -> Self {
+        let table = TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]);
+        Self {
+            table: table.wrapped("REASON", &["BY"]),
+            is_detailed: args.details || args.follow,
+            existing: cloud.droplets.as_ref().map(|names| names.keys().map(|id| id.0).collect()),
+            console,
+        }
+    }
+
+    /// Prints the last entries. Text continues the table that was printed before.
+    fn print(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> Result<(), Failure> {
+        let console = self.console;
+        if console.format == OutputFormat::Json {
+            for entry in last(entries, limit) {
+                console.document_line(&entry.document())?;
+            }
+            return Ok(());
+        }
+
+        let text = self.render(entries, limit);
+        console.print_next(&text)
+    }
+
+    /// Adds the entries to the table, and returns the text that has not been printed yet.
+    fn render(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> String {
+        let style = self.console.style;
+        let existing = self.existing.as_ref();
+        let rows = if self.is_detailed {
+            rows::steps(entries, style)
+        } else {
+            rows::summary(entries, existing, style)
+        };
+        for row in last(&rows, limit) {
+            self.table.row(row.clone());
+        }
+
+        // A pipe has no width, but its output is still read in a terminal.
+        let width = style.width.unwrap_or(USUAL_WIDTH);
+        let style = Style { width: Some(width), ..style };
+        let mut text = self.table.render_new(style);
+
+        // Incidents and final logs follow the table, for the period that the limit leaves.
+        if let Some(oldest_shown) = last(entries, limit).first() {
+            let shown =
+                entries.iter().filter(|entry| limit.is_none() || entry.at() >= oldest_shown.at());
+            text += &summary::incidents_and_logs(shown, style);
+        }
+        text
+    }
+}
+
+fn last<T>(items: &[T], limit: Option<usize>) -> &[T] {
+    &items[items.len().saturating_sub(limit.unwrap_or(usize::MAX))..]
+}
+
+/// Reads the journal of all clusters.
+fn read_journal(folder: &Path, console: Console) -> Result<Vec<Record>, Failure> {
+    let journal = journal::read(folder).map_err(|error| cannot_read(folder, &error))?;
+    if journal.damaged > 0 {
+        console.warn(&format!(
+            "skipping {} of the history file",
+            plural(journal.damaged, "damaged line")
+        ));
+    }
+    Ok(journal.records)
+}
+
+/// Reads the journal of the system's service, unless `folder` is its folder.
+fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console) -> Vec<Record> {
+    let service = Path::new(SERVICE_FOLDER);
+    if folder == service {
+        return Vec::new();
+    }
+
+    match journal::read(service) {
+        Ok(journal) => journal.records,
+        Err(error) => {
+            if error.kind() == io::ErrorKind::PermissionDenied {
+                let flag = match config.and_then(|config| config.file.as_ref()) {
+                    Some(file) => format!(" --config {}", quote(&file.to_string_lossy())),
+                    None => String::new(),
+                };
+                console.note(&format!(
+                    "For the steps of the service, run `sudo dropscale history{flag}`"
+                ));
+            }
+            Vec::new()
+        }
+    }
+}
+
+fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
+    let text =
+        format!("cannot read the history file in {}: {error}. Check who owns it", folder.display());
+    Failure::new(Exit::Failed, text)
+}
+
+/// Merges records and the actions on the cluster's droplets, oldest first.
+fn merge(
+    records: Vec<Record>,
+    recording: RecordedPeriod,
+    incidents: Vec<Incident>,
+    cloud: CloudHistory,
+) -> Vec<HistoryEntry> {
+    let mut names = cloud.droplets.unwrap_or_default();
+    names.extend(recorded_names(&records, &recording));
+
+    let mut entries = Vec::new();
+    for action in cloud.actions {
+        if let Some(name) = action.droplet.and_then(|id| names.get(&id)) {
+            entries.push(HistoryEntry::Action(action, name.clone()));
+        }
+    }
+    for scaling in cloud.scalings {
+        if !is_in_journal(&scaling, &records) {
+            entries.push(HistoryEntry::Scaling(scaling));
+        }
+    }
+    entries.extend(records.into_iter().map(Box::new).map(HistoryEntry::Step));
+    entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
+
+    let no_run = "";
+    for event in recording.events_without(no_run) {
+        if event.level >= Level::Warning {
+            let name = event.droplet.and_then(|id| names.get(&DropletId(id)));
+            entries.push(HistoryEntry::Problem(event, name.cloned().unwrap_or_default()));
+        }
+    }
+    entries.extend(incidents.into_iter().map(Box::new).map(HistoryEntry::Incident));
+    entries.extend(recording.last_words.into_iter().map(HistoryEntry::FinalLogs));
+
+    entries.stable_sort_by_key(HistoryEntry::at);
+    entries
+}
+
+/// Returns the droplet names in the journal and the recording, which also know deleted droplets.
+fn recorded_names(records: &[Record], recording: &RecordedPeriod) -> Vec<(DropletId, String)> {
+    let mut names = Vec::new();
+    for record in records {
+        if let Some(id) = record.droplet
+            && let Some(name) = &record.droplet_name
+        {
+            names.push((DropletId(id), name.clone()));
+        }
+    }
+    for droplet in recording.droplets.values() {
+        names.push((DropletId(droplet.id), droplet.name.clone()));
+    }
+    names
+}
+
+/// Returns true if an operation of the journal was running at the time of a scaling.
+fn is_in_journal(scaling: &ScalingRecord, records: &[Record]) -> bool {
+    let second = scaling.at.as_second();
+    let Some(previous) = records.iter().rfind(|record| record.at.as_second() <= second) else {
+        return false;
+    };
+    // An operation can end in the second of its start.
+    let is_running = previous.event != RecordKind::Ended || previous.at.as_second() == second;
+    previous.operation.is_some() && is_running
+}
+
+impl HistoryEntry {
+    fn at(&self) -> Timestamp {
+        match self {
+            Self::Step(record) => record.at,
+            Self::Action(action, _) => action.started_at,
+            Self::Scaling(entry) => entry.at,
+            Self::Release(release) => release.record.at,
+            Self::Incident(incident) => incident.at,
+            Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(FinalLogs { at, .. }) => {
+                Timestamp::from_second(*at).unwrap_or_default()
+            }
+        }
+    }
+
+    fn release(&self) -> Option<&PastRelease> {
+        if let Self::Release(release) = self { Some(release) } else { None }
+    }
+
+    fn document(&self) -> Value {
+        match self {
+            Self::Step(record) => {
+                let mut document = json!({ "source": "journal" });
+                if let Value::Object(fields) = &mut document
+                    && let Ok(Value::Object(record_fields)) = serde_json::to_value(record)
+                {
+                    fields.extend(record_fields);
+                }
+                document
+            }
+            Self::Action(action, name) => json!({
+                "source": "cloud",
+                "at": action.started_at,
+                "droplet": action.droplet,
+                "droplet_name": name,
+                "action": action,
+            }),
+            Self::Problem(RecordedEvent { level, text, droplet, .. }, name) => {
+                json!({
+                    "source": "recording",
+                    "at": self.at(),
+                    "droplet": droplet,
+                    "droplet_name": name,
+                    "level": level,
+                    "text": text,
+                })
+            }
+            Self::FinalLogs(logs) => json!({
+                "source": "recording",
+                "at": self.at(),
+                "droplet": logs.droplet,
+                "droplet_name": logs.name,
+                "text": logs.summary(),
+                "log": logs.log,
+                "cloud_init": logs.cloud_init,
+            }),
+            Self::Incident(incident) => json!({
+                "source": "incident",
+                "at": incident.at,
+                "level": incident.level,
+                "text": incident.headline(),
+                "droplets": incident.droplets,
+                "is_ongoing": incident.is_ongoing,
+            }),
+            Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),
+            Self::Release(release) => {
+                json!({ "source": "release", "at": release.record.at, "release": release })
+            }
+        }
+    }
+}
