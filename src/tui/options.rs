@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use jiff::tz::TimeZone;
 
-use super::appearance::{Appearance, ThemeChoice};
 use super::demo::DemoVersions;
 use super::terminal::Multiplexer;
+use super::theme::appearance::{Appearance, ThemeChoice};
 use super::{Colors, Theme};
 use crate::config::column::Column;
 use crate::config::keymap::Keymap;

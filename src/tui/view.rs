@@ -11,11 +11,11 @@ use ratatui::layout::{Position, Rect};
 use ratatui::text::Line;
 use tui_input::InputRequest;
 
-use super::assessed::Assessments;
 use super::command::{CommandParser, adapt_advice};
 use super::export::Records;
+use super::feeds::replay_feed::RecordedPast;
 use super::live::Live;
-use super::replay_feed::RecordedPast;
+use super::status::assessed::Assessments;
 use super::tab::Tab;
 pub use super::task::Task;
 use super::widgets::highlight_commands;
@@ -24,13 +24,11 @@ use crate::config::Config;
 use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext, released};
 use crate::control::recording::FinalLogs;
-use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
-use crate::control::worker::{Review, Reviews};
+use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, cluster_flag};
 use crate::io::hook::SharedSettings;
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
-use crate::model::findings::Level;
-use crate::model::findings::{Notice, ProblemList};
+use crate::model::findings::{Level, Notice, ProblemList};
 
 /// A page or an overlay.
 pub trait View {

@@ -9,7 +9,7 @@ use ratatui::text::Line;
 use super::{App, Page};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::frame;
-use crate::tui::header::draw_header;
+use crate::tui::frame::header::draw_header;
 use crate::tui::view::{Context, Hint, Target, View};
 use crate::tui::widgets::draw_news;
 use crate::util::sort::Sort;

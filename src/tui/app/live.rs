@@ -5,8 +5,8 @@ use super::past::Present;
 use crate::control::worker::ClusterState;
 use crate::io::live::LiveBatch;
 use crate::model::findings::Level;
+use crate::tui::feeds::live_feed::LiveRequest;
 use crate::tui::live::Live;
-use crate::tui::live_feed::LiveRequest;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, Task};
 

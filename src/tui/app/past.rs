@@ -3,9 +3,9 @@
 use super::App;
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
+use crate::tui::feeds::replay_feed::{RecordedPast, ReplayRequest};
 use crate::tui::live::Live;
 use crate::tui::pages;
-use crate::tui::replay_feed::{RecordedPast, ReplayRequest};
 use crate::tui::tab::Tab;
 
 /// The live samples that were shown before, if any were.

@@ -5,7 +5,7 @@ use super::{App, Page};
 use crate::config::keymap::KeyAction;
 use crate::io::logs::LogBatch;
 use crate::model::cluster::DropletId;
-use crate::tui::header::Location;
+use crate::tui::frame::header::Location;
 use crate::tui::pages::{self, FinalLogsPage, LoginPage, LogsPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, LogScope, Task, View};

@@ -21,7 +21,7 @@ use crate::model::cluster::{DropletId, plural};
 use crate::model::findings::Level;
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
-use crate::tui::removal::{OwnRemoval, RemovalStage};
+use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{
     RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap,

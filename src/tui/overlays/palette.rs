@@ -11,9 +11,9 @@ use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, elapsed, format_duration, plural};
-use crate::tui::autoscaling::other_scaler;
 use crate::tui::command::{CommandError, Request, open_ssh};
-use crate::tui::removal::OwnRemoval;
+use crate::tui::status::autoscaling::other_scaler;
+use crate::tui::status::removal::OwnRemoval;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};
 

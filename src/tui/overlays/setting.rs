@@ -4,8 +4,8 @@
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::config::{Config, Origin};
 use crate::model::cluster::Metric;
-use crate::tui::autoscaling::other_scaler;
 use crate::tui::command::parse_limit;
+use crate::tui::status::autoscaling::other_scaler;
 use crate::tui::view::Context;
 
 /// Returns `None` if the line is not a limit or a target with a value.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::input::{ESCAPE, SEQUENCE_TIMEOUT};
 use super::question::Expectation;
-use crate::tui::palette::Background;
+use crate::tui::theme::colors::Background;
 
 const BELL: u8 = 0x07;
 const BACKGROUND_START: &[u8] = b"\x1b]11;";

@@ -18,7 +18,7 @@ use super::input::InputParser;
 use super::question::Expectation;
 use super::tty::INPUT_POLL;
 use crate::tui::keyboard::Input;
-use crate::tui::palette::Background;
+use crate::tui::theme::colors::Background;
 
 /// How long the main thread may take to end the process, which includes a confirmed pause.
 const GRACE_PERIOD: Duration = Duration::from_millis(1700);

@@ -12,8 +12,8 @@ use crate::control::recording::FinalLogs;
 use crate::io::live::{Gauge, LiveSample, ProgramUsage, format_bytes};
 use crate::io::logs::Severity;
 use crate::model::cluster::DropletId;
+use crate::tui::feeds::replay_feed::RecordedPast;
 use crate::tui::format::{clock_or_day, fit};
-use crate::tui::replay_feed::RecordedPast;
 use crate::tui::view::Context;
 
 /// A sample stands for a moment that is this close.

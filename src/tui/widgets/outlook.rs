@@ -10,8 +10,8 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
 use crate::model::cluster::{elapsed, format_duration, format_time_left, plural};
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
-use crate::tui::autoscaling::Autoscaling;
-use crate::tui::health::is_need_met_by_release;
+use crate::tui::status::autoscaling::Autoscaling;
+use crate::tui::status::health::is_need_met_by_release;
 use crate::tui::view::Context;
 
 pub struct Outlook {

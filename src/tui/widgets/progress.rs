@@ -20,7 +20,7 @@ use crate::model::cluster::{
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
 use crate::tui::format::clock;
-use crate::tui::removal::OwnRemoval;
+use crate::tui::status::removal::OwnRemoval;
 use crate::tui::view::Context;
 
 pub struct RunningOperation<'a> {

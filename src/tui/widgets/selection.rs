@@ -9,7 +9,7 @@ use ratatui::style::Modifier;
 use super::scrollbar;
 use crate::config::keymap::KeyAction;
 use crate::tui::Theme;
-use crate::tui::palette::Shades;
+use crate::tui::theme::colors::Shades;
 use crate::tui::view::{Context, Target};
 
 /// The selected row of a list.

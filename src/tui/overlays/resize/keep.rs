@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::model::cluster::TemporaryLimits;
 use crate::model::policy::{Limits, Policy, ScalingMode};
-use crate::tui::autoscaling::other_scaler;
+use crate::tui::status::autoscaling::other_scaler;
 use crate::tui::view::Context;
 
 const KEEP_MINUTES: i64 = 60;

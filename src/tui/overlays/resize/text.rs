@@ -14,8 +14,8 @@ use crate::model::cluster::{
     Cost, DropletId, Member, Metric, dollars, format_duration, plural, short_list,
 };
 use crate::model::policy::{Capacity, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode};
-use crate::tui::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
+use crate::tui::status::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::view::Context;
 use crate::tui::widgets::{Value, fit_span};
 

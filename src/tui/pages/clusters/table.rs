@@ -6,9 +6,9 @@ use ratatui::style::Stylize;
 use ratatui::text::Span;
 
 use crate::model::cluster::Metric;
-use crate::tui::autoscaling::Autoscaling;
 use crate::tui::format::{UNKNOWN, fit_name, monthly};
 use crate::tui::status::Status;
+use crate::tui::status::autoscaling::Autoscaling;
 use crate::tui::view::Context;
 use crate::tui::widgets::{RunningOperation, Value, draw_cpu_sparkline, highlight_row};
 

@@ -25,8 +25,8 @@ use crate::control::recording::{Incident, Playback};
 use crate::control::worker::Event;
 use crate::model::cluster::{DropletId, plural};
 use crate::tui::export::Records;
+use crate::tui::export::report::markdown;
 use crate::tui::overlays::{EventDetails, Filter};
-use crate::tui::report::markdown;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{
     RowSelection, Timeline, draw_moment, draw_news_with, note, panel, sample_near, wrap,

@@ -11,8 +11,8 @@ use crate::model::cluster::{Busy, Metric, elapsed, format_duration, plural};
 use crate::model::policy::{
     Capacity, CapacitySource, Decision, Hold, HoldEnd, Ruler, Side, format_estimate,
 };
-use crate::tui::autoscaling::format_end;
 use crate::tui::format::clock;
+use crate::tui::status::autoscaling::format_end;
 use crate::tui::view::Context;
 
 /// Without a capacity, the scale ends at this multiple of its highest value.

@@ -8,10 +8,10 @@ use tokio::runtime::Builder;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 
-use super::Options;
 use crate::control::worker::AppState;
 use crate::io::live::{KEPT_S, LiveBatch, Sampler};
 use crate::model::cluster::{DropletId, Outliers};
+use crate::tui::Options;
 
 /// The live samples that the interface needs.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Says what the first refresh of a cluster is waiting for.
 
-use super::format::clock;
-use super::view::Context;
+use crate::tui::format::clock;
+use crate::tui::view::Context;
 
 pub fn describe_wait(context: &Context) -> String {
     match context.state.usage.paused_until {

@@ -57,7 +57,7 @@ pub struct RecordedPast {
 }
 
 impl RecordedPast {
-    pub(super) fn final_logs(&self, id: DropletId) -> Option<&FinalLogs> {
+    pub(crate) fn final_logs(&self, id: DropletId) -> Option<&FinalLogs> {
         self.replay.last_words.iter().rfind(|logs| logs.droplet == id.0)
     }
 }

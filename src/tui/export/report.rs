@@ -6,12 +6,12 @@ use std::fmt::Write;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::format::date;
-use super::view::Context;
-use super::widgets::{Period, lanes_within};
 use crate::control::recording::{Incident, Lane, LaneState, Playback};
 use crate::control::worker::Event;
 use crate::model::cluster::{Metric, elapsed};
+use crate::tui::format::date;
+use crate::tui::view::Context;
+use crate::tui::widgets::{Period, lanes_within};
 use crate::util::text::clean;
 
 /// The headline of `shown` comes first, and those of the other incidents in the period after it.

@@ -8,18 +8,18 @@ use ratatui::style::{Color, Modifier, Style, Stylize};
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
 
-use super::autoscaling::Autoscaling;
-use super::format::{age, fit, fit_name, monthly};
-use super::health::outdated_for;
-use super::live::Live;
-use super::status::{Status, stale_for};
-use super::tab::Tab;
-use super::view::{Context, Target};
-use super::widgets::live::live_status;
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::GroupId;
 use crate::model::findings::Level;
+use crate::tui::format::{age, fit, fit_name, monthly};
+use crate::tui::live::Live;
+use crate::tui::status::autoscaling::Autoscaling;
+use crate::tui::status::health::outdated_for;
+use crate::tui::status::{Status, stale_for};
+use crate::tui::tab::Tab;
+use crate::tui::view::{Context, Target};
+use crate::tui::widgets::live::live_status;
 
 /// The columns of a name at most.
 const MAX_NAME: usize = 20;

@@ -1,6 +1,8 @@
 //! The footer with the keys, and short messages. Also the last step of every frame, which removes
 //! characters that the terminal must not get.
 
+pub(super) mod header;
+
 use ratatui::Frame;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::status::stale_for;
-use super::view::Context;
+use super::stale_for;
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{ReleaseState, Work, elapsed};
 use crate::model::policy::{Decision, Harm};
 use crate::model::release::{NextStep, Waiting, next_step};
+use crate::tui::view::Context;
 
 /// A refresh that takes longer is late.
 const USUAL_REFRESH: Duration = Duration::from_secs(5);

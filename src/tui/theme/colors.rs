@@ -4,7 +4,7 @@
 
 use ratatui::style::{Color, Modifier, Style};
 
-use super::Theme;
+use crate::tui::Theme;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Background {

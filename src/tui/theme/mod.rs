@@ -1,4 +1,8 @@
-//! Colours by meaning. `palette` has the built-in ones, and `appearance` fits them to the terminal.
+//! Colours by meaning. `colors` has the built-in ones, and `appearance` fits them to the terminal.
+
+pub(super) mod appearance;
+pub(super) mod colors;
+mod style;
 
 use std::path::Path;
 
@@ -6,12 +10,11 @@ use ratatui::style::{Color, Style};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::palette::{BOLD, COLOUR_BLIND, DEFAULT, DIM, HIGH_CONTRAST, PLAIN};
-use super::style;
 use crate::model::cluster::{Busy, Metric};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
 use crate::util::suggest::did_you_mean;
+use colors::{BOLD, COLOUR_BLIND, DEFAULT, DIM, HIGH_CONTRAST, PLAIN};
 
 /// The number of colours that a terminal supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

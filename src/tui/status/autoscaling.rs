@@ -3,13 +3,13 @@
 use jiff::Timestamp;
 use ratatui::style::Style;
 
-use super::Theme;
-use super::format::{age, fit};
-use super::view::Context;
 use crate::control::scaling::host_name;
 use crate::control::worker::{ClusterState, EventKind};
 use crate::model::cluster::{Presence, elapsed};
 use crate::model::policy::ScalingMode;
+use crate::tui::Theme;
+use crate::tui::format::{age, fit};
+use crate::tui::view::Context;
 
 /// The columns of a machine's name at most.
 const MAX_HOST: usize = 20;

@@ -1,6 +1,8 @@
 //! Pages as files: CSV (RFC 4180) or JSON. Unknown values are empty or null, never zero. Existing
 //! files are never overwritten.
 
+pub(super) mod report;
+
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;

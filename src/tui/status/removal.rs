@@ -1,9 +1,9 @@
 //! A scale-down that was confirmed in this terminal. Behind a load balancer, the user can take back
 //! the removal of each clone until its shutdown.
 
-use super::view::Context;
 use crate::control::scaling::{Change, CloneProgress, Phase, Selection};
 use crate::model::cluster::DropletId;
+use crate::tui::view::Context;
 
 pub struct OwnRemoval<'a>(Vec<LeavingClone<'a>>);
 

@@ -6,10 +6,10 @@ use std::path::Path;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::palette::{Background, COLOUR_BLIND, DEFAULT, Palettes, REDUCED, color};
-use super::theme::{names_palette, read_theme_file};
-use super::{Colors, Theme, ThemeError};
+use super::colors::{Background, COLOUR_BLIND, DEFAULT, Palettes, REDUCED, color};
+use super::{names_palette, read_theme_file};
 use crate::io::multiplexer::{OuterTerminal, is_multiplexed};
+use crate::tui::{Colors, Theme, ThemeError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ThemeChoice {

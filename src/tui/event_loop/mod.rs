@@ -2,6 +2,8 @@
 //! otherwise waits. The control loop has its own thread, so a terminal that does not read stops
 //! nothing else.
 
+pub(super) mod mouse;
+
 use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
@@ -13,12 +15,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, sleep_until};
 
 use super::command::CommandParser;
+use super::feeds::live_feed::{LiveFeed, LiveRequest};
+use super::feeds::log_feed::{self, LogRequest};
+use super::feeds::replay_feed::ReplayFeed;
 use super::keyboard::{Input, Keyboard};
-use super::live_feed::{LiveFeed, LiveRequest};
-use super::log_feed::{self, LogRequest};
-use super::palette::Background;
-use super::replay_feed::ReplayFeed;
 use super::terminal::{self, Control, Multiplexer, TerminalSession, Tty, TuiError};
+use super::theme::colors::Background;
 use super::view::Task;
 use super::{App, Appearance, Options, export};
 use crate::config::Config;

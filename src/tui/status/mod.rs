@@ -1,5 +1,11 @@
 //! What is known of a cluster or a droplet, in a few words.
 
+pub(super) mod assessed;
+pub(super) mod autoscaling;
+pub(super) mod connecting;
+pub(super) mod health;
+pub(super) mod removal;
+
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -8,8 +14,6 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
 use super::Theme;
-use super::autoscaling::Autoscaling;
-use super::health::{is_backing_off, is_need_met_by_release, outdated_for, release_trouble};
 use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
@@ -17,6 +21,8 @@ use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
 use crate::model::findings::{FindingKind, Level, Notice, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
+use autoscaling::Autoscaling;
+use health::{is_backing_off, is_need_met_by_release, outdated_for, release_trouble};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::status::stale_for;
-use super::view::Context;
-use super::widgets::Value;
+use super::stale_for;
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::hook::SharedSettings;
 use crate::model::cluster::Metric;
 use crate::model::policy::{Assessment, Capacity, Harm, Ruler};
+use crate::tui::view::Context;
+use crate::tui::widgets::Value;
 
 /// While the display is frozen, the header shows a newer state than the page.
 const STATES_OF_CLUSTER: usize = 2;
@@ -21,7 +21,7 @@ const STATES_OF_CLUSTER: usize = 2;
 #[derive(Default)]
 pub(crate) struct Assessments(RefCell<BTreeMap<String, Vec<Rc<Assessed>>>>);
 
-pub(super) struct Assessed {
+pub(crate) struct Assessed {
     cluster: ClusterState,
     pub assessment: Arc<Assessment>,
     /// A group that is only watched has none.
@@ -61,7 +61,7 @@ impl Assessed {
 
 impl Context<'_> {
     /// Returns `None` until the cluster has been read.
-    pub(super) fn assessed(&self) -> Option<Rc<Assessed>> {
+    pub(crate) fn assessed(&self) -> Option<Rc<Assessed>> {
         let mut all = self.assessments.0.borrow_mut();
         let known = all.entry(self.cluster.spec.name.clone()).or_default();
         let assessed = match known.iter().position(|assessed| assessed.is_of(self.cluster)) {
@@ -84,14 +84,14 @@ impl Context<'_> {
     }
 
     /// Returns the capacity, unless its data is outdated.
-    pub(super) fn capacity(&self) -> Option<Capacity> {
+    pub(crate) fn capacity(&self) -> Option<Capacity> {
         let mut capacity = self.current_assessment()?.capacity?;
         capacity.do_visitors_suffer |= self.harm().is_some();
         Some(capacity)
     }
 
     /// Returns the worst harm that current data shows.
-    pub(super) fn harm(&self) -> Option<Harm> {
+    pub(crate) fn harm(&self) -> Option<Harm> {
         let assessment = self.current_assessment()?;
         let harm = match Value::live_mean(self, Metric::Cpu).and_then(|cpu| cpu.get()) {
             Some(percent) => assessment.harm_with_live_cpu(percent)?,

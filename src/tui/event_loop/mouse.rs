@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::{MouseButton, MouseEvent, MouseEventKind};
 
-use super::app::App;
-use super::view::Target;
 use crate::config::keymap::KeyAction;
+use crate::tui::app::App;
+use crate::tui::view::Target;
 
 /// A click that follows another one this quickly is part of a double click, and confirms nothing.
 const DOUBLE_CLICK: Duration = Duration::from_millis(500);
@@ -32,7 +32,7 @@ impl Pointer {
 
 impl App {
     /// Handles clicks and the wheel.
-    pub(super) fn handle_mouse(&mut self, event: MouseEvent) {
+    pub(crate) fn handle_mouse(&mut self, event: MouseEvent) {
         let target = self.target_at(event.column, event.row);
         match event.kind {
             MouseEventKind::Down(MouseButton::Left) => self.pointer.pressed = target,
