@@ -6,41 +6,29 @@
 //! A long history comes in coarser samples. It is fetched separately, because decisions need the
 //! fine ones.
 
-use std::cmp::Reverse;
+mod balancer;
+mod due;
+mod share;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+pub use due::decision_range;
+pub(super) use due::is_same_step;
+use due::{Due, period};
+pub(crate) use due::{FINE_STEPS, before};
 use jiff::Timestamp;
+use share::{BALANCER_REQUESTS, Budget, RequestCount};
+pub(super) use share::{SHARE_OF_HOUR, SHARE_OF_MINUTE};
 
 use super::job::{Job, Span};
 use super::sampling::Sampling;
 use crate::control::observe::MetricSelection;
 use crate::io::cloud::{Usage, Window};
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerSeries, Metric, Observation,
-    Source, Timing, elapsed,
+    Droplet, DropletId, DropletStatus, Metric, Observation, Source, Timing, elapsed,
 };
-use crate::model::policy::target::LOOKBACK_STEPS;
-use crate::model::policy::{FORECAST_RANGE, RESPONSE_STEPS};
 use crate::util::sort::Sort;
-
-/// The share of the hourly requests that metrics may use. The rest is for droplets and operations.
-/// Requests of other users of the token are subtracted before.
-pub(super) const SHARE_OF_HOUR: f64 = 0.6;
-
-/// The share of this minute's remaining requests that one refresh may use for metrics.
-pub(super) const SHARE_OF_MINUTE: f64 = 0.6;
-
-/// The most requests for metrics of the load balancer.
-const BALANCER_REQUESTS: f64 = 5.0;
-
-/// The longest window, in steps, for which the API returns every sample. Longer windows come in
-/// coarser steps.
-pub(crate) const FINE_STEPS: u32 = 400;
-
-/// Enough for every sample at steps of a minute. Shorter steps would take hundreds of requests, and
-/// tell the forecast no more.
-const MAX_FORECAST_WINDOWS: u32 = 52;
 
 /// Displayed metrics are not worth their requests if they would be older than this many steps of at
 /// least a minute.
@@ -50,13 +38,7 @@ const MAX_SHOWN_STEPS: u32 = 15;
 pub(crate) const DISK_STEPS: u32 = 15;
 const MAX_DISKS: usize = 50;
 
-/// A window overlaps with the last one, because rates need the sample before, and samples can be
-/// late.
-const OVERLAP_STEPS: u32 = 3;
-
 const EVERY_STEP: u32 = 1;
-
-const RESPONSE_METRICS: [Metric; 2] = [Metric::Errors, Metric::ResponseTime];
 
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
@@ -96,19 +78,6 @@ pub enum HttpCoverage {
 struct DueJob {
     fetched_at: Option<Timestamp>,
     job: Job,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct RequestCount {
-    at: Timestamp,
-    requests: f64,
-}
-
-/// The requests that the metrics of droplets may use.
-#[derive(Clone, Copy)]
-struct Budget {
-    per_step: f64,
-    per_refresh: f64,
 }
 
 /// Remembers when each series was fetched.
@@ -209,25 +178,6 @@ impl FetchSchedule {
         self.requests_known_until(timing)
     }
 
-    fn missing_forecast_windows(&self, due: &Due<'_>) -> Vec<(Span, Window)> {
-        // Every refresh reads the samples after this time, so a window need not be known beyond it.
-        let latest = due.before(decision_range(due.timing));
-
-        let mut missing = Vec::new();
-        for (index, window) in due.forecast_windows() {
-            let span = Span::Window(Reverse(index));
-            let is_fetched =
-                self.fetched_at.contains_key(&FetchKey::LoadBalancer(Metric::Requests, span));
-            let is_known = self.known_requests.is_some_and(|known| {
-                known.start < window.end && known.end >= window.end.min(latest)
-            });
-            if !is_fetched && !is_known {
-                missing.push((span, window));
-            }
-        }
-        missing
-    }
-
     /// Returns the jobs that are due, the most overdue first, as many as the budget allows. Marks
     /// the droplets whose metrics are read at the moment.
     pub fn due(
@@ -277,15 +227,6 @@ impl FetchSchedule {
         }
 
         self.select_affordable(jobs, due.now, budget.per_refresh + BALANCER_REQUESTS)
-    }
-
-    fn budget(&mut self, observation: &Observation, usage: Usage, timing: &Timing) -> Budget {
-        // A release needs requests, too.
-        let share = if observation.releasing.is_some() { 0.5 } else { 1.0 };
-        Budget {
-            per_step: self.requests_per_step(observation.at, usage, timing) * share,
-            per_refresh: f64::from(usage.minute_left) * SHARE_OF_MINUTE * share - BALANCER_REQUESTS,
-        }
     }
 
     /// Returns how many of the droplets the budget allows to read, and how often.
@@ -361,57 +302,6 @@ impl FetchSchedule {
         jobs
     }
 
-    /// Returns the most overdue jobs, as many as may be sent in this minute.
-    fn select_affordable(
-        &mut self,
-        mut jobs: Vec<DueJob>,
-        now: Timestamp,
-        budget: f64,
-    ) -> Vec<Job> {
-        // Recent samples, which decisions depend on, come before the history.
-        jobs.stable_sort_by_key(|due| (due.job.span(), due.fetched_at));
-
-        let mut affordable = Vec::new();
-        let mut requests = 0.0;
-        for DueJob { job, .. } in jobs {
-            if requests + job.requests() > budget {
-                break;
-            }
-            requests += job.requests();
-            affordable.push(job);
-        }
-
-        self.sent.push_back(RequestCount { at: now, requests });
-        affordable
-    }
-
-    /// Returns how many requests metrics may use in each step. Requests that others made in the
-    /// last hour are subtracted.
-    fn requests_per_step(&mut self, now: Timestamp, usage: Usage, timing: &Timing) -> f64 {
-        self.sent.retain(|sent| elapsed(sent.at, now) < HOUR);
-        let sent_by_us: f64 = self.sent.iter().map(|sent| sent.requests).sum();
-        let available = f64::from(usage.hour_left) + sent_by_us;
-
-        let left_by_others =
-            f64::from(usage.hour_limit) - self.hourly_requests_of_others(now, available);
-
-        let per_hour = available.min(left_by_others).max(1.0) * SHARE_OF_HOUR;
-        per_hour * timing.metrics_step.div_duration_f64(HOUR)
-    }
-
-    /// Estimates what others send in a whole hour, from how far the available requests have fallen
-    /// since the first call. Another program may have started only recently.
-    fn hourly_requests_of_others(&mut self, now: Timestamp, available: f64) -> f64 {
-        let first = self.first_available.unwrap_or(RequestCount { at: now, requests: available });
-        self.first_available = Some(first);
-
-        let sent_by_others = (first.requests - available).max(0.0);
-
-        // A short time says little about the hour, so the count is at most doubled.
-        let observed_time = elapsed(first.at, now).max(HOUR / 2);
-        sent_by_others * HOUR.div_duration_f64(observed_time)
-    }
-
     fn droplet_jobs(
         &self,
         groups: &[FetchGroup],
@@ -434,117 +324,6 @@ impl FetchSchedule {
                         jobs.push(DueJob { fetched_at, job });
                     }
                 }
-            }
-        }
-        jobs
-    }
-
-    fn balancer_jobs(
-        &self,
-        observation: &Observation,
-        selection: &MetricSelection,
-        coverage: HttpCoverage,
-        due: &Due<'_>,
-    ) -> Vec<DueJob> {
-        let Some(balancer) = &observation.load_balancer else { return Vec::new() };
-
-        let mut jobs = Vec::new();
-        // Whatever else a load balancer counts says nothing about the visitors.
-        if coverage != HttpCoverage::None {
-            let metrics = wanted_metrics(selection, coverage, self.has_targets);
-            jobs.extend(self.balancer_metric_jobs(balancer, metrics, due));
-            if selection.has_forecast {
-                jobs.extend(self.forecast_jobs(balancer, due));
-            }
-        }
-        let health_due = Due { range: selection.health_range, ..*due };
-        jobs.extend(self.health_jobs(balancer, observation, &health_due));
-        jobs
-    }
-
-    fn balancer_metric_jobs(
-        &self,
-        balancer: &LoadBalancer,
-        metrics: Vec<Metric>,
-        due: &Due<'_>,
-    ) -> Vec<DueJob> {
-        let mut jobs: Vec<DueJob> = Vec::new();
-        for metric in metrics {
-            let Source::LoadBalancer(&[series, ..]) = metric.source() else { continue };
-            for span in Span::ALL {
-                let fetched_at =
-                    self.fetched_at.get(&FetchKey::LoadBalancer(metric, span)).copied();
-                let Some(window) = due.of_balancer(span).window(span, fetched_at, EVERY_STEP)
-                else {
-                    continue;
-                };
-
-                let job =
-                    Job::LoadBalancer { id: balancer.id.clone(), metric, series, window, span };
-                if !jobs.iter().any(|known| known.job == job) {
-                    jobs.push(DueJob { fetched_at, job });
-                }
-            }
-        }
-        jobs
-    }
-
-    /// Returns the jobs for errors and response times, as far as they are due.
-    pub fn response_jobs(
-        &self,
-        balancer: &LoadBalancer,
-        now: Timestamp,
-        timing: &Timing,
-    ) -> Vec<Job> {
-        let due = Due { now, range: Duration::ZERO, timing };
-        let jobs = self.balancer_metric_jobs(balancer, RESPONSE_METRICS.to_vec(), &due);
-        jobs.into_iter().map(|due| due.job).collect()
-    }
-
-    fn forecast_jobs(&self, balancer: &LoadBalancer, due: &Due<'_>) -> Vec<DueJob> {
-        let mut jobs = Vec::new();
-        for (span, window) in self.missing_forecast_windows(due) {
-            let job = Job::LoadBalancer {
-                id: balancer.id.clone(),
-                metric: Metric::Requests,
-                series: LoadBalancerSeries::RequestsPerSecond,
-                window,
-                span,
-            };
-            jobs.push(DueJob { fetched_at: None, job });
-        }
-        jobs
-    }
-
-    fn health_jobs(
-        &self,
-        balancer: &LoadBalancer,
-        observation: &Observation,
-        due: &Due<'_>,
-    ) -> Vec<DueJob> {
-        let serving: Vec<DropletId> = observation
-            .members
-            .iter()
-            .filter(|member| member.is_in_rotation() && !member.is_rolling())
-            .map(|member| member.droplet.id)
-            .collect();
-
-        let mut jobs = Vec::new();
-        for span in Span::ALL {
-            let fetched_at = self.fetched_at.get(&FetchKey::Health(span)).copied();
-            let reaches_back = self.has_targets && balancer.forwards_http && span == Span::Recent;
-            let due = if reaches_back { due.as_far_as_responses() } else { *due };
-            // A droplet that has just joined or rebooted has newer results than the last response.
-            let window = if span == Span::Recent && serving != self.checked {
-                Some(due.recent(fetched_at))
-            } else {
-                due.window(span, fetched_at, EVERY_STEP)
-            };
-
-            if let Some(window) = window {
-                let job =
-                    Job::Health { id: balancer.id.clone(), window, span, serving: serving.clone() };
-                jobs.push(DueJob { fetched_at, job });
             }
         }
         jobs
@@ -668,136 +447,4 @@ fn shown_steps(steps: f64, timing: &Timing) -> Option<u32> {
     (0.0..f64::from(MAX_SHOWN_STEPS) * minute_steps)
         .contains(&steps)
         .then_some(steps.ceil().max(1.0) as u32)
-}
-
-/// Returns the number of the current period of `steps`. It changes half a step after the time of a
-/// sample, because samples arrive late.
-fn period(at: Timestamp, steps: u32, timing: &Timing) -> i64 {
-    let ms = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX).max(1);
-    (at.as_millisecond() - ms(timing.metrics_step / 2)).div_euclid(ms(timing.metrics_step * steps))
-}
-
-/// Returns true if no new sample is expected between two times.
-pub(super) fn is_same_step(earlier: Timestamp, later: Timestamp, timing: &Timing) -> bool {
-    period(earlier, 1, timing) == period(later, 1, timing)
-}
-
-/// Returns the range of samples that decisions depend on. The first CPU usage needs the sample
-/// before it.
-pub fn decision_range(timing: &Timing) -> Duration {
-    (timing.metrics_step * LOOKBACK_STEPS).max(timing.metrics_window * 2) + timing.metrics_step * 2
-}
-
-/// Returns the time that long before `at`, or `at` itself if there is no such time.
-pub(crate) fn before(at: Timestamp, duration: Duration) -> Timestamp {
-    at.checked_sub(duration).unwrap_or(at)
-}
-
-/// What is due at a refresh.
-#[derive(Clone, Copy)]
-struct Due<'a> {
-    now: Timestamp,
-    /// The range to fetch at first.
-    range: Duration,
-    timing: &'a Timing,
-}
-
-impl Due<'_> {
-    /// Responses and requests are compared with those of hours ago. That takes no further request.
-    fn of_balancer(&self, span: Span) -> Self {
-        if span != Span::Recent {
-            return *self;
-        }
-        self.as_far_as_responses()
-    }
-
-    fn as_far_as_responses(&self) -> Self {
-        Self { range: self.range.max(self.timing.metrics_step * RESPONSE_STEPS), ..*self }
-    }
-
-    fn is_due(&self, fetched_at: Option<Timestamp>, steps: u32) -> bool {
-        let period = |at| period(at, steps, self.timing);
-        fetched_at.is_none_or(|fetched_at| period(fetched_at) != period(self.now))
-    }
-
-    /// Returns the window to fetch, if it is due.
-    fn window(&self, span: Span, fetched_at: Option<Timestamp>, steps: u32) -> Option<Window> {
-        match span {
-            Span::Recent => self.is_due(fetched_at, steps).then(|| self.recent(fetched_at)),
-            Span::Past if fetched_at.is_none() && self.range > self.fine_range() => {
-                Some(Window { start: self.before(self.range), end: self.before(self.fine_range()) })
-            }
-            Span::Past | Span::Window(_) => None,
-        }
-    }
-
-    fn disk_window(&self, span: Span, fetched_at: Option<Timestamp>) -> Option<Window> {
-        let interval = self.timing.metrics_step * DISK_STEPS;
-        let is_due = fetched_at.is_none_or(|at| elapsed(at, self.now) >= interval);
-        (span == Span::Recent && is_due).then(|| self.recent(fetched_at))
-    }
-
-    /// Returns the numbered windows that the forecast needs. The last one is not complete yet:
-    /// recent samples continue it.
-    fn forecast_windows(&self) -> impl Iterator<Item = (i64, Window)> + use<> {
-        let length = self.fine_range().max(FORECAST_RANGE / MAX_FORECAST_WINDOWS);
-        let length_s = i64::try_from(length.as_secs()).unwrap_or(i64::MAX);
-        let oldest = self.before(FORECAST_RANGE + decision_range(self.timing));
-        let newest = self.before(self.timing.metrics_step / 2);
-
-        let first_index = oldest.as_second().div_euclid(length_s);
-        let last_index = newest.as_second().div_euclid(length_s);
-        (first_index..=last_index).map(move |index| {
-            let start = Timestamp::from_second(index * length_s).unwrap_or(newest);
-            let end = Timestamp::from_second((index + 1) * length_s).unwrap_or(newest);
-            (index, Window { start, end: end.min(newest) })
-        })
-    }
-
-    /// Returns the window since the last response, or the whole range at first.
-    fn recent(&self, fetched_at: Option<Timestamp>) -> Window {
-        let length = match fetched_at {
-            Some(at) => elapsed(at, self.now) + self.timing.metrics_step * OVERLAP_STEPS,
-            None => self.range.max(decision_range(self.timing)),
-        };
-        self.last(length)
-    }
-
-    fn last(&self, length: Duration) -> Window {
-        let start_s = self.before(length.min(self.fine_range())).as_second();
-
-        // The API may count its steps from the start of the window, so that must be a multiple of
-        // the step.
-        let step_s = i64::try_from(self.timing.metrics_step.as_secs()).unwrap_or(i64::MAX).max(1);
-        let until_next_step_s = (-start_s).rem_euclid(step_s);
-        let start = Timestamp::from_second(start_s + until_next_step_s).unwrap_or(self.now);
-        Window { start: start.min(self.now), end: self.now }
-    }
-
-    fn fine_range(&self) -> Duration {
-        self.timing.metrics_step * FINE_STEPS
-    }
-
-    fn before(&self, duration: Duration) -> Timestamp {
-        before(self.now, duration)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn metrics_are_fetched_once_per_step_of_the_api() {
-        let timing = Timing::default();
-        let is_due = |fetched_at: Option<i64>, now, steps| {
-            let at = |second| Timestamp::from_second(second).unwrap();
-            Due { now: at(now), range: Duration::ZERO, timing: &timing }
-                .is_due(fetched_at.map(at), steps)
-        };
-        assert!(is_due(None, 1000, 1));
-        assert!(!is_due(Some(1020), 1139, 1), "the sample of 1080 may not have arrived");
-        assert!(is_due(Some(1139), 1140, 1));
-        assert!(!is_due(Some(1139), 1140, 2), "every second step");
-    }
 }
