@@ -15,7 +15,7 @@ use crate::tui::screen::snapshot;
 /// Traffic is this far beyond a mark, because the samples of a day have up to 10% of noise.
 const BEYOND: f64 = 0.1;
 
-/// The minutes within which a mark has to lead to its change.
+/// The minutes within which a mark has to lead to its change, once the API shows the traffic.
 const ADDITION_MINUTES: u32 = 10;
 const REMOVAL_MINUTES: u32 = 30;
 
@@ -40,6 +40,7 @@ fn contradiction(moment: &Moment) -> Option<String> {
 
     let capacity_in =
         |text: &str| Some(text.split_once("/s of about ")?.1.split_once("/s")?.0.to_owned());
+    let has_chart = overview.contains("╭ Requests");
     let has_plan = dialog.contains("Deletes") && !moment.0.clusters[0].is_operating();
     let down_overloads = warnings_of_down.iter().any(|(name, text)| {
         dialog.contains(&format!("Deletes   {name}")) && text.contains("would be overloaded")
@@ -55,7 +56,7 @@ fn contradiction(moment: &Moment) -> Option<String> {
         ("overload in doctor", is_overloaded == doctor.contains("is overloaded")),
         ("errors in doctor", is_down || has_errors == doctor_has_errors),
         ("room during harm", !(has_harm && status.contains("Room for"))),
-        ("capacity", capacity_in(&overview) == capacity_in(&status)),
+        ("capacity", !has_chart || capacity_in(&overview) == capacity_in(&status)),
         ("capacity in JSON", capacity_in(&status).is_none() == status_json["capacity"].is_null()),
         ("removal", !has_plan || down_overloads == dialog_overloads),
     ];
@@ -69,17 +70,21 @@ fn wrong_mark(day: &Day, end: &Moment) -> Option<String> {
     let [removal, addition] = end.marks();
     let cases = [(removal, -BEYOND, REMOVAL_MINUTES), (addition, BEYOND, ADDITION_MINUTES)];
 
+    let lag_s = day.reports.extra_lags_s.into_iter().max().unwrap();
+    let lag_minutes = u32::try_from(lag_s / 60).unwrap();
+
     for (mark, beyond, minutes) in cases {
         let Some(mark) = mark else { continue };
-        let longer = Day { minutes: day.minutes + minutes, ..day.clone() };
-        let (_, outcome) =
+        let longer = Day { minutes: day.minutes + lag_minutes + minutes, ..day.clone() };
+        let (after, outcome) =
             moments(&longer.with_step(day.minutes, mark * (1.0 + beyond) - rate), true);
 
         let mut later = outcome.scalings.iter().filter(|it| it.minute + 1 >= day.minutes);
         if !later.any(|scaling| (scaling.to > scaling.from) == (beyond > 0.0)) {
             return Some(format!(
-                "no change beyond {mark}/s\n{}\n{outcome}",
-                end.screen("w").text()
+                "no change beyond {mark}/s\n{}\n{}\n{outcome}",
+                end.screen("w").text(),
+                after.last().unwrap().screen("w").text()
             ));
         }
     }

@@ -9,7 +9,7 @@ pub const FIRST_SEED: u64 = 4000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Reports {
     /// How much later than usual the samples of droplets, requests, responses and health are.
-    extra_lags_s: [u32; 4],
+    pub extra_lags_s: [u32; 4],
     health_window_s: u32,
 }
 
