@@ -20,6 +20,10 @@ fn select(values: &mut [f64], index: usize) -> Option<f64> {
     if index >= values.len() {
         return None;
     }
+    // On most days every count of errors is zero, and equal values are slow to partition.
+    if values.is_sorted_by(|left, right| left.total_cmp(right).is_le()) {
+        return Some(values[index]);
+    }
     let (_, value, _) = values.select_nth_unstable_by(index, f64::total_cmp);
     Some(*value)
 }
