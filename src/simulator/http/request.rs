@@ -87,7 +87,10 @@ impl Request {
             all.iter().skip((page - 1).saturating_mul(size)).take(size).map(document).collect();
 
         let links = self.page_links(page, last);
-        Ok((200, Some(json!({ name: items, "links": links, "meta": { "total": all.len() } }))))
+        // `json!` would copy the items.
+        let mut body = json!({ name: null, "links": links, "meta": { "total": all.len() } });
+        body[name] = Value::Array(items);
+        Ok((200, Some(body)))
     }
 
     fn page_links(&self, page: usize, last: usize) -> Value {

@@ -353,9 +353,14 @@ fn unix_time(request: &Request, name: &str) -> Result<i64> {
 fn matrix(all: Vec<LabelledSamples>) -> Value {
     let mut result = Vec::new();
     for (labels, samples) in all {
-        let values: Vec<Value> =
+        // `json!` would copy the samples at each level.
+        let mut series = json!({ "metric": labels });
+        series["values"] =
             samples.iter().map(|(at, value)| json!([at, value.to_string()])).collect();
-        result.push(json!({ "metric": labels, "values": values }));
+        result.push(series);
     }
-    json!({ "status": "success", "data": { "resultType": "matrix", "result": result } })
+
+    let mut document = json!({ "status": "success", "data": { "resultType": "matrix" } });
+    document["data"]["result"] = Value::Array(result);
+    document
 }
