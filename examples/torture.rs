@@ -5,7 +5,7 @@
 
 #![expect(clippy::unwrap_used, reason = "it is a test that runs for longer")]
 
-#[path = "../tests/torture/run/mod.rs"]
+#[path = "../tests/random/actors/run/mod.rs"]
 mod run;
 
 use std::num::NonZeroUsize;

@@ -18,9 +18,9 @@ use dropscale::worker::{Controller, Evaluation};
 use tokio::time::{Instant, sleep};
 
 pub use crate::common::workers_configuration as configuration;
+use crate::random::actors::run::queue_workers::{Queue, Workers, use_workers};
 use crate::release::driver::{MINUTE, cluster};
 use crate::scaling::bench::Bench;
-use crate::torture::run::queue_workers::{Queue, Workers, use_workers};
 
 pub const BACKLOG: &str = "metrics.backlog = { command = 'count', per_droplet = 8 }";
 

@@ -13,9 +13,9 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BACKLOG, workers};
+use crate::random::actors::run::queue_workers::Workers;
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::Bench;
-use crate::torture::run::queue_workers::Workers;
 
 /// Workers on which the check of one droplet takes long.
 #[derive(Debug)]

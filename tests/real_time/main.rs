@@ -29,7 +29,7 @@ mod proxy;
 mod recording;
 mod release;
 mod released;
-#[path = "../torture/run/recording.rs"]
+#[path = "../random/actors/run/recording.rs"]
 mod request_log;
 mod rewritten_api;
 #[path = "../sample.rs"]

@@ -23,7 +23,7 @@ use dropscale::worker::Controller;
 use jiff::Timestamp;
 
 use crate::common::changes;
-use crate::torture::run::queue_workers::Workers;
+use crate::random::actors::run::queue_workers::Workers;
 
 /// When each test starts.
 pub const EPOCH: i64 = 1_780_000_000;

@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::bench::Bench;
 use crate::jobs::{BACKLOG, workers};
+use crate::random::actors::run::hooks::remote_hooks;
 use crate::release::driver::{MINUTE, OLD, cluster};
-use crate::torture::run::hooks::remote_hooks;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 const NEVER: Duration = Duration::from_secs(1_000_000);

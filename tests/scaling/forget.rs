@@ -10,8 +10,8 @@ use dropscale::control::worker::{Command, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
 use tokio::time::sleep;
 
-use crate::days::day::{Day, Kind, Trouble, Workers};
-use crate::days::run::{MINUTE, Stage, run_with};
+use crate::random::traffic::day::{Day, Kind, Trouble, Workers};
+use crate::random::traffic::run::{MINUTE, Stage, run_with};
 
 async fn stored_limits(stage: &Stage) -> Vec<String> {
     let names = stage.cloud.tags().await.unwrap().into_iter().map(|tag| tag.name);

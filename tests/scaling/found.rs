@@ -1,4 +1,4 @@
-//! Bugs that the random runs in `tests/torture` have found.
+//! Bugs that the random runs in `tests/random/actors` have found.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

@@ -17,9 +17,9 @@ use tokio::time::sleep;
 
 use super::bench::Bench;
 use crate::jobs::workers;
+use crate::random::actors::run::queue_workers::Workers;
 use crate::release::driver::{MINUTE, cluster};
 use crate::sample::{sample, small_or_full};
-use crate::torture::run::queue_workers::Workers;
 
 const UNPREPARED: &str = "dropscale:unprepared";
 const BY_TAG: &str = "load_balancer.tag = 'web'";

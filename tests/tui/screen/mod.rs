@@ -28,7 +28,6 @@ mod input;
 mod layout;
 pub mod live;
 mod logs;
-mod nights;
 mod pages;
 mod paste;
 mod put_back;

@@ -7,8 +7,8 @@ use super::checker::report;
 use super::fault::{CPU, Fault, HEALTH, REQUESTS, RESPONSE_TIME, RESPONSES};
 use super::plan::{Driver, Form, MINUTE_S, Plan, Rule};
 use super::run::{TICK_S, run};
+use crate::random::seeds::{chosen_seeds, try_seeds};
 use crate::sample::sample;
-use crate::seeds::{chosen_seeds, try_seeds};
 
 const READS: [RequestKind; 7] = [
     RequestKind::ListDroplets,

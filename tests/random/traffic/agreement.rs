@@ -8,8 +8,8 @@ use dropscale::tui::fixtures;
 use super::day::{Day, Driver, Kind, Rule, Trouble};
 use super::outputs::{Moment, end_without_scaling, moments};
 use super::random::draw;
+use crate::random::seeds::{chosen_seeds, try_seeds};
 use crate::sample::sample;
-use crate::seeds::{chosen_seeds, try_seeds};
 use crate::tui::screen::snapshot;
 
 /// Traffic is this far beyond a mark, because the samples of a day have up to 10% of noise.

@@ -28,8 +28,8 @@ use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{Options, RecordedPast};
 use tempfile::TempDir;
 
-use super::Screen;
 use crate::recording::cluster::{API, HOUR_S, RETENTION, RecordedCluster};
+use crate::tui::screen::Screen;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -9,7 +9,7 @@ use super::day::{Day, Kind, Rule};
 use super::random::draw;
 use super::rivals::run_kubernetes;
 use super::run::{Outcome, run};
-use crate::seeds::{chosen_seeds, on_all_cores};
+use crate::random::seeds::{chosen_seeds, on_all_cores};
 
 struct Score {
     seed: u64,

@@ -183,8 +183,8 @@ fn check_values(screen: &mut Screen, headline: &[&str], text: &str) {
 
 /// Starts the demo's cluster with a worker that reads what the charts need.
 async fn start_demo() -> Night {
-    let scenario = include_str!("../../../../assets/scenarios/shop.toml");
-    let mut night = Night::new(scenario, include_str!("../../../../assets/demo.toml"), 1);
+    let scenario = include_str!("../../../assets/scenarios/shop.toml");
+    let mut night = Night::new(scenario, include_str!("../../../assets/demo.toml"), 1);
     night.stop_service().await;
 
     let cloud = SimulatedCloud::new(night.world.clone(), Arc::clone(night.world.clock()));

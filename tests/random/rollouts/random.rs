@@ -8,10 +8,10 @@ use fastrand::Rng;
 use super::checker::check;
 use super::run::run;
 use super::shift::{Ramp, Shift, Surge, Task};
-use crate::days::day::{Kind, Workers};
 use crate::differences::reports::{FIRST_SEED, Reports};
+use crate::random::seeds::{chosen_seeds, try_seeds};
+use crate::random::traffic::day::{Kind, Workers};
 use crate::sample::sample;
-use crate::seeds::{chosen_seeds, try_seeds};
 
 const RULES: [&str; 5] = [
     "target.cpu = 60",

@@ -5,7 +5,7 @@ use dropscale::worker::ReleaseError;
 use super::releases::{minutes, passes};
 use super::run::{Outcome, run};
 use super::shift::{Ramp, Shift, Surge, Task};
-use crate::days::day::{Kind, Workers};
+use crate::random::traffic::day::{Kind, Workers};
 
 const TOO_BUSY: &str = "too busy for a comparison";
 

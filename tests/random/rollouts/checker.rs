@@ -6,8 +6,8 @@ use dropscale::worker::ReleaseError;
 
 use super::run::{Attempt, Outcome, TICK_S, Tick};
 use super::shift::{Shift, Task};
-use crate::days::overload;
-use crate::days::run::FAILING_SHARE;
+use crate::random::traffic::overload;
+use crate::random::traffic::run::FAILING_SHARE;
 
 const STEP_S: u64 = 120;
 

@@ -5,9 +5,9 @@ use std::ops::Range;
 use dropscale::simulator::RequestKind;
 
 use super::Checker;
-use crate::stuck::fault::{Fault, REQUESTS};
-use crate::stuck::outcome::{Outcome, Tick, clock_time};
-use crate::stuck::plan::{MINUTE_S, Rule};
+use crate::random::faults::fault::{Fault, REQUESTS};
+use crate::random::faults::outcome::{Outcome, Tick, clock_time};
+use crate::random::faults::plan::{MINUTE_S, Rule};
 
 /// How long a cluster may be too small without growing. Without a fault, it takes seven minutes.
 const PATIENCE_S: u64 = 15 * MINUTE_S;

@@ -4,10 +4,10 @@
 use dropscale::simulator::RequestKind;
 
 use super::{Checker, LONGEST_OPERATION_S};
-use crate::stuck::fault::{Fault, HEALTH};
-use crate::stuck::outcome::{Notification, clock_time};
-use crate::stuck::plan::{Driver, MINUTE_S};
-use crate::stuck::run::TICK_S;
+use crate::random::faults::fault::{Fault, HEALTH};
+use crate::random::faults::outcome::{Notification, clock_time};
+use crate::random::faults::plan::{Driver, MINUTE_S};
+use crate::random::faults::run::TICK_S;
 
 const DEADLINE_S: u64 = 15 * MINUTE_S;
 

@@ -8,8 +8,8 @@ use super::checker::check;
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::run::run;
 use crate::differences::reports::{FIRST_SEED, Reports};
+use crate::random::seeds::{chosen_seeds, try_seeds};
 use crate::sample::sample;
-use crate::seeds::{chosen_seeds, try_seeds};
 
 /// A day goes on for this long after its last change.
 const CALM_MINUTES: u32 = 135;

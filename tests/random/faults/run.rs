@@ -17,7 +17,7 @@ use super::fault::{Fault, newest};
 use super::guard::{AUTOSCALING, Guard, PERSON};
 use super::outcome::{EPOCH_S, Notification, Outcome, Tick, count_serving};
 use super::plan::{Driver, Form, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
-use crate::torture::run::queue_workers::{Queue, Workers};
+use crate::random::actors::run::queue_workers::{Queue, Workers};
 
 pub const TICK_S: u64 = 10;
 const JOB_TIME: Duration = Duration::from_secs(90);

@@ -6,7 +6,7 @@ use dropscale::simulator::{RequestKind, Scenario};
 use dropscale::worker::ClusterSetup;
 
 use super::fault::{CPU, Fault, LOAD, REQUESTS};
-use crate::torture::run::queue_workers::use_workers;
+use crate::random::actors::run::queue_workers::use_workers;
 
 pub const MINUTE_S: u64 = 60;
 
