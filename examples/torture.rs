@@ -5,6 +5,11 @@
 
 #![expect(clippy::unwrap_used, reason = "it is a test that runs for longer")]
 
+#[path = "../tests/random"]
+mod random {
+    #[expect(dead_code, reason = "only another suite knows when data is missing")]
+    pub mod promises;
+}
 #[path = "../tests/random/actors/run/mod.rs"]
 mod run;
 

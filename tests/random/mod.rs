@@ -1,9 +1,12 @@
 //! Random runs in virtual time. A seed determines each run, and each suite is named after what its
-//! seeds vary.
+//! seeds vary. All of them check the README's `promises`, besides their own subject.
 
 pub mod actors;
+mod broken_promises;
 mod faults;
 mod incidents;
+mod monitor;
+mod promises;
 mod rollouts;
 mod seeds;
 pub mod traffic;

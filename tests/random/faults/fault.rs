@@ -3,7 +3,7 @@
 use dropscale::cluster::{DropletSeries, LoadBalancerSeries};
 use dropscale::simulator::{ApiError, Droplet, LastingFault, RequestKind, World};
 
-use super::outcome::is_leaving;
+use crate::random::monitor::is_leaving;
 
 pub const CPU: RequestKind = RequestKind::DropletMetric(DropletSeries::Cpu);
 pub const LOAD: RequestKind = RequestKind::DropletMetric(DropletSeries::Load1);

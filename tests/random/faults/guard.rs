@@ -1,15 +1,17 @@
-//! Watches each request. It counts them, notes which ones meet the fault, and checks the promises
-//! of safety: the lock, the maximum and the minimum.
+//! Watches each request. It counts them, notes which ones meet the fault, and checks the lock and
+//! the promises.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use dropscale::cluster::{Lock, Nonce};
 use dropscale::simulator::{Call, RequestKind, World};
 use jiff::Timestamp;
 
 use super::fault::{Fault, newest};
-use super::outcome::{Outcome, Start, clock_time, count_serving, is_leaving, second_of};
+use super::outcome::{Outcome, Start, clock_time, second_of};
 use super::plan::Plan;
+use crate::random::monitor::{Monitor, is_leaving};
 
 pub const AUTOSCALING: u32 = 1;
 pub const PERSON: u32 = 2;
@@ -24,22 +26,23 @@ pub struct Guard {
     owners: BTreeMap<Nonce, u32>,
     /// The droplet that was locked before its removal.
     pub locked: Option<u64>,
-    /// These three describe the cluster right before the current change.
+    /// These two describe the cluster right before the current change.
     droplets: usize,
-    serving: usize,
     leaving: BTreeSet<u64>,
+    pub monitor: Monitor,
     pub outcome: Outcome,
 }
 
 impl Guard {
-    pub fn new(plan: &Plan) -> Self {
+    pub fn new(plan: &Plan, world: &World) -> Self {
         Self {
             plan: plan.clone(),
             owners: BTreeMap::new(),
             locked: None,
             droplets: 0,
-            serving: 0,
             leaving: BTreeSet::new(),
+            // No droplet fails by itself here, so late health excuses nothing.
+            monitor: Monitor::new(world, &plan.setup(), Duration::ZERO),
             outcome: Outcome::default(),
         }
     }
@@ -51,12 +54,12 @@ impl Guard {
     }
 
     pub fn before_call(&mut self, call: &Call, world: &World) {
+        self.monitor.before_call(call, world);
         if call.caller == AUTOSCALING {
             self.count(call, world);
         }
         if call.method != "GET" {
             self.droplets = world.droplets().count();
-            self.serving = count_serving(world, self.plan.form);
             self.leaving = world.droplets().filter(|it| is_leaving(it)).map(|it| it.id).collect();
         }
     }
@@ -82,6 +85,7 @@ impl Guard {
 
     /// Checks a request that was executed.
     pub fn after_call(&mut self, call: &Call, world: &World) {
+        self.monitor.after_call(call, world);
         if call.method == "GET" {
             return;
         }
@@ -91,9 +95,6 @@ impl Guard {
         if droplets > self.droplets {
             let name = newest(world).unwrap().name.clone();
             self.outcome.creations.push(Start { second, name, is_locked: false });
-            if droplets > self.plan.max {
-                self.breach(call, world, "exceeds the maximum");
-            }
         }
 
         let mut starts_removal = false;
@@ -103,11 +104,6 @@ impl Guard {
                 self.outcome.removals.push(Start { second, name: droplet.name.clone(), is_locked });
                 starts_removal = true;
             }
-        }
-
-        let serving = count_serving(world, self.plan.form);
-        if serving < self.serving && serving < self.plan.min {
-            self.breach(call, world, "leaves fewer than the minimum");
         }
 
         let is_bookkeeping = call.path.starts_with("/v2/tags")

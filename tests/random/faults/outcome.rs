@@ -2,15 +2,14 @@
 
 use std::fmt;
 
-use dropscale::simulator::{Droplet, World};
+use dropscale::simulator::World;
 
 use super::plan::Form;
+use crate::random::monitor::{has_operation, has_tag, serves};
+use crate::random::promises::{self, RemainingDroplet};
 
 /// A sample of the metrics ends at this time.
 pub const EPOCH_S: i64 = 1_780_000_080;
-
-const ADDITION_TAGS: [&str; 2] = ["dropscale:pending:", "dropscale:adding:"];
-const REMOVAL_TAGS: [&str; 2] = ["dropscale:draining:", "dropscale:finishing:"];
 
 /// The truth at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,8 +38,11 @@ impl Tick {
             is_releasing: false,
         };
         for droplet in world.droplets() {
-            let has_operation = is_leaving(droplet) || has_tag(droplet, &ADDITION_TAGS);
-            if has_operation || !serves(droplet, world, form) {
+            let remaining = RemainingDroplet {
+                has_operation: has_operation(droplet),
+                is_accounted_for: serves(droplet, world, form == Form::QueueWorkers),
+            };
+            if promises::check_remaining_droplet(&remaining).is_err() {
                 tick.unfinished.push(droplet.name.clone());
             }
             if world.hanging_droplets().contains(&droplet.id) {
@@ -58,24 +60,7 @@ pub fn second_of(world: &World) -> u64 {
 }
 
 pub fn count_serving(world: &World, form: Form) -> usize {
-    world.droplets().filter(|droplet| serves(droplet, world, form)).count()
-}
-
-fn serves(droplet: &Droplet, world: &World, form: Form) -> bool {
-    // A queue worker takes no more jobs once its removal has started.
-    if form == Form::QueueWorkers && is_leaving(droplet) {
-        return false;
-    }
-    let members = &world.balancers().last().unwrap().members;
-    members.get(&droplet.id).is_some_and(|member| member.healthy)
-}
-
-pub fn is_leaving(droplet: &Droplet) -> bool {
-    has_tag(droplet, &REMOVAL_TAGS)
-}
-
-fn has_tag(droplet: &Droplet, prefixes: &[&str]) -> bool {
-    droplet.tags.iter().any(|tag| prefixes.iter().any(|prefix| tag.starts_with(prefix)))
+    world.droplets().filter(|droplet| serves(droplet, world, form == Form::QueueWorkers)).count()
 }
 
 #[derive(Debug, Clone)]

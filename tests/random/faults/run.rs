@@ -18,6 +18,7 @@ use super::guard::{AUTOSCALING, Guard, PERSON};
 use super::outcome::{EPOCH_S, Notification, Outcome, Tick, count_serving};
 use super::plan::{Driver, Form, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
 use crate::random::actors::run::queue_workers::{Queue, Workers};
+use crate::random::promises;
 
 pub const TICK_S: u64 = 10;
 const JOB_TIME: Duration = Duration::from_secs(90);
@@ -47,8 +48,10 @@ pub fn run(plan: &Plan) -> Outcome {
         }
 
         let mut outcome = std::mem::take(&mut stage.guard().outcome);
-        for request in &stage.queue().killed {
-            outcome.breaches.push(format!("{request} interrupts a job"));
+        let violations = stage.world.with(|world| stage.guard().monitor.finish(world));
+        outcome.breaches.extend(violations.iter().map(ToString::to_string));
+        if let Err(breach) = promises::check_jobs_finished(&stage.queue().killed) {
+            outcome.breaches.push(breach.to_string());
         }
         outcome
     })
@@ -67,13 +70,14 @@ impl<'a> Stage<'a> {
         let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
         let world = SharedWorld::new(&plan.scenario(), plan.seed, clock).unwrap();
         world.with(World::add_past_creations);
+        let guard = world.with(|world| Guard::new(plan, world));
 
         let stage = Self {
             plan,
             workers: Workers::new(&world, Queue { job_time: JOB_TIME, ..Queue::default() }),
             world,
             setup: plan.setup(),
-            guard: Arc::new(Mutex::new(Guard::new(plan))),
+            guard: Arc::new(Mutex::new(guard)),
             started_at: Instant::now(),
         };
         stage.watch_requests();

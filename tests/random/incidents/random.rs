@@ -4,7 +4,6 @@
 //! simulator's state. An unknown sentence fails, and so does an outage without an incident.
 //! `DROPSCALE_TEST_SEEDS` takes ranges or single seeds, separated by commas.
 
-use std::env;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,6 +17,8 @@ use super::checker::{self, Tally};
 use super::frames::Frames;
 use super::truth::{Fact, TICK_S, TrafficSample, Truth};
 use super::{CONFIG, MINUTE, Morning, Night};
+use crate::random::monitor::Monitor;
+use crate::random::seeds::chosen_seeds;
 use crate::sample::{sample, small_or_full};
 
 const NIGHT_TICKS: i64 = 120 * TICKS_PER_MINUTE;
@@ -155,6 +156,7 @@ struct Run {
     rng: Rng,
     truth: Truth,
     shared: Arc<Mutex<Shared>>,
+    monitor: Arc<Mutex<Monitor>>,
 }
 
 impl Run {
@@ -184,7 +186,8 @@ impl Run {
             shared.lock().unwrap().traffic.push(past);
         });
         let truth = Truth { night: [start, start + NIGHT_TICKS * TICK_S], max, ..Truth::default() };
-        Self { night, rng, truth, shared }
+        let monitor = night.world.with(|world| Monitor::install(world, &night.cluster));
+        Self { night, rng, truth, shared, monitor }
     }
 
     async fn play(self, events: Vec<Event>) -> (Truth, Morning, Vec<Event>) {
@@ -215,6 +218,8 @@ impl Run {
         }
         self.night.stop_service().await;
         self.night.world.with(|world| self.truth.note_droplets(self.truth.night[1], world));
+        self.truth.violations =
+            self.night.world.with(|world| self.monitor.lock().unwrap().finish(world));
         self.night.world.with(World::clear_injection);
         let morning = self.night.morning().await;
         self.truth.traffic.clone_from(&self.shared.lock().unwrap().traffic);
@@ -274,6 +279,7 @@ impl Run {
         }
         if is_unrecorded || troubles.contains(&Trouble::MetricsDown) {
             self.truth.note(at, Fact::Unmeasured);
+            self.night.world.with(|world| self.monitor.lock().unwrap().excuse_delay(world));
         }
         self.night.world.with(|world| self.truth.note_droplets(at, world));
         self.shared.lock().unwrap().troubles = troubles;
@@ -307,7 +313,8 @@ fn check_nights(seeds: impl Iterator<Item = u64>) {
             let mut run = Run::new(seed);
             let events = draw_events(&mut run.rng);
             let (truth, mut morning, events) = run.play(events).await;
-            let faults = checker::check(&truth, &mut morning, &mut tally);
+            let mut faults = checker::check(&truth, &mut morning, &mut tally);
+            faults.extend(truth.violations.iter().map(ToString::to_string));
             if !faults.is_empty() {
                 println!("Seed {seed}: {}\n{}", faults.join("\n"), morning.headlines());
                 print_truth(&truth, &events);
@@ -318,7 +325,7 @@ fn check_nights(seeds: impl Iterator<Item = u64>) {
     for (claim, count) in tally {
         println!("{count:6} {claim}");
     }
-    assert!(failed.is_empty(), "the headlines of these seeds are wrong: {failed:?}");
+    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
 }
 
 /// Prints times as seconds of the night.
@@ -409,10 +416,5 @@ fn every_frame_of_random_days_stands_still_and_leads_with_the_news() {
 #[test]
 #[ignore = "takes minutes. DROPSCALE_TEST_SEEDS=FROM..TO chooses the nights"]
 fn thousands_of_random_nights() {
-    let range = env::var("DROPSCALE_TEST_SEEDS").unwrap_or_else(|_| "0..2000".to_owned());
-    let ranges = range.split(',').flat_map(|range| match range.split_once("..") {
-        Some((from, to)) => from.parse().unwrap()..=to.parse::<u64>().unwrap() - 1,
-        None => range.parse().unwrap()..=range.parse().unwrap(),
-    });
-    check_nights(ranges);
+    check_nights(chosen_seeds().into_iter());
 }

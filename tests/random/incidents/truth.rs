@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dropscale::simulator::{Droplet, World};
 
+use crate::random::monitor::Violation;
+
 /// The truth is noted this often.
 pub const TICK_S: i64 = 20;
 /// The load balancer takes a sample this often.
@@ -50,6 +52,7 @@ pub struct Truth {
     pub release: Option<(i64, &'static str)>,
     /// When which kind of operation failed. Only the worker knows that.
     pub failed_operations: BTreeSet<(i64, String)>,
+    pub violations: Vec<Violation>,
 }
 
 impl Truth {

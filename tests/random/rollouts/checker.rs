@@ -38,7 +38,7 @@ const STEADY: f64 = 1.1;
 /// Returns the faults.
 pub fn check(shift: &Shift, outcome: &Outcome) -> Vec<String> {
     let checker = Checker { shift, outcome };
-    let mut faults = Vec::new();
+    let mut faults: Vec<String> = outcome.violations.iter().map(ToString::to_string).collect();
     for pair in outcome.ticks.windows(2) {
         faults.extend(checker.check_departure(&pair[0], &pair[1]));
     }

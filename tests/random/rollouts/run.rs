@@ -21,6 +21,7 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::shift::{Shift, Task};
+use crate::random::monitor::{Monitor, Violation};
 
 /// A sample of the metrics ends at this time.
 const EPOCH_S: i64 = 1_780_000_080;
@@ -76,6 +77,7 @@ pub struct Outcome {
     pub said: Vec<(u64, String)>,
     /// The seconds in which autoscaling started a removal.
     pub removal_seconds: Vec<u64>,
+    pub violations: Vec<Violation>,
 }
 
 impl Outcome {
@@ -135,6 +137,7 @@ pub fn run(shift: &Shift) -> Outcome {
         .unwrap();
     runtime.block_on(async {
         let stage = Stage::new(shift);
+        let monitor = stage.world.with(|world| Monitor::install(world, &stage.setup));
         let _service = shift.has_service.then(|| {
             let setup = Setup::new(vec![stage.setup.clone()], stage.nonces.clone());
             start(stage.cloud.clone(), Setup { focus: None, range: Duration::ZERO, ..setup })
@@ -145,7 +148,8 @@ pub fn run(shift: &Shift) -> Outcome {
             () = Box::pin(stage.work(&shift.tasks)) => {}
         }
         let removal_seconds = stage.world.with(|world| removal_seconds(world));
-        Outcome { removal_seconds, ..stage.outcome.into_inner().unwrap() }
+        let violations = stage.world.with(|world| monitor.lock().unwrap().finish(world));
+        Outcome { removal_seconds, violations, ..stage.outcome.into_inner().unwrap() }
     })
 }
 

@@ -6,6 +6,7 @@ use dropscale::findings::Level;
 use super::day::{Day, Kind};
 use super::overload;
 use super::run::{Minute, Outcome, Statement};
+use crate::random::promises;
 
 const ANSWER_MINUTES: u32 = 10;
 
@@ -15,7 +16,7 @@ const OVERLOAD: f64 = 0.95;
 type IsKind = fn(Kind) -> bool;
 
 pub fn check(day: &Day, outcome: &Outcome) -> Vec<String> {
-    let mut faults = Vec::new();
+    let mut faults: Vec<String> = outcome.violations.iter().map(ToString::to_string).collect();
     faults.extend(check_limits(day, outcome));
     faults.extend(check_growth(day, outcome));
     faults.extend(check_lasting_overload(day, outcome));
@@ -35,9 +36,11 @@ fn answer_minutes(day: &Day) -> u32 {
 }
 
 fn check_limits(day: &Day, outcome: &Outcome) -> Option<String> {
-    let minute =
-        outcome.minutes.iter().position(|it| !(day.min..=day.max).contains(&it.droplets))?;
-    Some(format!("limits: {} droplets at {minute}m", outcome.minutes[minute].droplets))
+    outcome.minutes.iter().enumerate().find_map(|(minute, truth)| {
+        let minimum = promises::check_minimum(truth.droplets, day.min);
+        let maximum = promises::check_maximum(truth.droplets, day.max, false);
+        minimum.and(maximum).err().map(|breach| format!("limits: at {minute}m, {breach}"))
+    })
 }
 
 /// Below the maximum, growth that droplets can serve is answered within ten minutes.

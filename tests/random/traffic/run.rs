@@ -17,6 +17,7 @@ use jiff::Timestamp;
 use tokio::time::sleep;
 
 use super::day::{Day, Driver};
+use crate::random::monitor::{Monitor, Violation};
 use crate::sample::sample;
 
 const EPOCH_S: i64 = 1_780_000_020;
@@ -64,6 +65,7 @@ pub struct Outcome {
     pub minutes: Vec<Minute>,
     pub scalings: Vec<Scaling>,
     pub statements: Vec<Statement>,
+    pub violations: Vec<Violation>,
     pub requests: f64,
     pub failed_requests: f64,
     pub droplet_hours: f64,
@@ -220,6 +222,7 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
             nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
             statements: Mutex::default(),
         };
+        let monitor = world.with(|world| Monitor::install(world, &stage.setup));
 
         let minutes = tokio::select! {
             biased;
@@ -231,6 +234,7 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
             minutes,
             scalings: scalings(world),
             statements,
+            violations: monitor.lock().unwrap().finish(world),
             requests: world.totals().requests,
             failed_requests: world.totals().failed_requests,
             droplet_hours: world.totals().droplet_hours,

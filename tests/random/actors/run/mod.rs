@@ -36,6 +36,8 @@ use tokio::runtime::Builder;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
+use crate::random::promises;
+
 /// When each run starts, in seconds since 1970.
 const EPOCH: i64 = 1_780_000_000;
 
@@ -330,9 +332,8 @@ impl RandomRun {
             if let Some(what) = lock(&self.checker).broken() {
                 return Err(what.to_owned());
             }
-            if let Some(request) = lock(&self.workers.queue).killed.first() {
-                return Err(format!("{request} has interrupted a job"));
-            }
+            promises::check_jobs_finished(&lock(&self.workers.queue).killed)
+                .map_err(|breach| breach.to_string())?;
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use super::Checker;
 use crate::random::faults::fault::{Fault, REQUESTS};
 use crate::random::faults::outcome::{Outcome, Tick, clock_time};
 use crate::random::faults::plan::{MINUTE_S, Rule};
+use crate::random::promises;
 
 /// How long a cluster may be too small without growing. Without a fault, it takes seven minutes.
 const PATIENCE_S: u64 = 15 * MINUTE_S;
@@ -185,9 +186,12 @@ impl Checker<'_> {
             _ => plan.until_s,
         };
 
-        let mut removals = self.outcome.removals.iter();
-        let removal = removals.find(|it| (known_from_s..held_until_s).contains(&it.second))?;
-        Some(format!("{} is removed at {}", removal.name, clock_time(removal.second)))
+        let gap_s = known_from_s..held_until_s;
+        self.outcome.removals.iter().find_map(|removal| {
+            let breach = promises::check_removal_has_data(removal.second, &gap_s).err()?;
+            let time = clock_time(removal.second);
+            Some(format!("{} is removed at {time} although {breach}", removal.name))
+        })
     }
 
     pub(super) fn check_extra_creations(&self) -> Option<String> {

@@ -10,12 +10,12 @@ use super::fault::{Fault, HEALTH, REQUESTS, RESPONSES};
 use super::outcome::{Outcome, clock_time};
 use super::plan::{Form, MINUTE_S, Plan};
 use super::run::run;
+use crate::random::monitor::LONGEST_OPERATION;
 
 /// Half of a token's requests.
 const HOURLY_REQUESTS_OF_TEN: usize = 2500;
 
-/// No operation without a fault takes this long.
-const LONGEST_OPERATION_S: u64 = 15 * MINUTE_S;
+const LONGEST_OPERATION_S: u64 = LONGEST_OPERATION.as_secs();
 
 /// Each check has a name for reports, and returns what is wrong.
 type Check = fn(&Checker<'_>) -> Option<String>;

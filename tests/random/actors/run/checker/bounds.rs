@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use super::Checker;
 use super::seen::{Seen, now_of};
+use crate::random::promises;
 
 impl Checker {
     /// Records that a person has run a command.
@@ -37,7 +38,7 @@ impl Checker {
 
     /// Returns true if a release may have one droplet more than the maximum.
     pub(super) fn has_extra(&self) -> bool {
-        self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| tag.ends_with(":extra"))
+        self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| promises::is_extra_tag(tag))
     }
 
     /// Applies temporary limits. Controllers learn about a change a little later.
@@ -64,13 +65,14 @@ impl Checker {
     }
 
     pub(super) fn check_maximum(&self, now: Timestamp) -> Option<String> {
-        let (count, max) =
-            (self.members().count(), self.policy.max + usize::from(self.has_extra()));
-        let (cost, limit) =
-            (self.monthly_cost(), self.configured.max_monthly_cost.unwrap_or(u32::MAX));
-        ((count > max || cost > limit) && self.is_calm(now) && self.are_new_found).then(|| {
-            format!("{count} droplets for ${cost}, more than the maximum of {max} for ${limit}")
-        })
+        if !self.is_calm(now) || !self.are_new_found {
+            return None;
+        }
+        let count =
+            promises::check_maximum(self.members().count(), self.policy.max, self.has_extra());
+        let cost =
+            promises::check_spending(self.monthly_cost().into(), self.configured.max_monthly_cost);
+        count.and(cost).err().map(|breach| breach.to_string())
     }
 
     pub(super) fn monthly_cost(&self) -> u32 {

@@ -10,6 +10,7 @@ use super::super::plan::ActorKind;
 use super::Checker;
 use super::reboots::acts_on;
 use super::seen::Seen;
+use crate::random::promises;
 
 impl Checker {
     /// Returns true if controllers can know which droplets respond. The API reports health checks
@@ -42,9 +43,11 @@ impl Checker {
         // A change that the load balancer rejects at first is retried.
         let is_calm = elapsed(self.disturbed, now) > self.grace + self.spec.timing.attach
             && self.is_health_known(now);
-        (has < had && has < self.policy.min && is_calm).then(|| {
-            format!("{has} serve after {} {}, fewer than the minimum", call.method, call.path)
-        })
+        if has >= had || !is_calm {
+            return None;
+        }
+        let breach = promises::check_minimum(has, self.policy.min).err()?;
+        Some(format!("after {} {}, {breach}", call.method, call.path))
     }
 
     /// Nothing returns a clone to the load balancer if people have taken it out, and then confirmed
@@ -77,14 +80,16 @@ impl Checker {
             |id: &u64| self.is_of_reboot(call) && !before.get(id).is_some_and(Seen::is_rebooting);
         let id = acts_on(call).filter(|id| !is_out(id))?;
         let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
-        let is_alone = !self.in_rotation(before).any(|d| d.answers);
         // `scale.go` takes no lock, and may have deleted the other one after the last check.
         let is_known = self.is_health_known(now) && self.is_calm(now);
-        let is_last_healthy = !self.has_jobs && is_working && is_alone && is_known;
-        self.tally.removed_last_healthy +=
-            u64::from(is_last_healthy && self.given_up.contains(&id));
-        (is_last_healthy && self.joined.contains(&id))
-            .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
+        if self.has_jobs || !is_working || !is_known {
+            return None;
+        }
+
+        let healthy = self.in_rotation(before).filter(|d| d.answers).count();
+        let breach = promises::check_healthy_remain(healthy).err()?;
+        self.tally.removed_last_healthy += u64::from(self.given_up.contains(&id));
+        self.joined.contains(&id).then(|| format!("droplet {id} is shut down although {breach}"))
     }
 
     /// Nothing is removed automatically while most droplets fail, unless a version that is being

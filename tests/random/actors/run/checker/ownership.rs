@@ -13,6 +13,7 @@ use super::super::plan::BALANCER_TAG;
 use super::Checker;
 use super::hooks::UNPREPARED_TAG;
 use super::seen::{Seen, is_check_tag, is_finishing_tag, is_operation_tag, is_reboot_tag, now_of};
+use crate::random::promises::{self, DeletedDroplet};
 
 impl Checker {
     /// Records the droplets that `adopt` has just given the ownership tag.
@@ -41,21 +42,20 @@ impl Checker {
 
     pub(super) fn check_deleted(&self, id: u64, seen: &Seen, now: Timestamp) -> Option<String> {
         let timing = &self.spec.timing;
-        let why = if !self.ours.contains(&id) {
-            "we did not create it"
-        } else if seen.name == self.spec.base_droplet {
-            "it is the base droplet"
-        } else if seen.tags.contains(PROTECT_TAG) {
-            "it is protected"
-        } else if !seen.has_operation() {
-            "no operation works on it"
-        } else if !self.has_jobs
+        let droplet = DeletedDroplet {
+            is_ours: self.ours.contains(&id),
+            is_base: seen.name == self.spec.base_droplet,
+            tags: &seen.tags,
+        };
+        let is_behind_balancer = !self.has_jobs
             && seen.attached
-            && !self.is_touched_within(id, now, self.grace + timing.drain + timing.shutdown)
-        {
-            "it has not left the load balancer"
-        } else {
-            return None;
+            && !self.is_touched_within(id, now, self.grace + timing.drain + timing.shutdown);
+        let result = promises::check_deleted_droplet(&droplet)
+            .and(promises::check_drained(is_behind_balancer));
+        let why = match result {
+            Err(breach) => breach.to_string(),
+            Ok(()) if !seen.has_operation() => "no operation works on it".to_owned(),
+            Ok(()) => return None,
         };
         // However late the API is, a change before the last check is known.
         let is_unknown = self.is_fresh(id, now) && self.touched.get(&id) >= self.checked.get(&id);

@@ -7,6 +7,7 @@ use dropscale::simulator::World;
 use super::super::releases::SIZES;
 use super::Checker;
 use super::seen::{Seen, is_check_tag, is_operation_tag, now_of};
+use crate::random::promises::{self, Breach, RemainingDroplet};
 
 /// DigitalOcean may take this long to create a droplet.
 const LONGEST_CREATION_S: i64 = 3600;
@@ -25,7 +26,7 @@ impl Checker {
         // With changing traffic, there can always be a new one.
         for (id, seen) in ours.filter(|(_, seen)| !is_being_created(seen)) {
             self.check_clone(*id, seen)
-                .map_err(|why| format!("{} (droplet {id}) {why}: {seen:?}", seen.name))?;
+                .map_err(|why| format!("{} (droplet {id}): {why}: {seen:?}", seen.name))?;
         }
         self.check_reboots_ended()?;
         self.check_count(world)?;
@@ -51,18 +52,15 @@ impl Checker {
         }
     }
 
-    fn check_clone(&self, id: u64, seen: &Seen) -> Result<(), &'static str> {
+    fn check_clone(&self, id: u64, seen: &Seen) -> Result<(), Breach> {
         let was_kept = self.taken_back.contains_key(&id) && seen.tags.contains(PROTECT_TAG);
         let by_people = was_kept || self.touched.contains_key(&id) || self.requested.contains(&id);
-        if seen.has_operation() && !(by_people && seen.tags.contains(PROTECT_TAG)) {
-            return Err("is not settled");
-        }
-        if !by_people
-            && (!seen.attached || seen.status != "active" || !seen.tags.contains(&self.spec.tag))
-        {
-            return Err("is billed and does not serve");
-        }
-        Ok(())
+        let is_kept_by_people = by_people && seen.tags.contains(PROTECT_TAG);
+        let serves = seen.attached && seen.status == "active" && seen.tags.contains(&self.spec.tag);
+        promises::check_remaining_droplet(&RemainingDroplet {
+            has_operation: seen.has_operation() && !is_kept_by_people,
+            is_accounted_for: serves || by_people,
+        })
     }
 
     fn version_in_use(&self) -> Option<Version> {
@@ -114,18 +112,12 @@ impl Checker {
             is_current(d) && clones.iter().filter(|other| is_current(other)).count() == 1
         };
         let is_removable = clones.iter().any(|d| !d.tags.contains(PROTECT_TAG) && !is_last(d));
-        if clones.len() + 1 > max && is_removable && serving > min {
-            return Err(format!(
-                "there are {} clones, more than the maximum: {:?}",
-                clones.len(),
-                describe()
-            ));
+        let explain = |breach: Breach| format!("{breach}: {:?}", describe());
+        if is_removable && serving > min {
+            promises::check_maximum(clones.len() + 1, max, false).map_err(explain)?;
         }
-        if serving < min && self.can_add(world) && self.members().count() < max {
-            return Err(format!(
-                "{serving} droplets serve, fewer than the minimum: {:?}",
-                describe()
-            ));
+        if self.can_add(world) && self.members().count() < max {
+            promises::check_minimum(serving, min).map_err(explain)?;
         }
         Ok(())
     }

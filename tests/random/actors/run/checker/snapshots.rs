@@ -9,6 +9,7 @@ use dropscale::simulator::{Call, World};
 
 use super::super::snapshots::{CONFIGURED, kept_by};
 use super::Checker;
+use crate::random::promises::{self, DeletedSnapshot};
 
 /// For this long, dropscale trusts the lists that it has read for a deletion.
 const LISTS_VALID_FOR: Duration = Duration::from_secs(30);
@@ -86,24 +87,20 @@ impl Checker {
         let newer = self.snapshots.taken.range(id + 1..).count();
         let has_place =
             !self.snapshots.rejected.contains(&id) && !self.snapshots.is_older_untried(id);
-        let why = [
-            (!is_named, "no confirmed plan named"),
-            (!self.snapshots.taken.contains(&id), "deploy did not take"),
-            (keep.is_none_or(|keep| newer < keep && has_place), "is to be kept"),
-            (name == CONFIGURED, "the configuration names"),
-            (
-                self.snapshots.claimed.get(&id).is_some_and(|at_ms| is_known(*at_ms)),
-                "was renamed or released elsewhere",
-            ),
-            (is_run, "a droplet runs"),
-            (
-                release.is_some_and(|it| [it.in_use.image, it.other.image].contains(&id)),
-                "is in use or the way back",
-            ),
-        ];
-        why.into_iter()
-            .find(|(is_true, _)| *is_true)
-            .map(|(_, why)| format!("snapshot {id} was deleted, which {why}"))
+        let is_claimed = self.snapshots.claimed.get(&id).is_some_and(|at_ms| is_known(*at_ms));
+        let is_in_release =
+            release.is_some_and(|it| [it.in_use.image, it.other.image].contains(&id));
+
+        if !is_named {
+            return Some(format!("snapshot {id} was deleted, which no confirmed plan named"));
+        }
+        let snapshot = DeletedSnapshot {
+            is_surplus: keep.is_some_and(|keep| newer >= keep || !has_place),
+            is_taken_by_deploy: self.snapshots.taken.contains(&id),
+            is_used: name == CONFIGURED || is_claimed || is_run || is_in_release,
+        };
+        let breach = promises::check_deleted_snapshot(&snapshot).err()?;
+        Some(format!("snapshot {id} was deleted although {breach}"))
     }
 }
 
