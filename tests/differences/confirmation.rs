@@ -4,6 +4,7 @@ use dropscale::scaling::Change;
 use tokio::time::{Instant, sleep};
 
 use super::site::{MINUTE, Site, TARGET};
+use crate::sample::sample;
 
 const BROKEN: &str = "boot.ready_after = '24h'\nworkload.base = 210.0";
 
@@ -35,7 +36,7 @@ async fn up_fails_in_the_end_and_sooner_with_a_timeout_of_its_own() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unconfirmed_clone_blocks_no_growth_and_replaces_no_droplet() {
-    for (load_factor, count) in [(1.25, 5), (0.7, 4)] {
+    for (load_factor, count) in sample(2, [(1.25, 5), (0.7, 4)]) {
         let settings = format!("{TARGET}\nscale_down_after = '0s'");
         let site = Site::new(BROKEN, &settings);
         site.serve(async {

@@ -67,7 +67,7 @@ async fn a_canary_that_keeps_missing_checks_is_rejected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dead_clone_is_replaced_but_none_that_has_missed_a_check() {
-    for (until, is_replaced) in [("250s", false), ("10m", true)] {
+    for (until, is_replaced) in sample(2, [("250s", false), ("10m", true)]) {
         let crash =
             format!("{{ droplet = 'web001', kind = 'crash', from = '235s', until = '{until}' }}");
         let differences = format!("reports.health_window = '15m'\nworkload.troubles = [{crash}]");

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use super::{BACKLOG, configuration, workers};
 use crate::release::driver::MINUTE;
+use crate::sample::sample;
 
 #[tokio::test(start_paused = true)]
 async fn a_total_is_divided_among_the_droplets_whatever_their_number() {
@@ -21,7 +22,8 @@ async fn a_total_is_divided_among_the_droplets_whatever_their_number() {
 
 #[tokio::test(start_paused = true)]
 async fn anything_but_one_number_removes_nothing() {
-    for answer in ["", "NaN", "0\n0", "-1", "ERR unknown command"] {
+    let cases = ["", "NaN", "0\n0", "-1", "ERR unknown command"];
+    for answer in sample(5, cases) {
         let bench = workers(2, BACKLOG);
         let mut controller = bench.controller();
         bench.set_backlog("0");

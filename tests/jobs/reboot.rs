@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dropscale::cloud::RebootMethod::{Graceful, PowerCycle};
 
 use super::{BACKLOG, workers};
+use crate::sample::sample;
 use crate::scaling::reboot::{assert_failed, check_recovery, text};
 
 #[tokio::test(start_paused = true)]
@@ -42,7 +43,7 @@ async fn after_a_kill_at_any_request_the_worker_is_on() {
     let undisturbed = workers(1, BACKLOG);
     undisturbed.reboot("web001", PowerCycle).await;
     for (number, is_done) in
-        (1..=undisturbed.calls() as u64).flat_map(|it| [(it, false), (it, true)])
+        sample(7, (1..=undisturbed.calls() as u64).flat_map(|it| [(it, false), (it, true)]))
     {
         let (bench, context) = (workers(1, BACKLOG), format!("killed at {number}, {is_done}"));
         let run = Box::pin(bench.kill_at(number, is_done, bench.reboot("web001", PowerCycle)));

@@ -6,7 +6,7 @@ use dropscale::simulator::Scenario;
 use serde_json::Value;
 
 use crate::launcher;
-use crate::sample::small_or_full;
+use crate::sample::{sample, small_or_full};
 use crate::simulated_api::Api;
 
 fn program(home: &Path, api: Option<&str>, arguments: &[&str]) -> (i32, String, String) {
@@ -142,7 +142,7 @@ fn an_ambiguous_file_is_refused_with_the_option_that_settles_it() {
 fn the_columns_that_were_read_are_named() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("requests.csv");
-    for (text, expected) in [
+    let cases = [
         (
             "Timestamp,Requests/s,Total Request Count\n0,5,0\n60,5,300\n",
             r#"Read the requests from "Requests/s", with the time from "Timestamp""#,
@@ -156,7 +156,8 @@ fn the_columns_that_were_read_are_named() {
             "at,path\n2026-03-02 10:00:01,/\n2026-03-02 10:01:07,/cart\n",
             r#"Counted each line as one request, with the time from "at""#,
         ),
-    ] {
+    ];
+    for (text, expected) in sample(4, cases) {
         std::fs::write(&file, text).unwrap();
         let (code, _, err) = program(home.path(), None, &["--trace", file.to_str().unwrap()]);
         assert_eq!(code, 0, "{err}");

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::cloud::server::{Server, ok, with_headers};
 use crate::commands::program;
 use crate::rewritten_api::{forward, rewritten};
+use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
@@ -50,7 +51,7 @@ fn the_doctor_finds_a_database_that_trusts_the_base_droplet_but_not_new_clones()
     let private = api.world.with(|world| world.droplet(id).unwrap().addresses()[0].0.clone());
     let (id, refused, late) =
         (id.to_string(), Some("trusts base, but not its clones"), Some("only by the tag web"));
-    for (rules, settings, expected) in [
+    let cases = [
         (&[("droplet", &*id)][..], "", refused),
         (&[("ip_addr", &private), ("app", "x")], "", refused),
         (&[("ip_addr", &format!("{private}/31"))], "", refused),
@@ -63,7 +64,8 @@ fn the_doctor_finds_a_database_that_trusts_the_base_droplet_but_not_new_clones()
         (&[("droplet", &id), ("ip_addr", "198.19.0.0/16")], "", None),
         (&[("droplet", "7")], "", None),
         (&[], "", None),
-    ] {
+    ];
+    for (rules, settings, expected) in sample(7, cases) {
         let output = run(&with_database(&api, rules).address, settings, &["doctor"]);
         assert!(
             expected.map_or(!output.contains("the database shop"), |text| output.contains(text)),

@@ -127,7 +127,7 @@ fn a_clone_that_an_operation_switched_off_is_not_reported_when_lists_are_late() 
 #[test]
 fn each_broken_setting_of_the_account_is_named_with_its_solution() {
     let vpc = "c33931f2-a26a-4e61-b85c-4e95a2ec431b";
-    for (settings, code, problem, solution) in [
+    let cases = [
         ("snapshot = { region = 'ams3' }", 1, "not available in nyc3", "image-action transfer"),
         (
             "snapshot = { min_disk = 80 }",
@@ -178,7 +178,8 @@ fn each_broken_setting_of_the_account_is_named_with_its_solution() {
             "resource_limits",
         ),
         ("limits = { hour = 100 }", 1, "100 API requests per hour are too few", "target.requests"),
-    ] {
+    ];
+    for (settings, code, problem, solution) in sample(7, cases) {
         let api = Api::of(&scenario(settings));
         let mut solution = solution.to_owned();
         if solution.contains("CLONE_ID") {
@@ -191,7 +192,7 @@ fn each_broken_setting_of_the_account_is_named_with_its_solution() {
 #[test]
 fn each_wrong_value_of_the_configuration_is_named_with_its_solution() {
     let api = Api::of(&scenario("others = { load_balancers = 1 }"));
-    for (cluster, problem, solution) in [
+    let cases = [
         (
             "base_droplet = 'web-bsae'",
             "no base droplet \"web-bsae\"",
@@ -234,7 +235,8 @@ fn each_wrong_value_of_the_configuration_is_named_with_its_solution() {
             "not in the same region and VPC",
             "Set `vpc = \"760e",
         ),
-    ] {
+    ];
+    for (cluster, problem, solution) in sample(7, cases) {
         let has_rule = cluster.contains("target") || cluster.contains("scale_");
         let cluster =
             if has_rule { cluster.to_owned() } else { format!("{cluster}\ntarget.cpu = 60") };
@@ -266,7 +268,7 @@ fn each_missing_scope_is_named() {
     // Only some configurations need these. Snapshots are also found among the images.
     let optional = ["snapshot:read", "regions:read", "sizes:read", "account:read"];
     let further = ["image:create", "firewall:read", "database:read", "block_storage:read"];
-    for missing in all.iter().filter(|scope| !optional.contains(scope)) {
+    for missing in sample(5, all.iter().filter(|scope| !optional.contains(scope))) {
         let mut scenario = scenario("");
         scenario.account.scopes = Some(
             all.iter().chain(&further).filter(|s| *s != missing).map(|s| (*s).to_owned()).collect(),
@@ -320,7 +322,7 @@ fn leftovers_are_named_with_their_cost_and_solution() {
             "droplet-action rename",
         ),
     ];
-    for (break_it, problem, solution) in broken {
+    for (break_it, problem, solution) in sample(6, broken) {
         let clock = ManualClock::starting_at(Timestamp::now().as_second());
         let api = Api::serve(SharedWorld::new(&scenario(""), 1, clock.clone()).unwrap());
         let id = api.id("web001");
@@ -450,10 +452,11 @@ fn a_second_load_balancer_is_a_note_but_one_for_other_droplets_is_none() {
 
 #[test]
 fn status_and_doctor_say_why_a_source_is_unknown_or_traffic_is_lost() {
-    for (difference, cause) in [
+    let cases = [
         ("load_balancer.reports.responses = 'counters'", "do not add up to the requests"),
         ("load_balancer.errored_from = '0s'", "has an error"),
-    ] {
+    ];
+    for (difference, cause) in sample(2, cases) {
         let api = Api::of(&scenario(difference));
         for command in ["status", "doctor"] {
             let text = String::from_utf8(run(&api, SOUND, &[command]).stdout).unwrap();

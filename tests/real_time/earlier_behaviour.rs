@@ -8,12 +8,13 @@ use serde_json::json;
 
 use crate::launcher;
 use crate::release::site::Site;
+use crate::sample::sample;
 
 #[test]
 fn a_pause_whose_write_is_not_authorized_exits_with_4() {
-    for (line, status, code) in
-        [("pause 1h", 401, 4), ("resume", 401, 4), ("pause 1h", 403, 4), ("pause 1h", 400, 1)]
-    {
+    let cases =
+        [("pause 1h", 401, 4), ("resume", 401, 4), ("pause 1h", 403, 4), ("pause 1h", 400, 1)];
+    for (line, status, code) in sample(4, cases) {
         let site = Site::new(0, "");
         site.run("pause 2h", 0);
         site.api.world.with(|world| {

@@ -7,6 +7,7 @@ use crate::cloud::server::Server;
 use crate::common::NAMES;
 use crate::release::site::{Site, TIMING};
 use crate::rewritten_api::{items, rewritten};
+use crate::sample::sample;
 use crate::simulated_api::scenario;
 
 const WARNING: &str = "passes TLS through, so scaling by requests leaves out those requests";
@@ -36,7 +37,8 @@ fn site(target: &str, redirects: bool) -> (Site, Server) {
 
 #[test]
 fn plain_requests_scale_the_cluster_both_ways_with_a_warning() {
-    for (target, droplets) in [("target.requests = 1", 3), ("target.requests = 1000", 1)] {
+    let cases = [("target.requests = 1", 3), ("target.requests = 1000", 1)];
+    for (target, droplets) in sample(2, cases) {
         let (site, _proxy) = site(target, false);
         site.run("status -o text", 0).says(WARNING);
         site.run("auto", 0);

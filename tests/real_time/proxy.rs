@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::cloud::server::{Server, closed_port};
 use crate::commands::program;
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 const API: &str = "https://api.invalid";
@@ -22,7 +23,7 @@ fn error(api: &str, variables: &[(&str, &str)]) -> String {
 #[test]
 fn a_dead_proxy_is_named_with_its_variable() {
     let address = format!("127.0.0.1:{}", closed_port());
-    for variable in ["https_proxy", "ALL_PROXY"] {
+    for variable in sample(2, ["https_proxy", "ALL_PROXY"]) {
         let text = error(API, &[(variable, &format!("http://hush:hush@hush@{address}/"))]);
         let expected = format!("the proxy {address} ({variable}) failed: Connection refused");
         assert!(text.contains(&expected), "{text}");

@@ -100,7 +100,7 @@ fn check_settings(example: &str, values: &str, reader: Reader) -> Vec<String> {
     });
     [complete]
         .into_iter()
-        .chain(alone)
+        .chain(sample(23, alone))
         .filter_map(|text| check_configuration(&text, reader))
         .collect()
 }

@@ -8,11 +8,12 @@ use dropscale::scaling::Change;
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::watch;
 use super::verdict::answer;
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_stays_while_the_base_droplet_serves_another_version() {
-    for (version, clones) in [("built", 1), ("a", 0)] {
+    for (version, clones) in sample(2, [("built", 1), ("a", 0)]) {
         let mut bench = cluster(0, "");
         bench.deploy(version).await.succeeds();
         assert_eq!(bench.versions(), [version]);
@@ -123,7 +124,7 @@ async fn the_base_droplet_returns_before_any_old_clone_leaves() {
 #[tokio::test(start_paused = true)]
 async fn a_base_droplet_that_has_returned_leaves_with_its_version() {
     // The clones only need a fourth one if the minimum has come to need the base droplet.
-    for (min, clones) in [(1, 3), (4, 4)] {
+    for (min, clones) in sample(2, [(1, 3), (4, 4)]) {
         let mut bench = cluster_with_detached_base().await;
         fail_in_second_batch(&bench);
         bench.start("a --fresh --retire-base").await;

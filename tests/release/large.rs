@@ -90,7 +90,8 @@ async fn a_step_that_the_service_makes_first_is_not_reported_as_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn beside_the_service_the_command_announces_each_verdict_once() {
-    for (version, verdict) in [("a", "is in use now"), ("bad", "is rejected")] {
+    let cases = [("a", "is in use now"), ("bad", "is rejected")];
+    for (version, verdict) in sample(2, cases) {
         for delay_s in [0, 7, 19] {
             let bench = cluster(1, "");
             let service = worker(&bench, true);

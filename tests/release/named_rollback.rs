@@ -5,6 +5,7 @@ use dropscale::scaling::{Change, Deployment};
 use dropscale::simulator::Flaw;
 
 use super::driver::{OLD, cluster};
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 const RESIZE: &str = "a --size=s-1vcpu-2gb";
@@ -104,7 +105,7 @@ async fn it_does_not_lead_to_a_rejected_version() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rejection_between_the_plan_and_the_lock_costs_no_other_version() {
-    for next in [None, Some("b"), Some("a --renew")] {
+    for next in sample(3, [None, Some("b"), Some("a --renew")]) {
         let bench = cluster(1, "");
         bench.deploy("a").await.succeeds();
         bench.start("bad").await;
@@ -123,7 +124,8 @@ async fn a_rejection_between_the_plan_and_the_lock_costs_no_other_version() {
 
 #[tokio::test(start_paused = true)]
 async fn of_a_renewal_or_a_resize_only_that_change_is_rolled_back() {
-    for (line, has_ended) in [("a --renew", false), (RESIZE, false), (RESIZE, true)] {
+    let cases = [("a --renew", false), (RESIZE, false), (RESIZE, true)];
+    for (line, has_ended) in sample(3, cases) {
         let bench = cluster(1, "");
         bench.deploy("a").await.succeeds();
         let in_use = bench.look().await.release.unwrap().in_use;

@@ -6,6 +6,7 @@ use tokio::time::sleep;
 
 use super::driver::{MINUTE, OLD, cluster};
 use super::verdict::answer;
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 impl Bench {
@@ -149,7 +150,7 @@ async fn a_rejected_version_is_neither_the_way_back_nor_a_substitute() {
 
 #[tokio::test(start_paused = true)]
 async fn fewer_requests_do_not_clear_a_suspicion() {
-    for later in [0.1, 3.0] {
+    for later in sample(2, [0.1, 3.0]) {
         let bench = cluster(1, "");
         answer(&bench, 200.0, |_, _| 0.0);
         sleep(MINUTE * 3).await;

@@ -87,7 +87,7 @@ async fn the_old_clones_stay_if_a_new_one_does_not_work() {
 
 #[tokio::test(start_paused = true)]
 async fn one_that_7f3c787_began_replaces_the_clones_and_leaves_no_extra_one() {
-    for state in ["trial", "accepted"] {
+    for state in sample(2, ["trial", "accepted"]) {
         let bench = cluster(2, "");
         let (before, image) = (ids(&bench), bench.image(OLD));
         bench.tag_base(&format!("dropscale:releasing:web:1:{EPOCH}"));

@@ -199,7 +199,7 @@ async fn a_job_that_is_killed_at_any_change_and_repeated_continues() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_fails_if_its_version_is_replaced_meanwhile() {
-    for seconds in [5, 60, 100, 150] {
+    for seconds in sample(4, [5, 60, 100, 150]) {
         let bench = cluster(2, "");
         let other = async {
             sleep(Duration::from_secs(seconds)).await;

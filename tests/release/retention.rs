@@ -10,6 +10,7 @@ use dropscale::simulator::Flaw;
 use tokio::time::sleep;
 
 use super::driver::{MINUTE, cluster};
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 impl Bench {
@@ -86,7 +87,7 @@ async fn a_snapshot_that_is_older_than_the_records_keeps_its_place() {
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_whose_record_is_missing_keeps_its_place() {
-    for missing in ["good1", "good2"] {
+    for missing in sample(2, ["good1", "good2"]) {
         let bench = cluster(1, "");
         bench.take_and_release(&["good1", "good2", "good3", "good4"]).await;
         bench.take(&["untried1", "untried2"]).await;

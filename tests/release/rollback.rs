@@ -136,7 +136,7 @@ async fn a_clone_drains_as_long_as_the_load_balancer_allows_unless_that_is_set()
 
 #[tokio::test(start_paused = true)]
 async fn a_repair_gets_time_for_its_health_check_although_nothing_else_serves() {
-    for phase in 0..4 {
+    for phase in sample(4, 0..4) {
         let bench = real_cluster(0, 1);
         bench.by_hand(&bench.spec.base_droplet, |world, id| world.set_unhealthy(id, true));
         sleep(MINUTE * 10 + MINUTE * phase / 2).await;

@@ -11,6 +11,7 @@ use dropscale::worker::{ClusterSetup, Setup, start};
 use tokio::time::sleep;
 
 use super::driver::{MINUTE, OLD, cluster};
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 impl Bench {
@@ -37,7 +38,7 @@ impl Bench {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_ends_and_the_clone_is_deleted_later() {
-    for is_by_service in [false, true] {
+    for is_by_service in sample(2, [false, true]) {
         let mut bench = cluster(3, "");
         bench.configure().max = 5;
         bench.deploy("built").await.succeeds();

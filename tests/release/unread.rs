@@ -88,7 +88,7 @@ async fn a_rolling_command_waits_for_an_outage_of_the_health_checks() {
 
 #[tokio::test(start_paused = true)]
 async fn errors_that_pass_are_waited_for() {
-    for series in [HEALTH, COUNTS, TIMES] {
+    for series in sample(3, [HEALTH, COUNTS, TIMES]) {
         let bench = hasty("");
         bench.start("a --strict").await;
         refuse(&bench, series, 503, MINUTE * 4);
@@ -99,7 +99,7 @@ async fn errors_that_pass_are_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn response_times_that_cannot_be_read_are_not_checked() {
-    for status in [400, 403, 404, 500] {
+    for status in sample(4, [400, 403, 404, 500]) {
         let bench = cluster(2, "");
         refuse(&bench, TIMES, status, FOR_EVER);
         let error = format!("(HTTP {status})");

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::watch;
 use super::verdict::answer;
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 impl Bench {
@@ -192,12 +193,13 @@ async fn the_plan_of_detach_says_when_the_load_needs_the_droplet() {
 
 #[tokio::test(start_paused = true)]
 async fn small_clusters_take_few_rounds_and_the_plan_says_what_would_be_faster() {
-    for (clones, max, rounds, peak, faster_max) in [
+    let cases = [
         (3, 6, 2, 6, None),
         (3, 5, 3, 5, Some(6)),
         (10, 20, 3, 17, None),
         (10, 14, 4, 14, Some(17)),
-    ] {
+    ];
+    for (clones, max, rounds, peak, faster_max) in sample(4, cases) {
         let mut bench = cluster(clones, "account.droplet_limit = 50\nload_balancer.tag = 'web'");
         bench.configure().max = max;
         let plan = bench.plan_of_release("a").await;

@@ -158,7 +158,7 @@ async fn one_complete_sample_rejects_a_canary_whose_whole_share_fails() {
 
 #[tokio::test(start_paused = true)]
 async fn weaker_evidence_than_that_waits_for_more_samples() {
-    for (why, errors, old_droplets, requests_per_second) in [
+    let cases = [
         ("two old droplets", [0.0, 0.33, 0.33], 2, 200.0),
         ("few requests", [0.0, 0.25, 0.25], 3, 1.5),
         ("errors began before it", [0.02, 0.2, 0.2], 4, 200.0),
@@ -167,20 +167,22 @@ async fn weaker_evidence_than_that_waits_for_more_samples() {
         ("more than its share", [0.0, 0.1, 0.4], 4, 200.0),
         ("more than its share at first", [0.0, 0.24, 0.17], 5, 200.0),
         ("an outage of half a sample", [0.0, 0.23, 0.27], 3, 200.0),
-    ] {
+    ];
+    for (why, errors, old_droplets, requests_per_second) in sample(7, cases) {
         assert!(!is_rejected_for(errors, old_droplets, requests_per_second).await, "{why}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn many_errors_fail_even_if_it_was_as_bad_before_unless_they_are_halved() {
-    for (clones, before, new, works) in [
+    let cases = [
         (0, 1.0, 1.0, false),
         (2, 0.4, 0.3, false),
         (2, 0.7, 0.3, true),
         (2, 0.1, 0.1, true),
         (0, 1.0, 0.0, true),
-    ] {
+    ];
+    for (clones, before, new, works) in sample(5, cases) {
         let bench = cluster(clones, "");
         answer(&bench, 200.0, move |image, _| if image == "a" { new } else { before });
         sleep(MINUTE).await;
@@ -227,7 +229,7 @@ async fn errors_that_start_while_the_new_droplet_boots_are_not_its_fault() {
 #[tokio::test(start_paused = true)]
 async fn a_short_outage_before_the_trial_excuses_no_bad_version() {
     // One of these outages is in the last two samples before the new droplet serves.
-    for seconds in (50..130).step_by(5) {
+    for seconds in sample(5, (50..130).step_by(5)) {
         let bench = cluster(2, "boot.time = '75s'");
         let usual = |image: &str, _: &World| if image == "a" { 0.1 } else { 0.0 };
         answer(&bench, 400.0, usual);

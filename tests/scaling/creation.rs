@@ -9,6 +9,7 @@ use dropscale::scaling::{Change, Outcome, has_unfinished};
 use tokio::time::sleep;
 
 use super::bench::{Bench, automatic, pending};
+use crate::sample::sample;
 
 const SLOW: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nboot = { time = \"25m\", jitter = 0.0 }";
@@ -70,7 +71,7 @@ async fn the_last_creation_tells_how_long_the_next_one_takes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_clone_survives_the_death_of_its_controller() {
-    for call in 12..60 {
+    for call in sample(7, 12..60) {
         let bench = Bench::new(SLOW);
         bench.kill_at(call, call % 2 == 0, bench.up()).await;
         let names = bench.names();

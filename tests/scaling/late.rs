@@ -215,7 +215,7 @@ async fn a_new_clone_is_detached_before_its_deletion_if_it_has_joined_in_spite_o
 
 #[tokio::test(start_paused = true)]
 async fn a_release_that_another_machine_has_just_started_does_not_seem_to_have_ended() {
-    for delay in (0..8).map(Duration::from_secs) {
+    for delay in sample(4, (0..8).map(Duration::from_secs)) {
         let bench = late(1, "lag = '60s', late_share = 0.5, late_reads = 'lists'", "").await;
         sleep(delay).await;
         let (deployment, mut controller) = (bench.request("a").await, bench.controller());

@@ -11,6 +11,7 @@ use dropscale::simulator::{ApiFault, Call, SimulatedCloud, TokioClock, World};
 use jiff::{SignedDuration, Timestamp};
 
 use super::bench::{Bench, by_hand};
+use crate::sample::sample;
 
 const FAST: &str =
     "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
@@ -134,7 +135,7 @@ impl Clock for SetClock {
 
 #[tokio::test(start_paused = true)]
 async fn changing_the_local_clock_does_not_lose_the_lock() {
-    for set_s in [600, -600, 100_000, -100_000] {
+    for set_s in sample(4, [600, -600, 100_000, -100_000]) {
         let bench = slow(3);
         let clock = Arc::new(SetClock(bench.clock, AtomicI64::new(0)));
         let local = Arc::clone(&clock) as Arc<dyn Clock>;
@@ -247,7 +248,7 @@ async fn attaching_a_clone_repeatedly_does_not_lock_the_cluster_forever() {
 async fn a_clone_is_read_right_before_its_shutdown_and_deletion() {
     let scenario =
         format!("{FAST}\ncluster = {{ clones = 1 }}\nlatency = {{ min = \"9s\", max = \"11s\" }}");
-    for drain_s in (0..Lock::LEASE.as_secs()).step_by(5) {
+    for drain_s in sample(7, (0..Lock::LEASE.as_secs()).step_by(5)) {
         let mut bench = Bench::new(&scenario);
         Arc::make_mut(&mut bench.spec).timing.drain = Duration::from_secs(drain_s);
         let down = bench.down().await;

@@ -13,6 +13,7 @@ use dropscale::simulator::{ApiError, ApiFault, SimulatedCloud, World};
 use dropscale::worker::{Controller, Evaluation};
 
 use super::bench::{Bench, OWNERSHIP, automatic, by_hand};
+use crate::sample::sample;
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }";
 
@@ -165,10 +166,11 @@ async fn no_removal_starts_that_would_leave_mostly_failing_droplets() {
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_that_a_person_detaches_is_left_alone() {
-    for (settings, detach) in [
+    let cases = [
         ("", World::detach_by_hand as fn(&mut World, u64)),
         ("load_balancer = { tag = \"web\" }", |world, id| world.untag_droplet("web", id).unwrap()),
-    ] {
+    ];
+    for (settings, detach) in sample(2, cases) {
         let bench = calm(&format!("{FAST}\ncluster = {{ clones = 2 }}\n{settings}"));
         let debugged = id(&bench, "web002");
         bench.by_hand("web002", |world, id| {

@@ -50,7 +50,8 @@ fn assert_ended_with((_, end): &End, text: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn the_new_clone_comes_first_and_the_service_removes_neither() {
-    for settings in ["", "boot.time = '12m'", "consistency = { lag = '60s', late_share = 0.5 }"] {
+    let cases = ["", "boot.time = '12m'", "consistency = { lag = '60s', late_share = 0.5 }"];
+    for settings in sample(3, cases) {
         let mut bench = busy_cluster(3, 15.0, settings).await;
         bench.configure().targets = [(Metric::Cpu, 60.0)].into();
         bench.configure().min = 3;

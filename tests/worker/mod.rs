@@ -24,7 +24,7 @@ use jiff::Timestamp;
 use jiff::civil::{Weekday, time};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::sample::small_or_full;
+use crate::sample::{sample, small_or_full};
 
 /// Constant traffic that one droplet can handle.
 const SCENARIO: &str = r#"
@@ -489,7 +489,7 @@ async fn the_first_refresh_is_shown_before_unused_tags_are_searched() {
 
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_stops_autoscaling_before_its_next_refresh_does_not_count_as_scaling() {
-    for delay in [Duration::ZERO, Duration::from_secs(2)] {
+    for delay in sample(2, [Duration::ZERO, Duration::from_secs(2)]) {
         let mut stage = Stage::with(|setup| {
             setup.clusters = vec![ClusterSetup { auto: true, ..rarely_polled() }];
         });

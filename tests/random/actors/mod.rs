@@ -28,7 +28,7 @@ use crate::sample::{sample, small_or_full};
 const SEEDS: u64 = 300;
 
 /// No multiple of five, so that the sample has runs with workers too.
-const SAMPLED_SEEDS_APART: usize = 33;
+const SAMPLED_SEEDS_APART: usize = 149;
 
 #[test]
 fn nothing_is_lost_whatever_the_seed() {
@@ -66,10 +66,11 @@ fn try_seeds(first: u64, count: u64) {
     });
     println!("{sum:#?}");
     assert!(sum.faults > 0 && sum.deaths > 0 && sum.by_hand > 0 && sum.deleted > 0, "{sum:?}");
-    assert!(sum.released > 0 && sum.drained > 0, "{sum:?}");
+    assert!(sum.drained > 0, "{sum:?}");
     assert!(sum.refusals > 0 && small_or_full(true, sum.drops > 0 && sum.overruns > 0), "{sum:?}");
     assert!(sum.confirmed > 0, "{sum:?}");
     // These are too rare for the sample.
+    assert!(small_or_full(true, sum.released > 0), "{sum:?}");
     assert!(small_or_full(true, sum.removed_by_key > 0 && sum.taken_back > 0), "{sum:?}");
     assert!(small_or_full(true, sum.series_returned > 0 && sum.series_broken > 0), "{sum:?}");
     assert!(small_or_full(true, sum.snapshots_deleted > 0 && sum.replaced > 0), "{sum:?}");

@@ -160,7 +160,9 @@ fn try_seed(seed: u64) -> Option<String> {
 
 #[test]
 fn no_lasting_fault_blocks_growth_or_goes_unreported() {
-    try_seeds(sample(31, 0..93).collect(), try_seed, "thousands_of_random_faults");
+    // The sample is seed 1, which is far quicker than seed 0.
+    let seeds = (1..93).chain([0]);
+    try_seeds(sample(93, seeds).collect(), try_seed, "thousands_of_random_faults");
 }
 
 #[test]

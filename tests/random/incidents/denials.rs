@@ -7,6 +7,7 @@ use dropscale::recording::closing_headline;
 use dropscale::simulator::Traffic;
 
 use super::{CONFIG, Night, SCENARIO};
+use crate::sample::sample;
 
 #[track_caller]
 fn assert_tells(headlines: &str, present: &[&str], absent: &[&str]) {
@@ -78,7 +79,7 @@ async fn errors_late_in_a_long_time_at_the_maximum_are_not_denied() {
 
 #[tokio::test(start_paused = true)]
 async fn four_minutes_of_total_outage_are_an_incident_even_without_the_warning() {
-    for settings in ["", "warn_errors = 'off'"] {
+    for settings in sample(2, ["", "warn_errors = 'off'"]) {
         let night = Night::new(SCENARIO, &format!("{CONFIG}{settings}"), 1);
         report(&night, 4, 170.0, 1.0, 0.1).await;
         report(&night, 4, 170.0, 0.0, 0.1).await;

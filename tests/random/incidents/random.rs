@@ -384,7 +384,7 @@ async fn the_checker_finds_false_sentences_and_missing_incidents() {
 fn headlines_are_true_on_random_nights() {
     // Twice, no response comes for a part of a slowdown. Then a clone lives for less than a tick.
     let rare = [1615, 1841, 1872];
-    check_nights(sample(41, (0..120).chain(rare)));
+    check_nights(sample(123, (0..120).chain(rare)));
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn try_seed(seed: u64) -> Option<String> {
 
 #[test]
 fn our_own_work_costs_no_request() {
-    try_seeds(sample(21, 0..84).collect(), try_seed, "thousands_of_random_shifts");
+    try_seeds(sample(43, 0..84).collect(), try_seed, "thousands_of_random_shifts");
 }
 
 /// Droplets had just left, and the readings were still those of the larger cluster.

@@ -3,6 +3,7 @@
 use super::checker::check;
 use super::run::{Outcome, run};
 use super::shift::{Shift, Surge, Task};
+use crate::sample::sample;
 
 const WAITING: &str = "Waiting for less load before taking out";
 
@@ -79,7 +80,7 @@ fn errors_of_an_overload_do_not_reject_an_accepted_version() {
 
 #[test]
 fn a_cluster_that_was_busy_before_is_swapped_without_a_wait() {
-    for cpu_percent in [93.0, 99.0] {
+    for cpu_percent in sample(2, [93.0, 99.0]) {
         let outcome = passes(&Shift::new(4, cpu_percent, 8, Task::Release));
         assert_eq!(outcome.counts(), [4, 5, 4, 5, 4, 5, 4], "{outcome}");
         assert!(outcome.says("one droplet at a time") && !outcome.says(WAITING), "{outcome}");
@@ -101,7 +102,7 @@ fn the_swap_of_extra_and_a_rollback_never_wait() {
     let surge = Some(Surge { successors: 1, cpu_percent: 88.0, minutes: 600 });
     let extra = Shift { surge, ..Shift::new(4, 50.0, 4, Task::ReleaseWithExtra) };
     let rejected = Shift { surge, ..Shift::new(4, 50.0, 8, Task::BadRelease) };
-    for shift in [extra, rejected] {
+    for shift in sample(2, [extra, rejected]) {
         let outcome = passes(&shift);
         assert!(!outcome.says(WAITING) && outcome.counts().last() == Some(&4), "{outcome}");
     }

@@ -2,6 +2,7 @@
 
 use super::run::{Outcome, run};
 use super::shift::{Shift, Task};
+use crate::sample::sample;
 
 fn beside(trouble: &str, shift: Shift) -> Outcome {
     run(&Shift { troubles: vec![format!("droplet = 'web-base'\n{trouble}")], ..shift })
@@ -36,7 +37,8 @@ fn a_series_stops_beside_a_droplet_whose_requests_fail_already() {
 
 #[test]
 fn a_job_that_leaves_room_and_a_backup_stop_no_series() {
-    for (trouble, cpu_percent) in [("kind = 'job'\ncpu = 0.45", 25.0), ("kind = 'backup'", 55.0)] {
+    let cases = [("kind = 'job'\ncpu = 0.45", 25.0), ("kind = 'backup'", 55.0)];
+    for (trouble, cpu_percent) in sample(2, cases) {
         let outcome = beside(trouble, Shift::new(3, cpu_percent, 3, Task::RebootAll));
         assert!(has_succeeded(&outcome) && outcome.failed_requests() < 1.0, "{outcome}");
     }
@@ -50,7 +52,7 @@ fn a_steady_job_does_not_slow_a_release_down() {
 
 #[test]
 fn full_processors_keep_the_clone_that_was_to_be_replaced() {
-    for (cpu_percent, counts) in [(112.0, &[3, 4][..]), (92.0, &[3, 4, 3])] {
+    for (cpu_percent, counts) in sample(2, [(112.0, &[3, 4][..]), (92.0, &[3, 4, 3])]) {
         for seed in 1..4 {
             let outcome = run(&Shift { seed, ..Shift::new(3, cpu_percent, 5, Task::Replace) });
             assert_eq!(outcome.counts(), counts, "{outcome}");
@@ -60,7 +62,8 @@ fn full_processors_keep_the_clone_that_was_to_be_replaced() {
 
 #[test]
 fn two_replacements_of_one_clone_add_one() {
-    for (seconds, lag_s) in [(0, 0), (1, 0), (40, 0), (100, 0), (0, 20), (3, 20)] {
+    let cases = [(0, 0), (1, 0), (40, 0), (100, 0), (0, 20), (3, 20)];
+    for (seconds, lag_s) in sample(6, cases) {
         let shift = Shift::new(3, 40.0, 6, Task::ReplaceTwice(seconds));
         let outcome = run(&Shift { lag: std::time::Duration::from_secs(lag_s), ..shift });
         assert!(has_succeeded(&outcome), "{outcome}");

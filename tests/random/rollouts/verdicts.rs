@@ -6,6 +6,7 @@ use super::releases::{minutes, passes};
 use super::run::{Outcome, run};
 use super::shift::{Ramp, Shift, Surge, Task};
 use crate::random::traffic::day::{Kind, Workers};
+use crate::sample::sample;
 
 const TOO_BUSY: &str = "too busy for a comparison";
 
@@ -21,7 +22,7 @@ fn is_rejected(outcome: &Outcome) -> bool {
 
 #[test]
 fn a_detached_base_droplet_makes_no_version_slow() {
-    for (droplets, cpu_percent) in [(2, 41.0), (3, 55.0), (5, 66.0)] {
+    for (droplets, cpu_percent) in sample(3, [(2, 41.0), (3, 55.0), (5, 66.0)]) {
         let rule = "target.cpu = 60\ntiming.drain = '5m'";
         let outcome = passes(&Shift { rule, ..Shift::new(droplets, cpu_percent, 8, Task::Update) });
         assert!(outcome.says("works: about") && !outcome.says("longer"), "{outcome}");
@@ -83,7 +84,7 @@ fn rising(droplets: usize, share: f64, task: Task) -> Shift {
 
 #[test]
 fn a_version_that_hangs_is_rejected_while_the_traffic_rises() {
-    for (droplets, share) in [(5, 0.5), (10, 0.25)] {
+    for (droplets, share) in sample(2, [(5, 0.5), (10, 0.25)]) {
         let outcome = passes(&rising(droplets, share, Task::HangingRelease));
         assert!(outcome.says("was rejected") && minutes(&outcome) < 14, "{outcome}");
     }
@@ -103,7 +104,8 @@ fn a_version_that_fills_all_droplets_at_steady_traffic_is_rejected() {
 
 #[test]
 fn a_fix_is_released_while_the_old_version_hangs_or_fills_its_droplets() {
-    for flaw in ["'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'", "'slow'\nfactor = 4.0"] {
+    let cases = ["'database'\nfailing = 1.0\nwork = 0.2\ndelay = '30s'", "'slow'\nfactor = 4.0"];
+    for flaw in sample(2, cases) {
         let mut shift = Shift::new(4, 35.0, 8, Task::Release);
         shift.troubles.push(format!("snapshot = 'web-snapshot'\nkind = {flaw}"));
         let outcome = run(&shift);
@@ -119,7 +121,7 @@ fn an_hour_of_overload_fails_a_strict_release() {
 
 #[test]
 fn a_broken_version_is_rejected_while_the_traffic_rises() {
-    for cpu_percent in [60.0, 80.0, 90.0] {
+    for cpu_percent in sample(3, [60.0, 80.0, 90.0]) {
         let outcome = passes(&surging(Task::BadRelease, cpu_percent, 600));
         assert!(is_rejected(&outcome) && minutes(&outcome) < 14, "{outcome}");
     }
@@ -140,7 +142,7 @@ fn the_errors_of_an_earlier_overload_hide_no_broken_version() {
 
 #[test]
 fn a_good_version_passes_at_once_if_it_relieves_an_earlier_overload() {
-    for cpu_percent in [114.0, 160.0] {
+    for cpu_percent in sample(2, [114.0, 160.0]) {
         let outcome = passes(&Shift::new(3, cpu_percent, 9, Task::Release));
         assert!(outcome.says("works:") && !outcome.says("before judging"), "{outcome}");
     }
@@ -156,7 +158,7 @@ fn errors_that_began_before_an_overload_still_count() {
 
 #[test]
 fn a_version_that_fills_its_own_droplet_is_rejected_while_the_traffic_rises() {
-    for add in [0.0, 0.5, 1.4] {
+    for add in sample(3, [0.0, 0.5, 1.4]) {
         let mut shift = Shift::new(2, 45.0, 4, Task::Release);
         shift.troubles.push("kind = 'slow'\nfactor = 4.0\ndroplet = 'web002'".to_owned());
         shift.ramps.push(Ramp { at_minute: 5, minutes: 0, add: shift.rate() * add });
@@ -201,7 +203,7 @@ fn old_droplets_stay_while_the_workers_are_full() {
 
 #[test]
 fn checks_that_fail_in_an_overload_hide_no_broken_version() {
-    for seed in 1..=4 {
+    for seed in sample(4, 1..=4) {
         let outcome = run(&Shift { seed, ..with_queued_checks(Task::BadRelease, 1) });
         assert!(is_rejected(&outcome), "{outcome}");
     }

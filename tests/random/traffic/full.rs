@@ -3,6 +3,7 @@
 
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::run::{outcomes, run};
+use crate::sample::sample;
 
 fn day(droplets: u32, cpu_percent: f64, minutes: u32) -> Day {
     Day { max: 10, ..Day::new(droplets, cpu_percent, minutes) }
@@ -121,7 +122,7 @@ fn a_spike_during_a_removal_is_answered_as_quickly_as_one_without() {
         let addition = outcome.scalings.iter().find(|scaling| scaling.to > scaling.from);
         (addition.unwrap().minute, outcome.counts())
     };
-    for rule in [Rule::Cpu, Rule::Load] {
+    for rule in sample(2, [Rule::Cpu, Rule::Load]) {
         let (minute, counts) = first_addition(2, 22.0, rule);
         assert_eq!(counts, [2, 1, 2], "{rule:?}");
         assert!(minute <= first_addition(1, 42.0, rule).0.max(4), "{rule:?}: {minute}m");

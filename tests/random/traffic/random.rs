@@ -180,7 +180,7 @@ fn try_seed(seed: u64) -> Option<String> {
 
 #[test]
 fn random_days_have_no_lasting_overload() {
-    try_seeds(sample(21, 1979..2021).collect(), try_seed, "thousands_of_random_days");
+    try_seeds(sample(42, 1979..2021).collect(), try_seed, "thousands_of_random_days");
 }
 
 /// Each of these has found a fault in what is learned from the visitors, or in what is said about it.

@@ -9,6 +9,7 @@ use crate::cloud::server::Server;
 use crate::commands::{program, run};
 use crate::launcher;
 use crate::rewritten_api::{items, remove, rewritten};
+use crate::sample::sample;
 use crate::simulated_api::Api;
 use crate::tui::terminal::pty::Pty;
 
@@ -123,9 +124,8 @@ fn gpu_droplets_that_cannot_be_listed_are_named_and_stop_nothing() {
 
 #[test]
 fn without_tags_watching_goes_on_and_scaling_refuses() {
-    for (without, message) in
-        [(2, "the token lacks the scope tag:read"), (1, "need the scope tag:read")]
-    {
+    let cases = [(2, "the token lacks the scope tag:read"), (1, "need the scope tag:read")];
+    for (without, message) in sample(2, cases) {
         let account = OddAccount::new(move |_, body| {
             items(body, "droplets")
                 .into_iter()

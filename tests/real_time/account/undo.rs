@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use crate::commands::run;
+use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";
@@ -135,7 +136,7 @@ fn tags_that_something_else_uses_stay() {
     };
     let scopes = "account.scopes = ['droplet:read', 'droplet:update', 'tag:read', 'tag:create', \
                   'tag:delete', 'load_balancer:read', 'snapshot:read']";
-    for (settings, tag, reason) in [
+    let cases = [
         (
             format!("firewall = {{ name = 'fw', tag = '{OWNERSHIP}' }}"),
             OWNERSHIP,
@@ -154,7 +155,8 @@ fn tags_that_something_else_uses_stay() {
             "scaling-web-1763935200",
             "same prefix",
         ),
-    ] {
+    ];
+    for (settings, tag, reason) in sample(6, cases) {
         let api = with(&settings);
         let (code, document) = undo(&api, "--keep-clones --yes");
         let kept =

@@ -4,6 +4,7 @@ use dropscale::simulator::Flaw;
 use serde_json::Value;
 
 use super::{in_terminal, program, quick_config, run};
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 const NAMES: [&str; 6] = ["--undo", "a`b", "it's $(id)", "a -- b", "3164001", "two words"];
@@ -24,7 +25,7 @@ fn follow(api: &Api, text: &str, command: &str) -> Value {
 fn advice_selects_its_snapshot() {
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "2s");
-    for name in NAMES {
+    for name in sample(3, NAMES) {
         let api = Api::new(1, 0.25);
         start_trial(&api, name);
         let (_, status, _) = run(&api.url, &["--config", &path, "status"]);

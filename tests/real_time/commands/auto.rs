@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::{program, quick, quick_config, run, terminate};
 use crate::poll;
+use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
 #[test]
@@ -45,7 +46,7 @@ fn auto_scales_up_under_load() {
 #[test]
 fn every_command_takes_times_in_words_and_says_how_it_read_one_with_two_meanings() {
     let (cloud, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
-    for (arguments, expected) in [
+    let cases = [
         (&["pause", "tomorrow 6pm"][..], " 18:00 UTC on every machine"),
         (&["pause", "18:00:00"], "read as a duration of 18h"),
         (&["limits", "--max", "4", "--until", "18:00:00"], "read as a time of day"),
@@ -53,7 +54,8 @@ fn every_command_takes_times_in_words_and_says_how_it_read_one_with_two_meanings
         (&["history", "--since", "yesterday"], " 00:00 UTC"),
         (&["history", "--since", "-2h"], "limits"),
         (&["history", "--since", "08:02:00"], "write \"at 08:02:00\""),
-    ] {
+    ];
+    for (arguments, expected) in sample(7, cases) {
         let output =
             program(home.path(), &cloud.url, arguments).args(["-o", "text"]).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -282,7 +284,7 @@ fn a_limit_that_is_not_named_follows_the_schedule() {
 
 #[test]
 fn every_command_says_that_the_droplet_limit_of_the_account_is_reached() {
-    for others in [0, 2] {
+    for others in sample(2, [0, 2]) {
         let mut full = scenario(1, 0.9);
         (full.others.droplets, full.account.droplet_limit) = (others, 2 + others as usize);
         let (api, home) = (Api::of(&full), tempfile::tempdir().unwrap());

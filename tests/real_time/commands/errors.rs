@@ -4,6 +4,7 @@ use dropscale::simulator::{ApiError, ApiFault};
 use serde_json::{Value, json};
 
 use super::{program, quick, run, written_to_terminal};
+use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
 #[test]
@@ -42,7 +43,7 @@ fn a_token_that_only_reads_is_exit_code_4_for_every_operation() {
     scenario.account.scopes = Some(scopes.map(str::to_owned).collect());
     let api = Api::of(&scenario);
 
-    for line in [
+    let cases = [
         "up --yes",
         "down --yes",
         "scale +1 --yes",
@@ -53,7 +54,8 @@ fn a_token_that_only_reads_is_exit_code_4_for_every_operation() {
         "deploy --renew --yes",
         "auto",
         "doctor --rehearse --yes",
-    ] {
+    ];
+    for line in sample(7, cases) {
         let arguments: Vec<&str> = line.split(' ').collect();
         let (code, document, _) = quick(&api, &arguments);
         assert_eq!(code, 4, "{line}: {document}");
@@ -63,13 +65,14 @@ fn a_token_that_only_reads_is_exit_code_4_for_every_operation() {
 
 #[test]
 fn a_scope_that_is_missed_halfway_is_exit_code_4() {
-    for (missing, line) in [
+    let cases = [
         ("droplet:create", "up --yes"),
         ("droplet:create", "deploy --renew --yes"),
         ("droplet:delete", "down --yes"),
         ("droplet:update", "reboot web001 --yes"),
         ("tag:create", "reboot --all --yes"),
-    ] {
+    ];
+    for (missing, line) in sample(5, cases) {
         let mut scenario = scenario(2, 0.25);
         let scopes = dropscale::doctor::SCOPES.split_whitespace().filter(|scope| *scope != missing);
         scenario.account.scopes = Some(scopes.map(str::to_owned).collect());

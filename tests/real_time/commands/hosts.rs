@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::program;
 use crate::launcher;
+use crate::sample::sample;
 use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
 use crate::ssh::fleet::Running;
 
@@ -104,7 +105,7 @@ fn it_waits_for_a_clone_that_is_being_added() {
 
 #[test]
 fn it_waits_through_a_slow_creation_as_long_as_something_continues() {
-    for is_continued in [true, false] {
+    for is_continued in sample(2, [true, false]) {
         let (api, clock) = Api::with_slow_creation(0, 0.1);
         let home = tempfile::tempdir().unwrap();
         let timing = "{ poll = '1s', boot = '1s', lock_settle = '10ms', step_poll = '50ms', \

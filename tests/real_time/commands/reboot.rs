@@ -6,6 +6,7 @@ use serde_json::json;
 use super::{in_terminal, keys, quick, quick_config, run, type_into};
 use crate::jobs::commands::{QUICK, program};
 use crate::jobs::configuration;
+use crate::sample::sample;
 use crate::simulated_api::{Api, changes, scenario};
 
 fn reboots(api: &Api) -> Vec<&'static str> {
@@ -16,7 +17,7 @@ fn reboots(api: &Api) -> Vec<&'static str> {
 
 #[test]
 fn reboot_sends_the_requests_of_its_dry_run_and_ends_with_the_droplet_in_service() {
-    for name in ["base", "web001"] {
+    for name in sample(2, ["base", "web001"]) {
         let api = Api::new(1, 0.25);
         let (code, planned, err) = quick(&api, &["reboot", name, "--dry-run"]);
         assert!(code == 0 && api.is_unchanged(), "{planned} {err}");
@@ -116,9 +117,9 @@ fn yes_does_not_interrupt_jobs() {
 
 #[test]
 fn the_client_does_not_repeat_a_reboot_whose_response_is_lost() {
-    for fault in
-        [ApiFault::ResponseLost, ApiFault::ErrorAfter(ApiError::new(504, "Gateway Timeout"))]
-    {
+    let cases =
+        [ApiFault::ResponseLost, ApiFault::ErrorAfter(ApiError::new(504, "Gateway Timeout"))];
+    for fault in sample(2, cases) {
         let api = Api::new(1, 0.25);
         let is_reboot = |call: &Call| call.method == "POST" && call.path.ends_with("/actions");
         api.world.with(|world| {
@@ -196,9 +197,8 @@ fn several_reboots_stop_at_the_first_that_fails() {
 
 #[test]
 fn without_health_results_a_series_needs_the_check_to_pass() {
-    for (check, expected) in
-        [("", (1, 1)), ("check = ['false']", (1, 1)), ("check = ['true']", (0, 2))]
-    {
+    let cases = [("", (1, 1)), ("check = ['false']", (1, 1)), ("check = ['true']", (0, 2))];
+    for (check, expected) in sample(3, cases) {
         let mut late = scenario(1, 0.25);
         late.metrics.lag = std::time::Duration::from_secs(3600);
         let api = Api::of(&late);

@@ -8,6 +8,7 @@ use dropscale::simulator::World;
 use serde_json::{Value, json};
 
 use super::{keys, never_boots, program, quick, quick_config, run, up_with_check};
+use crate::sample::sample;
 use crate::simulated_api::{Api, SKIPPED_TIME, scenario};
 
 #[test]
@@ -110,7 +111,8 @@ fn scale_exits_with_3_if_it_stops_short_in_either_direction() {
 fn a_droplet_that_does_not_serve_is_removed_before_a_healthy_one() {
     let detach: fn(&mut World, u64) = World::detach_by_hand;
     let power_off: fn(&mut World, u64) = |world, id| assert!(world.power_off(id));
-    for (name, break_it) in [("web001", power_off), ("web001", detach), ("web002", power_off)] {
+    let cases = [("web001", power_off), ("web001", detach), ("web002", power_off)];
+    for (name, break_it) in sample(3, cases) {
         for arguments in [&["scale", "2", "--yes"][..], &["down", "--yes"]] {
             let cloud = Api::new(2, 0.25);
             let broken = cloud.id(name);
@@ -139,9 +141,9 @@ fn scale_counts_the_droplets_that_serve() {
 
 #[test]
 fn scale_does_not_remove_too_many_after_an_interrupted_operation() {
-    for (count, exit, expected) in
-        [("3", 3, &["base", "web001", "web002", "web003"][..]), ("2", 0, &["base", "web001"])]
-    {
+    let cases =
+        [("3", 3, &["base", "web001", "web002", "web003"][..]), ("2", 0, &["base", "web001"])];
+    for (count, exit, expected) in sample(2, cases) {
         let cloud = Api::new(3, 0.25);
         let (tag, droplet) = ("dropscale:draining:1000:00000001", cloud.id("web003"));
         cloud
@@ -215,7 +217,7 @@ fn a_new_droplet_gets_requests_only_after_the_users_check() {
         scenario.load_balancer.tag = Some("web".to_owned());
         Api::of(&scenario)
     };
-    for api in [Api::new(1, 0.25), by_tag()] {
+    for api in sample(2, [Api::new(1, 0.25), by_tag()]) {
         let is_attached =
             || api.world.with(|world| world.balancers().last().unwrap().members.len() > 2);
         let was_attached = Arc::new(AtomicBool::new(false));

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::{in_terminal, program, quick, quick_config, run};
 use crate::poll;
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 const HOLD: &str = "dropscale-series:";
@@ -174,7 +175,8 @@ fn a_series_warns_from_90_percent_and_stops_from_100_but_a_single_droplet_only_w
 
 #[test]
 fn on_a_terminal_a_series_offers_the_clone_that_it_lacks() {
-    for (load, settings, reason) in [(0.59, "", "too busy"), (0.1, "min = 2", "minimum of 2")] {
+    let cases = [(0.59, "", "too busy"), (0.1, "min = 2", "minimum of 2")];
+    for (load, settings, reason) in sample(2, cases) {
         let api = Api::new(1, load);
         let home = tempfile::tempdir().unwrap();
         let path = config(home.path(), settings);

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{never_boots, program, quick_config, run, terminate, watch};
 use crate::cloud::server::{Reply, Server};
 use crate::poll;
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 #[test]
@@ -72,7 +73,7 @@ fn nohup_protects_an_operation() {
 
 #[test]
 fn a_closed_output_neither_prevents_an_operation_nor_changes_its_exit_code() {
-    for format in ["text", "json"] {
+    for format in sample(2, ["text", "json"]) {
         let cloud = Api::of(&never_boots());
         let home = tempfile::tempdir().unwrap();
         let path = quick_config(home.path(), "1s");

@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 use super::configuration;
 use crate::launcher;
+use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
 pub const QUICK: &str =
@@ -350,10 +351,11 @@ fn a_worker_that_was_kept_from_a_removal_stays_after_it_is_adopted() {
 #[test]
 fn a_dry_run_of_auto_shows_the_removal_of_a_finishing_worker_without_draining_it() {
     let idle = OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining();
-    for tags in [
+    let cases = [
         vec![idle.replace("draining", "finishing")],
         vec![idle.replace("draining", "finishing"), idle],
-    ] {
+    ];
+    for tags in sample(2, cases) {
         let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
         let configure = |mode: &str| {
             let settings = format!(
@@ -468,13 +470,14 @@ fn serve_empty_queue(fields: &'static str) -> u16 {
 
 #[test]
 fn a_partial_answer_prevents_scaling_down_and_a_note_does_not() {
-    for (fields, action) in [
+    let cases = [
         (r#""isPartial":true"#, "hold"),
         (r#""isPartial":false"#, "down"),
         (r#""warnings":["PromQL info: metric might not be a counter"]"#, "down"),
         (r#""infos":["PromQL info: metric might not be a counter"]"#, "down"),
         (r#""warnings":["PromQL info: metric might not be a counter","a store is down"]"#, "hold"),
-    ] {
+    ];
+    for (fields, action) in sample(5, cases) {
         let (api, home, port) =
             (Api::new(3, 0.1), tempfile::tempdir().unwrap(), serve_empty_queue(fields));
         let settings = format!(

@@ -6,7 +6,7 @@ use std::fmt;
 use super::cases;
 use super::harness::{At, Exit, Fault, Harness, Version};
 use super::setup::{self, Setup};
-use crate::sample::{pairs, sample};
+use crate::sample::{pairs, small_or_full};
 
 struct Kill<'a> {
     setup: &'a Setup,
@@ -57,7 +57,11 @@ fn kill_and_recover(case: &Kill<'_>) -> Result<(), String> {
 
 #[test]
 fn the_next_run_cleans_up_after_a_kill_at_any_change() {
-    let kills: Vec<Kill<'_>> = sample(59, setup::ALL.iter().flat_map(different_kills)).collect();
+    // Counting the changes of a setup already takes a run.
+    let setups = small_or_full(&setup::ALL[..2], &setup::ALL);
+    let all = setups.iter().flat_map(different_kills);
+    let kills: Vec<Kill<'_>> =
+        all.skip(small_or_full(5, 0)).step_by(small_or_full(17, 1)).collect();
     cases::run_all("kills", 12, &kills, kill_and_recover);
 }
 

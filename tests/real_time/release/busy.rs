@@ -5,6 +5,7 @@ use dropscale::simulator::{Flaw, SharedWorld};
 use super::haproxy::{Proxy, TrafficClock};
 use super::site::{NAMES, Site, TIMING};
 use crate::poll;
+use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
 
 fn start(droplets: u32, load: f64) -> (Site, Proxy) {
@@ -47,7 +48,7 @@ fn a_release_loses_no_request_when_the_traffic_fills_its_new_droplets() {
 #[test]
 #[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
 fn reboots_that_would_overload_the_rest_lose_no_request() {
-    for (droplets, load) in [(2, 0.59), (3, 0.75)] {
+    for (droplets, load) in sample(2, [(2, 0.59), (3, 0.75)]) {
         let (site, proxy) = start(droplets, load);
         site.run("reboot --all --yes", 1).says("would be overloaded").says("`dropscale up");
         poll::until("requests", || proxy.responses().0 > 100.0);

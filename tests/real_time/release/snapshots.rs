@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::site::{NAMES, Site, TIMING};
 use crate::rewritten_api::{items, rewritten};
+use crate::sample::sample;
 
 const KEEP_ONE: &str = "release.keep_snapshots = 1\n";
 
@@ -106,7 +107,8 @@ fn a_snapshot_that_is_foreign_or_used_anywhere_is_kept() {
 
 #[test]
 fn a_release_that_fails_or_has_no_setting_deletes_nothing() {
-    for (settings, flaw, code) in [(KEEP_ONE, Flaw::Dead, 1), ("", Flaw::None, 0)] {
+    let cases = [(KEEP_ONE, Flaw::Dead, 1), ("", Flaw::None, 0)];
+    for (settings, flaw, code) in sample(2, cases) {
         let site = Site::new(1, settings);
         site.configure("health = '2s'\n");
         for name in ["first", "second"] {

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::site::{NAMES, Site, TIMING};
 use crate::poll;
 use crate::rewritten_api::rewritten;
+use crate::sample::sample;
 use crate::simulated_api::{Api, SKIPPED_TIME, SkippingClock, scenario};
 use crate::tui::terminal::pty::Pty;
 
@@ -169,7 +170,7 @@ fn errors_that_outlast_the_canary_may_have_another_cause() {
     // The traffic of the site's past. With more, the verdict would wait to rule out an overload.
     let requests_per_second = 76.0;
 
-    for outlasts in [true, false] {
+    for outlasts in sample(2, [true, false]) {
         let site = Site::new(1, "release.min_requests = 10\n");
         site.api.world.with(|world| {
             world.add_built_image("new", Flaw::None);

@@ -61,7 +61,7 @@ fn was_asked(fleet: &Fleet, words: &str) -> bool {
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_worker_is_checked_and_drained_with_the_restricted_key_or_any_other() {
-    for options in [key_options(), ""] {
+    for options in sample(2, [key_options(), ""]) {
         let fleet = workers(options, "true");
         let output = run(&fleet, &["down", "--yes"]);
         assert!(
@@ -76,14 +76,15 @@ fn a_worker_is_checked_and_drained_with_the_restricted_key_or_any_other() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_worker_is_never_idle_without_proof() {
     let without_entry = key_options().replace("'systemctl stop worker' ", "");
-    for (options, stop, error) in [
+    let cases = [
         (key_options(), "{ echo not loaded >&2; exit 5; }", "exit code 5: not loaded"),
         (&without_entry, "true", "the key does not allow this command"),
         (RELEASED_PROBE, "true", "no proof that the command ran"),
         (r#"command="true" "#, "true", "cannot log in"),
         // It ends the session, as a lost connection does.
         ("", "{ echo dropscale-exit 0; kill -9 0; }", "connection lost"),
-    ] {
+    ];
+    for (options, stop, error) in sample(5, cases) {
         let fleet = workers(options, stop);
         // If all checks failed, the removal would not even start.
         fleet.write(

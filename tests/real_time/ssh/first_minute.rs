@@ -10,6 +10,7 @@ use super::fleet::{Fleet, LATER, Running};
 use crate::jobs::commands::{QUICK, program};
 use crate::jobs::configuration;
 use crate::poll;
+use crate::sample::sample;
 
 const PREPARE: &str = "clone.prepare = { ssh = 'prepare' }";
 const CHECK: &str = "clone.check = { ssh = 'check' }";
@@ -136,7 +137,7 @@ fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_busy_worker_is_not_idle_because_printenv_fails() {
-    for key in [Key::Unrestricted, Key::Dispatcher] {
+    for key in sample(2, [Key::Unrestricted, Key::Dispatcher]) {
         let workers = Workers::start(1, key, "");
         workers.0.write_program("web001/printenv", "exit 1");
         workers.hook("web001", "drain", "echo still busy >&2; exit 4");

@@ -62,7 +62,7 @@ async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
     let by_tag = format!("{}\nload_balancer.tag = 'web'", LATE[1]);
     let phases = [Phase::Drain, Phase::Boot, Phase::Health];
     for (settings, phase) in
-        ["", LATE[0], &by_tag].into_iter().flat_map(|it| phases.map(|phase| (it, phase)))
+        sample(5, ["", LATE[0], &by_tag].into_iter().flat_map(|it| phases.map(|phase| (it, phase))))
     {
         let bench = impatient(settings);
         let (before, cloud, (report, started)) =
@@ -95,7 +95,7 @@ async fn autoscaling_does_not_replace_a_clone_for_failing_its_check_while_it_boo
 
 #[tokio::test(start_paused = true)]
 async fn a_version_that_ignores_the_tags_does_not_remove_the_clone_after_a_kill() {
-    for phase in [Phase::Drain, Phase::Boot, Phase::Health] {
+    for phase in sample(3, [Phase::Drain, Phase::Boot, Phase::Health]) {
         let bench = impatient("boot.ready_after = '90s'");
         let (before, cloud) =
             (bench.droplets(), Arc::new((*bench.cloud(4)).clone().as_second_release()));

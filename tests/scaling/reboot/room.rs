@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::series::reboot_all;
 use super::watch_for;
 use crate::release::driver::MINUTE;
+use crate::sample::sample;
 use crate::scaling::bench::{Bench, automatic};
 
 /// Droplets at this CPU usage, which is their target.
@@ -119,7 +120,7 @@ async fn slow_responses_and_a_missed_target_stop_nothing() {
 #[tokio::test(start_paused = true)]
 async fn the_traces_of_its_own_steps_do_not_stop_a_series() {
     let boot_peak = "[[workload.troubles]]\nkind = 'warm_up'\ncpu = 0.6\ntime = '5m'";
-    for (droplets, percent) in [(2, 44.0), (3, 60.0)] {
+    for (droplets, percent) in sample(2, [(2, 44.0), (3, 60.0)]) {
         for settings in ["", boot_peak] {
             for metric in [Metric::Cpu, Metric::Load] {
                 let mut bench = busy_cluster(droplets, percent, settings).await;
@@ -135,7 +136,7 @@ async fn the_traces_of_its_own_steps_do_not_stop_a_series() {
 
 #[tokio::test(start_paused = true)]
 async fn traffic_that_rises_during_a_step_stops_the_next_one() {
-    for (droplets, before, after) in [(2, 35.0, 56.0), (3, 50.0, 73.0)] {
+    for (droplets, before, after) in sample(2, [(2, 35.0, 56.0), (3, 50.0, 73.0)]) {
         for offset in [0, 30, 60, 90].map(Duration::from_secs) {
             let bench = busy_cluster(droplets, before, "").await;
             sleep(offset).await;
@@ -162,7 +163,7 @@ async fn with_spare_droplet() -> Bench {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_scales_down_until_the_series_has_ended() {
-    for is_reboot in [true, false] {
+    for is_reboot in sample(2, [true, false]) {
         let bench = with_spare_droplet().await;
         let series = async {
             // A person needs a moment to start it.

@@ -9,6 +9,7 @@ use dropscale::scaling::{Phase, Reporter};
 
 use super::{assert_failed, watch_for};
 use crate::release::driver::{MINUTE, cluster};
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 pub async fn reboot_all(
@@ -83,9 +84,8 @@ async fn a_scale_up_on_another_machine_goes_before_the_next_reboot() {
 
 #[tokio::test(start_paused = true)]
 async fn overload_stops_the_series_if_no_scale_up_comes() {
-    for (service_max, why) in
-        [(None, "nothing scales it"), (Some(3), "maximum of 3"), (Some(9), "in time")]
-    {
+    let cases = [(None, "nothing scales it"), (Some(3), "maximum of 3"), (Some(9), "in time")];
+    for (service_max, why) in sample(3, cases) {
         let mut bench = tracking_cpu(service_max.unwrap_or(9));
         // The service dies after it has announced itself.
         if service_max.is_some() {

@@ -7,6 +7,7 @@ use dropscale::findings::{Finding, FindingKind};
 use jiff::SignedDuration;
 
 use super::*;
+use crate::sample::sample;
 
 fn typed(fixture: Fixture, line: &str) -> Screen {
     let mut screen = Screen::new(fixture.max(9));
@@ -41,7 +42,8 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
             Change::Limit(Some(TemporaryLimits { at, until, min: 0, max: 12 })),
         ),
     ];
-    for (line, task) in numbers.into_iter().chain(others.map(|(line, change)| (line, run(change))))
+    for (line, task) in
+        sample(7, numbers.into_iter().chain(others.map(|(line, change)| (line, run(change)))))
     {
         let mut screen = typed(Fixture::new(4), line);
         assert_eq!(screen.press(KeyCode::Enter), [], "{line}");
@@ -52,10 +54,11 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
 
 #[test]
 fn a_name_that_starts_a_sentence_stays_as_it_is() {
-    for (line, start) in [
+    let cases = [
         ("limits --max 12 --until 2h", "lb-web takes only"),
         ("down web-base", "web-base is not removed"),
-    ] {
+    ];
+    for (line, start) in sample(2, cases) {
         let mut screen = typed(Fixture::new(4), line);
         screen.update_observation(|seen| {
             seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
@@ -94,7 +97,7 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
         ("logs --on web001,web002", "one droplet or all"),
         ("grow 3", "No match"),
     ];
-    for (line, error) in cases {
+    for (line, error) in sample(7, cases) {
         let mut screen = typed(Fixture::new(4), line);
         screen.expect(error);
         assert_eq!(screen.press(KeyCode::Enter), []);
@@ -118,7 +121,7 @@ fn the_names_of_commands_lead_to_their_pages() {
         ("logs -f --on=web002", "Logs of web002"),
         ("logs --grep timeout", "timeout"),
     ];
-    for (line, text) in cases {
+    for (line, text) in sample(7, cases) {
         let mut screen = typed(Fixture::new(4), line);
         let reads_live = matches!(screen.press(KeyCode::Enter)[..], [Task::ReadLive(Some(_))]);
         assert_eq!(reads_live, line == "top");
@@ -266,7 +269,7 @@ fn a_pause_may_be_short_or_end_west_of_greenwich() {
         ("pause 30s".to_owned(), fixtures::now() + SignedDuration::from_secs(30)),
         (format!("pause {day} 06:00 -08:00"), format!("{day}T14:00:00Z").parse().unwrap()),
     ];
-    for (line, until) in cases {
+    for (line, until) in sample(2, cases) {
         let mut screen = typed(Fixture::new(4), &line);
         screen.press(KeyCode::Enter);
         screen.expect("[ Cancel ]");

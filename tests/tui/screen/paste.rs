@@ -5,6 +5,7 @@ use proptest::sample::select;
 
 use super::session::{FRAME_BYTES, Session, TEXT_WARNING, cluster};
 use super::*;
+use crate::sample::sample;
 
 const TEXTS: [&str; 42] = [
     "kubectl rollout history",
@@ -76,7 +77,7 @@ proptest! {
 
 #[test]
 fn no_single_word_changes_anything_when_its_letters_arrive_one_by_one() {
-    for (text, scales_here) in pairs(TEXTS.to_vec(), [false, true]) {
+    for (text, scales_here) in sample(7, pairs(TEXTS.to_vec(), [false, true])) {
         let mut session = Session::new(cluster(scales_here), "j");
         assert_eq!(session.type_keys(text, 50).changes(), [], "{text}");
     }

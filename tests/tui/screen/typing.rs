@@ -7,7 +7,7 @@ use proptest::sample::select;
 use super::resize::with_keys;
 use super::session::{Session, TEXT_WARNING, cluster};
 use super::*;
-use crate::sample::small_or_full;
+use crate::sample::{sample, small_or_full};
 
 const SHELL_LINES: [&str; 44] = [
     "deploy",
@@ -183,7 +183,7 @@ fn the_sequences_of_people_and_scripts_work() {
         ("e  uy", up_to(5)),
         ("uyej\r", up_to(5)),
     ];
-    for ((keys, task), pause_ms) in pairs(cases, [70, 300]) {
+    for ((keys, task), pause_ms) in sample(3, pairs(cases, [70, 300])) {
         assert_eq!(open("", false).type_keys(keys, pause_ms).changes(), [task], "{keys:?}");
     }
 }
@@ -322,7 +322,7 @@ fn deliberate_dialogs() -> [Session; 2] {
 
 #[test]
 fn a_deliberate_confirmation_stands_whatever_key_follows() {
-    for keys in ["y⑤", "y\x01", "y?e", "y e", "y\rm", "yy⑤"] {
+    for keys in sample(6, ["y⑤", "y\x01", "y?e", "y e", "y\rm", "yy⑤"]) {
         for mut session in deliberate_dialogs() {
             assert_eq!(session.type_keys(keys, 200).changes().len(), 1, "{keys:?}");
             session.screen.expect_absent("changed nothing");
@@ -332,9 +332,8 @@ fn a_deliberate_confirmation_stands_whatever_key_follows() {
 
 #[test]
 fn a_y_that_begins_a_word_or_is_erased_is_not_deliberate() {
-    for (keys, pause_ms) in
-        [("yarn", 200), ("ye a", 200), ("y'all", 200), ("y\x7f", 200), ("y = 3", 0)]
-    {
+    let cases = [("yarn", 200), ("ye a", 200), ("y'all", 200), ("y\x7f", 200), ("y = 3", 0)];
+    for (keys, pause_ms) in sample(5, cases) {
         for mut session in deliberate_dialogs() {
             assert_eq!(session.type_keys(keys, pause_ms).changes(), [], "{keys:?}");
             session.screen.expect(TEXT_WARNING);
@@ -366,7 +365,7 @@ fn leaving_tells_a_deliberate_confirmation_from_a_word() {
         ("", "tidy", [0, 1]),
         ("d", "yes", [0, 1]),
     ];
-    for ((place, keys, counts), last_key) in pairs(cases, ["\x03", ""]) {
+    for ((place, keys, counts), last_key) in sample(3, pairs(cases, ["\x03", ""])) {
         let mut session = open(place, false);
         let held = session.type_keys(keys, 200).send(last_key, 0).keyboard.close();
         assert_eq!([held.deliberate.len(), held.doubtful.len()], counts, "{keys:?}");

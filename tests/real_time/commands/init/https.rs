@@ -12,6 +12,7 @@ use super::{Home, PLAIN, account, on_terminal};
 use crate::cloud::server::Asked;
 use crate::poll;
 use crate::rewritten_api::{forward, items, rewritten};
+use crate::sample::sample;
 use crate::simulated_api::{Api, SkippingClock};
 
 const SHOP: [&str; 4] = ["init", "--yes", "--domain", "shop.example.com"];
@@ -130,11 +131,12 @@ fn a_run_that_is_killed_at_any_request_continues_with_the_same_certificate() {
 
 #[test]
 fn an_order_with_a_bad_response_is_not_repeated() {
-    for fault in [
+    let cases = [
         ApiFault::ErrorAfter(ApiError::new(500, "error")),
         ApiFault::InvalidResponse,
         ApiFault::Duplicated,
-    ] {
+    ];
+    for fault in sample(3, cases) {
         let api = account(PLAIN);
         api.world.with(|world| {
             world.inject(move |call| match (call.method, call.path.as_str()) {
@@ -246,9 +248,8 @@ fn a_missing_scope_costs_nothing() {
 
 #[test]
 fn a_certificate_that_is_not_issued_costs_nothing_and_is_not_ordered_again() {
-    for (state, message) in
-        [("error", "doctl compute certificate delete"), ("pending", "is still pending")]
-    {
+    let cases = [("error", "doctl compute certificate delete"), ("pending", "is still pending")];
+    for (state, message) in sample(2, cases) {
         let api = hurried("/certificates/", Duration::from_secs(1500));
         let server = rewritten(&api, move |_, body| {
             for certificate in items(body, "certificates") {

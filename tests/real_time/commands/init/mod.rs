@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use crate::commands::type_into;
 use crate::launcher;
 use crate::rewritten_api::{items, rewritten};
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 /// An account with one droplet that is ready at once, and these settings.
@@ -87,11 +88,12 @@ fn one_command_turns_a_droplet_into_a_cluster_that_can_be_scaled() {
 
 #[test]
 fn the_maximum_fits_the_account_and_the_load_balancer() {
-    for (settings, max) in [
+    let cases = [
         (format!("{PLAIN}\naccount.droplet_limit = 3"), 3),
         (format!("{PLAIN}\naccount.droplet_limit = 5\nothers.droplets = 3"), 2),
         ("cluster = { base = 'web-1', clones = 5 }".to_owned(), 10),
-    ] {
+    ];
+    for (settings, max) in sample(3, cases) {
         let (api, home) = (account(&settings), Home::new());
         let (code, _, err) = home.run(&api, &["init", "--yes", "--droplet", "web-1"]);
         assert!(

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::{Home, PLAIN, account, on_terminal, read};
 use crate::rewritten_api::{items, rewritten};
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 fn account_with(image: BaseImage, keys: u32) -> Api {
@@ -17,9 +18,8 @@ fn account_with(image: BaseImage, keys: u32) -> Api {
 
 #[test]
 fn a_missing_key_is_named_until_it_is_set() {
-    for (image, keys, advice) in
-        [(BaseImage::Fedora, 2, "ssh-key list"), (BaseImage::Custom, 0, "ssh-key import")]
-    {
+    let cases = [(BaseImage::Fedora, 2, "ssh-key list"), (BaseImage::Custom, 0, "ssh-key import")];
+    for (image, keys, advice) in sample(2, cases) {
         let (api, home) = (account_with(image, keys), Home::new());
         let (code, _, err) = home.run(&api, &["init", "--dry-run"]);
         assert!(code == 0 && err.contains("refuses to create") && err.contains(advice), "{err}");
@@ -46,9 +46,12 @@ fn a_missing_key_is_named_until_it_is_set() {
 
 #[test]
 fn only_a_known_need_is_a_problem() {
-    for (image, keys, is_unknown) in
-        [(BaseImage::Ubuntu, 2, false), (BaseImage::Fedora, 1, false), (BaseImage::Debian, 2, true)]
-    {
+    let cases = [
+        (BaseImage::Ubuntu, 2, false),
+        (BaseImage::Fedora, 1, false),
+        (BaseImage::Debian, 2, true),
+    ];
+    for (image, keys, is_unknown) in sample(3, cases) {
         let (api, home) = (account_with(image, keys), Home::new());
         let (code, document, err) = home.run(&api, &["init", "--yes"]);
         assert_eq!((code, &document["msg"]), (0, &json!("The cluster web is ready")), "{err}");

@@ -7,6 +7,7 @@ use tempfile::{NamedTempFile, TempPath};
 
 use super::pty::Pty;
 use crate::launcher;
+use crate::sample::sample;
 
 /// Little traffic, and droplets that boot at once.
 pub const QUICK: &str = r#"
@@ -80,7 +81,7 @@ fn a_clone_is_added_and_removed() {
 #[test]
 fn one_key_releases_a_working_version_and_another_a_broken_one() {
     let versions = "versions = [{ name = 'web-v3', flaw = 'dead' }, { name = 'web-v2' }]";
-    for (key, snapshot) in [("v", "web-v2"), ("V", "web-v3")] {
+    for (key, snapshot) in sample(2, [("v", "web-v2"), ("V", "web-v3")]) {
         let (mut pty, _scenario) = start_scenario(&format!("{QUICK}{versions}"), &[]);
         pty.expect("web001");
         pty.keys(key);
