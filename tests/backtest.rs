@@ -48,6 +48,7 @@ fn run(traffic: &Traffic, policy: &Policy) -> ReplayOutcome {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_lower_target_costs_more_and_overloads_less() {
     let traffic = traffic(72, |hour| Some(daily(hour)));
     let [low, high] = [40.0, 80.0].map(|target| run(&traffic, &policy(target)));
@@ -74,6 +75,7 @@ fn constant_traffic_changes_nothing_and_costs_the_monthly_price() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn thresholds_are_replayed_too() {
     let mut policy = Policy { max: 20, ..Policy::default() };
     policy.scale_up.insert(Metric::Load, 0.7);
@@ -94,6 +96,7 @@ fn a_gap_changes_nothing_and_does_not_count() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_maximum_is_respected_and_named_as_the_cause() {
     let outcome = run(
         &traffic(24, |hour| Some(daily(hour))),

@@ -146,6 +146,7 @@ fn history(observation: &Observation) -> Vec<(i64, f64, usize, f64)> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_new_observer_knows_the_same_history_as_one_that_has_run_for_hours() {
     let stage = Stage::with(
         &SCENARIO.replace("step = \"3s\"", "step = \"120s\"").replace("clones = 2", "clones = 7"),
@@ -299,6 +300,7 @@ async fn readings_after_traffic(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_load_balancer_is_idle_only_if_its_traffic_faded_out_and_its_metrics_work() {
     let idle = BTreeMap::from([(Metric::Requests, 0.0), (Metric::ResponseTime, 0.0)]);
     assert_eq!(readings_after_traffic("10.0", "20m", None).await, idle);

@@ -149,6 +149,7 @@ async fn a_droplet_that_stays_busy_is_powered_on_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_interrupted_run_is_continued_without_creating_anything_twice() {
     let error = || ApiError::new(500, "Unexpected server-side error");
     let faults = || {

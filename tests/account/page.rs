@@ -188,6 +188,7 @@ async fn names_take_two_round_trips_and_visible_metrics_four() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_first_screen_says_what_it_costs_what_is_sick_and_what_would_be_saved() {
     let mut visit = Visit::start(account(), (120, 36));
     visit.expect("would have saved about $").await;

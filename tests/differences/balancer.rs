@@ -10,6 +10,7 @@ fn events(notifications: &[String]) -> Vec<&str> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_errored_load_balancer_is_reported_once_and_holds_removals() {
     let thresholds = "scale_up.requests = 90\nscale_down.requests = 20";
     for settings in sample(3, [TARGET, FORECAST, thresholds]) {
@@ -35,6 +36,7 @@ async fn a_suspected_outage_is_reported_until_the_traffic_returns() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_quiet_night_sends_nothing() {
     let site = Site::new("workload.base = 3.0\ncluster.clones = 0", FORECAST);
     let night = async {

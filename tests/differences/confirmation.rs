@@ -9,6 +9,7 @@ use crate::sample::sample;
 const BROKEN: &str = "boot.ready_after = '24h'\nworkload.base = 210.0";
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_broken_snapshot_causes_no_pile() {
     let site = Site::new(BROKEN, TARGET);
     let mut counts = Vec::new();

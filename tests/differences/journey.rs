@@ -114,6 +114,7 @@ async fn release_twice(site: &Site, row: Row) -> Option<String> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn every_difference_is_harmless_or_named() {
     let mut failures = Vec::new();
     for row in sample(19, ROWS) {

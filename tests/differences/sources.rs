@@ -91,6 +91,7 @@ async fn a_version_that_hangs_is_rejected_although_nobody_waits_for_its_errors()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_stall_removes_no_droplet_however_its_responses_are_reported() {
     for difference in sample(2, [IMPATIENT, "reports.responses_lag = '9m'"]) {
         let stall = format!("workload.troubles = [{{ from = '5m', failing = 1.0, {HANGS} }}]");
@@ -106,6 +107,7 @@ async fn a_stall_removes_no_droplet_however_its_responses_are_reported() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn responses_that_are_lost_during_a_stall_keep_its_hold() {
     let site = Site::new(
         &format!("workload.troubles = [{{ from = '1m', failing = 0.5, {HANGS} }}]"),

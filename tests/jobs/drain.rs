@@ -154,6 +154,7 @@ async fn a_report_does_not_count_after_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_keeps_its_new_jobs_whenever_it_is_restarted() {
     for delay in sample(3, (0..).step_by(2).map(Duration::from_secs)) {
         let bench =
@@ -232,6 +233,7 @@ async fn without_the_command_only_a_person_removes_clones() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_new_clone_that_fails_its_check_finishes_its_jobs_too() {
     let bench = workers(2, BACKLOG);
     let break_it = async {
@@ -323,6 +325,7 @@ async fn an_idle_clone_only_causes_a_warning_if_nothing_removes_it() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_that_is_protected_meanwhile_stays() {
     let bench = workers(1, BACKLOG);
     let mut controller = bench.controller();
@@ -395,6 +398,7 @@ async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_pric
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_replaced_worker_finishes_its_jobs_while_the_new_one_works() {
     let bench = workers(1, BACKLOG);
     bench.set_backlog("500");

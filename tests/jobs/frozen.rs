@@ -16,6 +16,7 @@ fn with_frozen_worker(settings: &str) -> Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn only_the_frozen_worker_is_held_and_the_minimum_serves() {
     let bench = with_frozen_worker("min = 2\nreplace_unhealthy_after = '5m'");
     let mut controller = bench.controller();

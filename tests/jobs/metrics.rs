@@ -10,6 +10,7 @@ use crate::release::driver::MINUTE;
 use crate::sample::sample;
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_total_is_divided_among_the_droplets_whatever_their_number() {
     let bench = workers(0, BACKLOG);
     let mut controller = bench.controller();

@@ -11,6 +11,7 @@ use crate::release::driver::{MINUTE, OLD};
 use crate::sample::small_or_full;
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_waits_for_the_jobs_of_each_old_clone() {
     for (max, has_check) in [(4, true), (6, false)] {
         let mut bench = workers(2, BACKLOG);
@@ -29,6 +30,7 @@ async fn a_release_waits_for_the_jobs_of_each_old_clone() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_version_that_fails_its_check_is_taken_back_without_killing_its_jobs() {
     for after in [MINUTE / 4, MINUTE * 3] {
         let bench = workers(2, BACKLOG);
@@ -64,6 +66,7 @@ async fn the_base_droplet_cannot_be_retired() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn undo_at_the_maximum_makes_room_for_one_worker_at_a_time() {
     let mut bench = workers(4, BACKLOG);
     bench.queue().job_time = MINUTE * 20;

@@ -50,6 +50,7 @@ fn with_history(hours: u32) -> Scenario {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_clusters_own_history_is_replayed_with_few_requests_and_no_change() {
     let hours = small_or_full(26, 168);
     let api = Api::of(&with_history(hours));
@@ -88,6 +89,7 @@ fn a_new_cluster_has_too_little_history() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_file_needs_neither_configuration_nor_token() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("requests.csv");
@@ -217,6 +219,7 @@ fn traffic_that_is_too_short_is_not_called_missing() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_text_says_when_a_higher_target_would_change_nothing() {
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name).to_str().unwrap().to_owned();

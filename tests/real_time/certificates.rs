@@ -36,6 +36,7 @@ pub fn serve(api: &mut Api, response: &Arc<Mutex<Value>>) -> Server {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn status_and_doctor_warn_if_a_person_has_to_act() {
     let (mut site, response) = (Site::new(1, ""), Arc::default());
     let _proxy = serve(&mut site.api, &response);

@@ -40,6 +40,7 @@ fn a_proxy_that_rejects_the_password_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn credentials_that_are_taken_for_the_address_are_not_shown() {
     let port = closed_port();
     let value = format!("http://127.0.0.1:{port}/hush@proxy.invalid");
@@ -56,6 +57,7 @@ fn a_mistyped_proxy_is_reported_as_unused() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_proxy_that_is_not_used_is_not_blamed() {
     let proxy = Server::always(407, "");
     for (host, exempt) in [("0.0.0.0", "0.0.0.0"), ("localhost", "")] {

@@ -64,6 +64,7 @@ fn remove_as_failed(fleet: &Fleet, name: &str) -> String {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_last_lines() {
     let fleet = with_a_runaway();
     fleet.write(
@@ -127,6 +128,7 @@ fn an_alert_names_the_program() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_settings_limit_the_days_and_the_size() {
     let fleet = Fleet::start(2);
     configure(&fleet, "max = 30", "max = 30\nrecord = true");
@@ -152,6 +154,7 @@ fn the_settings_limit_the_days_and_the_size() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_rejected_release_prints_its_errors_only_if_asked() {
     let mut account = scenario(1, 0.4);
     account.snapshot.time = Duration::ZERO;
@@ -179,6 +182,7 @@ fn a_rejected_release_prints_its_errors_only_if_asked() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clone_is_left_alone() {
     let fleet = Fleet::start(4);
     configure(&fleet, "logs.files = ['~/*.log']", "logs.command = 'yes endless'\nrecord = true");
@@ -194,6 +198,7 @@ fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clo
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_restricted_key_gives_final_logs_only_with_its_entry() {
     let fleet = Fleet::start(3);
     configure(&fleet, "max = 30", "record = true");
@@ -249,6 +254,7 @@ fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn keep_logs_says_why_nothing_was_kept() {
     let fleet = Fleet::start(1);
     configure(&fleet, "[clusters.web]", "journal = false\n[clusters.web]\nclone.prepare = 'false'");
@@ -276,6 +282,7 @@ fn keep_logs_says_why_nothing_was_kept() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_command_keeps_the_logs_of_a_canary_that_the_service_removes() {
     let fleet = Fleet::start(1);
     let settings = format!(

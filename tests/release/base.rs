@@ -24,6 +24,7 @@ async fn a_clone_stays_while_the_base_droplet_serves_another_version() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_second_clone_stays_for_the_version_if_one_is_protected() {
     let mut bench = cluster(0, "");
     bench.deploy("built").await.succeeds();

@@ -234,6 +234,7 @@ async fn any_two_machines_of_a_release_can_be_killed() {
 /// Kills the release at each change, before or after it has taken effect. Another machine
 /// continues.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_that_is_killed_at_any_change_is_continued() {
     for (flaw, state) in
         [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)]
@@ -312,6 +313,7 @@ async fn every_change_fails(step: usize) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_ends_whatever_change_fails() {
     every_change_fails(7).await;
 }

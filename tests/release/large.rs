@@ -36,6 +36,7 @@ pub fn worker(bench: &Bench, auto: bool) -> Handle {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_from_the_interface_has_one_start_and_one_end() {
     let bench = cluster(1, "");
     let handle = worker(&bench, false);
@@ -53,6 +54,7 @@ async fn a_release_from_the_interface_has_one_start_and_one_end() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_machine_that_watches_a_release_has_no_warnings() {
     let bench = cluster(2, "");
     let handle = worker(&bench, false);

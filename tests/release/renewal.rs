@@ -26,6 +26,7 @@ fn is_running(bench: &Bench) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn each_clone_is_replaced_once_and_the_previous_version_is_remembered() {
     for bench in
         [cluster(2, ""), cluster(2, "consistency = { lag = '60s' }"), workers(2, "target.cpu = 60")]
@@ -48,6 +49,7 @@ async fn each_clone_is_replaced_once_and_the_previous_version_is_remembered() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn it_ends_after_a_kill_and_after_an_undo_at_any_time() {
     for (seconds, is_undone) in sample(5, pairs((5..330).step_by(29), [false, true])) {
         let bench = cluster(2, "");

@@ -179,6 +179,7 @@ async fn clones_are_resized_although_their_size_is_a_fallback() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_job_that_is_killed_at_any_change_and_repeated_continues() {
     for number in sample(7, 1..) {
         let bench = cluster(1, "consistency.list_lag = '6s'");

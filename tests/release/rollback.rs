@@ -48,6 +48,7 @@ fn exposure(bench: &Bench) -> impl Fn() -> i64 + use<> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn undo_takes_five_minutes_at_most_and_seconds_if_the_others_can_carry_the_load() {
     for (clones, min, load, seconds) in
         [(3, 4, 1.0, 90..300), (3, 1, 6.0, 90..300), (3, 1, 1.0, 0..15), (10, 11, 1.0, 90..300)]

@@ -29,6 +29,7 @@ async fn task(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn after_a_kill_droplets_are_put_back_and_the_command_is_not_repeated() {
     for settings in ["", "load_balancer.tag = 'web'\nconsistency.list_lag = '5s'"] {
         for (number, is_carried_out) in sample(11, pairs(1.., [false, true])) {

@@ -69,6 +69,7 @@ async fn a_broken_canary_is_rejected_and_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_replaces_no_further_clone_and_its_rollback_loses_none() {
     let bench = cluster(2, "");
     bench.refuse_deletion(bench.look().await.members[1].droplet.id.0);

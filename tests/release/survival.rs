@@ -48,6 +48,7 @@ async fn a_release_that_clones_confirm_is_restored() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_ends_whenever_its_tags_are_erased() {
     for (version, expected) in [("a", "a"), ("bad", OLD)] {
         for seconds in sample(5, (3..200).step_by(7)) {
@@ -64,6 +65,7 @@ async fn a_release_ends_whenever_its_tags_are_erased() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn what_cannot_be_restored_is_reported_with_the_command_that_settles_it() {
     for version in sample(2, ["a", OLD]) {
         let bench = cluster(0, "");

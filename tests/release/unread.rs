@@ -129,6 +129,7 @@ async fn strict_needs_no_response_times_if_slowdown_is_off() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_is_undone() {
     let lasting = [HEALTH, COUNTS]
         .into_iter()
@@ -192,6 +193,7 @@ async fn no_further_batch_starts_while_error_counts_cannot_be_read() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn going_back_removes_no_droplet_while_the_health_of_its_successor_cannot_be_read() {
     let bench = cluster(1, "");
     bench.deploy("a").await.succeeds();

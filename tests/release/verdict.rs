@@ -34,6 +34,7 @@ pub fn answer(
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn bad_versions_are_rejected_and_good_ones_accepted() {
     // The sample has each case with two droplets.
     for (case, (droplets, seed)) in
@@ -49,6 +50,7 @@ fn a_quiet_site_withdraws_no_release() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_errors_of_a_quiet_site_add_up() {
     let rejected = (0..10).filter(|seed| is_rejected(Case::QuietAndBroken, 2, *seed)).count();
     assert!(rejected >= 8, "{rejected}");
@@ -313,6 +315,7 @@ async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn lasting_errors_and_full_disks_are_problems_until_they_end() {
     let bench = cluster(1, "");
     bench.deploy("a").await.succeeds();

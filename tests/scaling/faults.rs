@@ -69,6 +69,7 @@ async fn no_clone_is_orphaned_when_a_request_of_down_fails() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_clone_is_orphaned_when_a_request_fails_with_a_load_balancer_that_selects_by_tag() {
     let settings = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\", \
                     healthy_after = \"3s\" }";
@@ -95,6 +96,7 @@ async fn no_clone_is_orphaned_when_dropscale_is_killed_with_a_load_balancer_that
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_clone_is_orphaned_when_a_request_of_several_creates_or_removals_fails() {
     every_request_fails(Change::Up(2), FAST).await;
     every_request_fails(
@@ -105,6 +107,7 @@ async fn no_clone_is_orphaned_when_a_request_of_several_creates_or_removals_fail
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_clone_is_orphaned_when_several_creates_or_removals_are_killed() {
     dies_at_every_request(Change::Up(2), FAST, 11).await;
     dies_at_every_request(
@@ -116,6 +119,7 @@ async fn no_clone_is_orphaned_when_several_creates_or_removals_are_killed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn no_clone_is_orphaned_when_dropscale_is_killed_and_the_api_is_late() {
     for lag in ["lag = '60s'", "lag = '60s', late_share = 0.5"] {
         for change in [Change::Up(1), Change::Down(Selection::Count(1))] {

@@ -320,6 +320,7 @@ async fn the_last_write_of_an_operation_that_ends_after_our_lock_was_written_cou
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_operation_stops_at_once_and_is_finished_whatever_it_waits_for() {
     for lag in sample(2, ["lag = '60s', late_share = 0.5", "lag = '60s'"]) {
         for (change, seconds) in [Change::Up(1), down()]

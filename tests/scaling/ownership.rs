@@ -220,6 +220,7 @@ async fn a_clone_has_its_ownership_tag_from_the_create_request_on() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_failing_clone_is_replaced_if_that_is_configured() {
     let mut bench = Bench::new(&format!("{FAST}\ncluster = {{ clones = 2 }}"));
     Arc::make_mut(&mut bench.policy).min = 3;

@@ -219,6 +219,7 @@ async fn a_version_that_cannot_be_prepared_is_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn after_a_kill_at_any_request_it_is_repeated_unless_the_clone_serves() {
     let benches: [fn() -> Bench; 3] =
         [|| cluster(0, ""), || cluster(0, BY_TAG), || workers(0, "target.cpu = 60")];

@@ -154,6 +154,7 @@ async fn a_clone_that_is_protected_meanwhile_stays() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_kill_at_any_request_leaves_a_clone_that_serves() {
     for (number, is_carried_out) in sample(23, pairs(5.., [false, true])) {
         let bench = cluster(1, "");

@@ -103,6 +103,7 @@ impl Stage {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn after_a_doubling_droplets_are_requested_within_40_seconds() {
     for offset_s in sample(7, (0..120).step_by(17)) {
         let mut times = Vec::new();
@@ -121,6 +122,7 @@ async fn after_a_doubling_droplets_are_requested_within_40_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
     let stage = steady(55, "max = 40\nfast_path = true", Reach::All).await;
     stage.multiply_load(2.0);
@@ -208,7 +210,8 @@ async fn without_ssh_the_ordinary_rule_works_with_a_notice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_day_of_steady_traffic_has_at_most_three_changes() {
+#[ignore = "slow: .ci/run runs it"]
+async fn a_day_of_steady_traffic_has_at_most_three_changes_without_the_forecast() {
     let changes = changes_in(MINUTE * small_or_full(20, 24 * 60), 57, "").await;
     assert!(changes <= 3, "{changes}");
 }

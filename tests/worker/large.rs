@@ -115,6 +115,7 @@ impl Account {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_thousand_droplets_are_evaluated_at_least_every_minute() {
     let (minutes, most) = small_or_full((5, 500), (30, 2000));
     let requests = Account::new(1000).watch(MINUTE * minutes, MINUTE).await;
@@ -159,6 +160,7 @@ async fn another_program_may_use_half_of_the_request_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_run_from_cron_can_decide_every_minute() {
     let account = Account::new(1000);
     for minute in 0..small_or_full(3, 60) {

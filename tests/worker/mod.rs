@@ -422,6 +422,7 @@ async fn a_crash_is_reported_and_the_cluster_is_refreshed_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_schedule_changes_the_limits_even_after_a_crash() {
     let mut stage = Stage::with(|setup| {
         let mut scheduled = cluster(false);

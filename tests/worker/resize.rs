@@ -111,6 +111,7 @@ async fn a_number_that_is_changed_while_locking_counts_once() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_removal_waits_for_any_machine_and_deletes_only_what_it_named() {
     for is_same_machine in [true, false] {
         let (world, cloud, first) = scaling_up().await;
@@ -129,6 +130,7 @@ async fn a_removal_waits_for_any_machine_and_deletes_only_what_it_named() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_withdrawn_removal_deletes_nothing() {
     let (world, _, here) = scaling_up().await;
     // The first one waits, and the second one is locking the cluster.
@@ -141,6 +143,7 @@ async fn a_withdrawn_removal_deletes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_removal_that_no_longer_fits_has_to_be_confirmed_again() {
     let (world, cloud, other) = scaling_up().await;
     let here = Machine::start(&cloud).await;
@@ -153,6 +156,7 @@ async fn a_removal_that_no_longer_fits_has_to_be_confirmed_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_addition_that_would_miss_its_number_has_to_be_confirmed_again() {
     let (world, cloud, other) = scaling_up().await;
     sleep(UNTIL_QUIET).await;
@@ -170,6 +174,7 @@ async fn an_addition_that_would_miss_its_number_has_to_be_confirmed_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_addition_counts_what_a_faster_machine_has_added_and_keeps_the_number() {
     for added_elsewhere in [1, 2] {
         let (world, cloud) = world();
@@ -201,6 +206,7 @@ async fn a_stop_reports_what_was_waiting() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_confirmed_replacement_runs_both_steps_and_refuses_a_second_one_meanwhile() {
     let (world, _cloud, machine) = scaling_up().await;
     sleep(UNTIL_QUIET).await;
@@ -224,6 +230,7 @@ async fn a_confirmed_replacement_runs_both_steps_and_refuses_a_second_one_meanwh
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_addition_waits_for_the_running_step_of_a_replacement() {
     let (world, _cloud, machine) = scaling_up().await;
     sleep(UNTIL_QUIET).await;

@@ -36,6 +36,7 @@ fn nothing_is_lost_whatever_the_seed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn nothing_is_lost_with_an_api_that_answers_late() {
     try_seeds(run::LATE_SEEDS, SEEDS / 2);
 }

@@ -35,6 +35,7 @@ fn assert_sends(outcome: &Outcome, event: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn without_a_fault_the_cluster_follows_its_traffic_and_reports_no_problem() {
     let plan = Plan::new(3, Fault::None).falling_and_rising();
     let workers = Plan { form: Form::QueueWorkers, rule: Rule::Backlog, ..plan.clone() };
@@ -47,6 +48,7 @@ fn without_a_fault_the_cluster_follows_its_traffic_and_reports_no_problem() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_failing_health_metric_stops_no_addition() {
     let outcome = assert_grows(&Plan::new(3, Fault::Fails(HEALTH)).rising_twice());
     assert_sends(&outcome, "cannot_scale");
@@ -65,6 +67,7 @@ fn an_empty_health_metric_delays_removals() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_cluster_grows_beside_a_clone_whose_deletion_is_refused() {
     let plan = Plan::new(3, Fault::DeletionRefused).falling_and_rising();
     assert_sends(&assert_grows(&plan), "recovered");
@@ -129,6 +132,7 @@ fn the_cluster_grows_while_tags_cannot_be_deleted() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn retries_wait_although_no_tag_can_be_written() {
     let outcome = run_and_check(&Plan::new(10, Fault::ReadOnlyToken).rising(2.0));
     assert_sends(&outcome, "token_refused");
@@ -194,6 +198,7 @@ fn a_reboot_does_not_put_the_health_check_in_doubt() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn overdue_creations_are_reported_and_followed_by_two_more_at_most() {
     // The traffic needs one more droplet.
     let outcome = run_and_check(&Plan::new(2, Fault::CreationsHang).rising(1.6));

@@ -31,6 +31,7 @@ async fn report(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_scale_down_before_errors_is_named() {
     let config = CONFIG.replace("min = 4", "min = 3").replace("cpu = 60", "cpu = 80");
     let night = Night::new(SCENARIO, &config, 1);
@@ -48,6 +49,7 @@ async fn a_scale_down_before_errors_is_named() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_slow_climb_is_a_rise_in_traffic() {
     let night = Night::new(SCENARIO, CONFIG, 1);
     report(&night, 6, 100.0, 0.0, 0.1).await;
@@ -64,6 +66,7 @@ async fn a_slow_climb_is_a_rise_in_traffic() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn errors_late_in_a_long_time_at_the_maximum_are_not_denied() {
     let night = Night::new(SCENARIO, &CONFIG.replace("max = 6", "max = 4"), 1);
     night.world.with(|world| world.set_load_factor(1.9));
@@ -92,6 +95,7 @@ async fn four_minutes_of_total_outage_are_an_incident_even_without_the_warning()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn slow_responses_are_an_incident() {
     let night = Night::new(SCENARIO, CONFIG, 1);
     report(&night, 40, 170.0, 0.0, 20.0).await;
@@ -105,6 +109,7 @@ async fn slow_responses_are_an_incident() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn short_errors_do_not_hide_a_long_slowdown() {
     let night = Night::new(SCENARIO, CONFIG, 1);
     report(&night, 4, 170.0, 0.5, 0.1).await;
@@ -118,6 +123,7 @@ async fn short_errors_do_not_hide_a_long_slowdown() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn each_failed_droplet_has_its_own_duration() {
     let night = Night::new(SCENARIO, CONFIG, 1);
     report(&night, 2, 170.0, 0.0, 0.1).await;
@@ -134,6 +140,7 @@ async fn each_failed_droplet_has_its_own_duration() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_recording_without_traffic_denies_no_errors() {
     let mut night = Night::start("").await;
     night.pass(84).await;

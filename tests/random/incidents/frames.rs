@@ -202,6 +202,7 @@ fn crash_a_clone(world: &mut World) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn every_frame_of_the_demo_stands_still_and_leads_with_the_news() {
     let night = start_demo().await;
     let state = || AppState::clone(&night.service.as_ref().unwrap().0.state.borrow());

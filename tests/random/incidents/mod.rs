@@ -242,6 +242,7 @@ fn compare(name: &str, mut morning: Morning) -> Screen {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_runaway_program() {
     let night = Night::start("replace_unhealthy_after = '3m'").await;
     night.record_programs();
@@ -264,6 +265,7 @@ async fn a_bad_release() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_database_outage_on_all_droplets() {
     let night = Night::start("").await;
     night.change("web", 12, |world, id| world.set_errors(id, true)).await;
@@ -275,6 +277,7 @@ async fn a_database_outage_on_all_droplets() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_stalled_database() {
     let night = Night::start("").await;
     night.change("web-base", 12, |world, _| world.stall_database(true)).await;
@@ -307,6 +310,7 @@ fn overview(night: &Night) -> (ClusterState, String) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_slightly_busier_droplet_is_not_the_reason_for_keeping_the_others() {
     let job = "base = 150.0, troubles = [{ kind = 'job', cpu = 0.06, droplet = 'web-base' }]";
     let scenario = SCENARIO.replace("clones = 3", "clones = 2").replace("base = 170.0", job);
@@ -325,6 +329,7 @@ async fn a_slightly_busier_droplet_is_not_the_reason_for_keeping_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_deleted_droplet_gets_no_later_news() {
     let job = "base = 170.0, troubles = [{ kind = 'job', cpu = 0.55, droplet = 'web002' }]";
     let night = Night::new(&SCENARIO.replace("base = 170.0", job), CONFIG, 1);
@@ -355,6 +360,7 @@ async fn the_headline_and_the_event_of_a_scale_up_count_serving_droplets() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_wave_at_the_maximum() {
     let night = Night::start("").await;
     night.change("web-base", 24, |world, _| world.set_load_factor(4.0)).await;
@@ -363,6 +369,7 @@ async fn a_wave_at_the_maximum() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn two_unrelated_failures() {
     let night = Night::start("").await;
     night.change("web001", 6, |world, id| _ = world.power_off(id)).await;
@@ -376,6 +383,7 @@ async fn two_unrelated_failures() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_flapping_droplet() {
     let night = Night::start("").await;
     for _ in 0..4 {

@@ -353,6 +353,7 @@ fn print_truth(truth: &Truth, events: &[Event]) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_checker_finds_false_sentences_and_missing_incidents() {
     let troubles = [Trouble::Errors(0.4), Trouble::Surge(3.0), Trouble::Unhealthy];
     let events = troubles.map(|trouble| Event { ticks: [15, 60], trouble, droplet: 0 });
@@ -388,6 +389,7 @@ fn headlines_are_true_on_random_nights() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn every_frame_of_random_days_stands_still_and_leads_with_the_news() {
     let ticks_per_frame = small_or_full(3 * TICKS_PER_MINUTE, 1);
     for seed in small_or_full(0..1, 0..4) {

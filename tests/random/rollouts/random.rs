@@ -115,6 +115,7 @@ fn our_own_work_costs_no_request() {
 
 /// Droplets had just left, and the readings were still those of the larger cluster.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_series_knows_the_load_whatever_the_policy_measures() {
     for seed in [199, 350] {
         assert_eq!(try_seed(seed), None);
@@ -123,12 +124,14 @@ fn a_series_knows_the_load_whatever_the_policy_measures() {
 
 /// The release had left the rest at 89%, where responses are slow.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn slow_responses_of_a_crowded_cluster_reject_no_version() {
     assert_eq!(try_seed(1193), None);
 }
 
 /// The first list after the start was from before it.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_late_list_ends_no_release() {
     assert_eq!(try_seed(1943), None);
 }

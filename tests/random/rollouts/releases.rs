@@ -26,6 +26,7 @@ pub fn minutes(outcome: &Outcome) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn old_droplets_stay_while_the_load_needs_them() {
     for rule in ["target.cpu = 60", "target.requests = 60"] {
         for has_service in [false, true] {
@@ -38,12 +39,14 @@ fn old_droplets_stay_while_the_load_needs_them() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_large_cluster_that_was_calm_notices_the_surge() {
     let outcome = passes(&Shift { droplets: 12, max: 15, ..surging(8, 20) });
     assert!(outcome.failed_requests() < 1.0 && outcome.says(WAITING), "{outcome}");
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_waiting_release_lets_the_cluster_scale_up() {
     let outcome = passes(&Shift { has_service: true, ..surging(14, 300) });
     assert!(outcome.failed_requests() < 1.0 && minutes(&outcome) < 40, "{outcome}");
@@ -60,6 +63,7 @@ fn only_as_many_leave_as_the_rest_can_spare() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn after_an_hour_a_release_keeps_the_droplets_and_swaps_one_at_a_time() {
     for (max, fewest) in [(8, 7), (9, 8)] {
         let outcome = passes(&surging(max, 600));
@@ -71,6 +75,7 @@ fn after_an_hour_a_release_keeps_the_droplets_and_swaps_one_at_a_time() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn errors_of_an_overload_do_not_reject_an_accepted_version() {
     let mut shift = surging(8, 600);
     shift.surge.as_mut().unwrap().cpu_percent = 97.0;
@@ -88,6 +93,7 @@ fn a_cluster_that_was_busy_before_is_swapped_without_a_wait() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn steady_traffic_never_slows_a_release_down() {
     let calm = passes(&Shift::new(7, 20.0, 12, Task::Release));
     for cpu_percent in [60.0, 85.0, 88.0] {

@@ -38,6 +38,7 @@ fn a_release_does_not_wait_for_room_beside_its_idle_base_droplet() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_trial_waits_for_the_end_of_an_overload() {
     // With 150%, as many requests fail as the canary gets.
     for cpu_percent in [92.0, 120.0, 150.0] {
@@ -55,6 +56,7 @@ fn no_remark_blames_a_version_for_the_slowness_of_more_traffic() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn after_an_hour_of_overload_a_release_is_withdrawn_without_blame() {
     let outcome = passes(&surging(Task::Release, 120.0, 600));
     assert!(outcome.says("was withdrawn") && outcome.says(TOO_BUSY), "{outcome}");
@@ -64,6 +66,7 @@ fn after_an_hour_of_overload_a_release_is_withdrawn_without_blame() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn without_room_a_withdrawn_canary_leaves_first_and_the_release_can_be_repeated() {
     let tasks = vec![Task::Release; 2];
     let outcome = passes(&Shift { max: 3, tasks, ..surging(Task::Release, 120.0, 66) });
@@ -91,6 +94,7 @@ fn a_version_that_hangs_is_rejected_while_the_traffic_rises() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_version_that_hangs_does_not_hide_in_a_real_overload() {
     let outcome = passes(&rising(3, 2.5, Task::HangingRelease));
     assert!(outcome.says("was withdrawn"), "{outcome}");
@@ -114,6 +118,7 @@ fn a_fix_is_released_while_the_old_version_hangs_or_fills_its_droplets() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn an_hour_of_overload_fails_a_strict_release() {
     let outcome = run(&Shift { is_strict: true, ..surging(Task::Release, 120.0, 600) });
     assert!(is_rejected(&outcome) && outcome.says(TOO_BUSY), "{outcome}");
@@ -128,12 +133,14 @@ fn a_broken_version_is_rejected_while_the_traffic_rises() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_broken_version_is_rejected_once_the_overload_has_ended() {
     let outcome = passes(&surging(Task::BadRelease, 130.0, 30));
     assert!(is_rejected(&outcome), "{outcome}");
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_errors_of_an_earlier_overload_hide_no_broken_version() {
     // With work for eight droplets, a broken eighth one leaves the errors as they were.
     let outcome = passes(&Shift::new(7, 114.0, 9, Task::BadRelease));
@@ -182,6 +189,7 @@ fn with_queued_checks(task: Task, successors: usize) -> Shift {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn checks_that_fail_in_an_overload_reject_no_version() {
     for successors in [1, 2] {
         let outcome = passes(&with_queued_checks(Task::Release, successors));
@@ -190,6 +198,7 @@ fn checks_that_fail_in_an_overload_reject_no_version() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn old_droplets_stay_while_the_workers_are_full() {
     let mut shift = with_queued_checks(Task::Release, 2);
     shift.troubles = vec![Kind::Workers(Workers::full_at(0.4)).settings()];

@@ -114,6 +114,7 @@ fn thousands_of_random_outputs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn traffic_between_the_marks_changes_nothing() {
     let day = Day::new(5, 54.0, 10).by(Rule::Cpu, Driver::Service);
     let [removal, addition] = end_without_scaling(&day).marks().map(Option::unwrap);
@@ -194,6 +195,7 @@ fn after_a_scale_up_the_dialog_starts_from_the_expected_load() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_steps_follow_a_wave() {
     let day = Day::new(3, 55.0, 50).by(Rule::Cpu, Driver::Service);
     let (moments, _) = moments(&day.with_ramp(2, 20, 200.0).with_ramp(26, 8, -100.0), true);

@@ -32,6 +32,7 @@ fn thresholds_keep_them_too() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn droplets_that_a_stall_has_kept_leave_after_its_end() {
     let day = by(Rule::Cpu, Day::new(6, 55.0, 50)).with(stall(4, 30)).with_step(10, -165.0);
     assert_counts(&day, &[6, 7, 5, 4], "");
@@ -55,6 +56,7 @@ fn a_site_that_always_has_errors_scales_down() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_droplet_with_other_work_gets_relief_and_keeps_it() {
     for kind in [Kind::Job(0.3), Kind::Slow(1.45)] {
         let day = Day::new(4, 66.0, 40).with(Trouble::always(kind).on("web-base"));
@@ -97,6 +99,7 @@ fn trials_are_repeated_after_15_30_and_60_minutes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_hanging_mount_is_named_and_adds_two_droplets_at_most() {
     for (rule, cpu_percent) in [(Rule::Load, 50.0), (Rule::DefaultThresholds, 14.0)] {
         let day = by(rule, Day::new(3, cpu_percent, 30))
@@ -109,6 +112,7 @@ fn a_hanging_mount_is_named_and_adds_two_droplets_at_most() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn growth_is_answered_beside_a_hanging_mount_or_a_backup() {
     for (rule, kind) in [(Rule::Load, Kind::Hang), (Rule::Cpu, Kind::Backup)] {
         let day = by(rule, Day::new(4, 40.0, 20)).with(Trouble::always(kind).on("web001"));

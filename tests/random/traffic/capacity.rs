@@ -28,6 +28,7 @@ fn compare(name: &str, estimate: f64, truth: f64, shortfall: f64) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_estimate_from_the_cpu_is_a_little_below_the_truth() {
     let idle = Trouble::always(Kind::Job(0.2));
     let job = Trouble::always(Kind::Job(0.3)).on("web-base");
@@ -91,6 +92,7 @@ fn a_limit_of_workers_is_untested_until_it_has_been_learned() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_full_database_limits_the_total_also_after_the_rush() {
     let database = Trouble::always(Kind::Throughput { rate: 230.0, timeout_s: 2 });
     let day = Day { minutes: 50, ..steady(50.0) }
@@ -107,6 +109,7 @@ fn a_full_database_limits_the_total_also_after_the_rush() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_database_that_was_down_leaves_no_limit() {
     let day = Day { minutes: 44, ..steady(50.0) }.with(Trouble::between(
         Kind::FailingDatabase(0.4),

@@ -94,6 +94,7 @@ fn bots_on_a_failing_address_quadruple_the_droplets_at_most() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_backup_on_the_only_droplet_gets_one_clone_at_most() {
     for day in days_with_backup() {
         assert_has_at_most(2, &day);
@@ -126,6 +127,7 @@ fn a_check_that_has_never_passed_piles_up_no_clones() {
 
 /// The application also exits on every clone of the first twenty minutes.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn later_clones_are_tried_after_every_application_has_exited() {
     let day = day(3, 60.0, 90)
         .with(Trouble::between(Kind::Crash, 2, 20))
@@ -137,6 +139,7 @@ fn later_clones_are_tried_after_every_application_has_exited() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn traffic_that_vanishes_without_errors_keeps_the_droplets_for_an_hour() {
     let calm = day(6, 70.0, 62);
     let lost = calm.rate * 0.98;

@@ -44,6 +44,7 @@ fn busy_workers_get_droplets_until_responses_are_fast() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn busy_workers_get_droplets_if_the_check_waits_in_their_queue() {
     let day = nearly_full(Workers::full_at(0.3), 70).with(Trouble::always(Kind::QueuedCheck));
     assert_fails_at_most(12, &day.with_step(10, 46.0));
@@ -61,6 +62,7 @@ fn a_removal_that_fills_the_only_thread_is_taken_back_for_the_day() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_deploy_that_halves_the_workers_gets_more_droplets() {
     let day = day(3, 70.0, 100)
         .with(Trouble::always(Kind::Workers(Workers { count: 16, ..Workers::full_at(1.0) })))
@@ -70,6 +72,7 @@ fn a_deploy_that_halves_the_workers_gets_more_droplets() {
 
 /// Visitors want 70% more, but the requests only rise by a fifth.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn visitors_who_give_up_get_more_droplets() {
     let day = nearly_full(Workers::full_at(0.5), 100).with(Trouble::always(Kind::GiveUp(20)));
     assert_fails_at_most(25, &day.with_step(10, 95.0));
@@ -77,6 +80,7 @@ fn visitors_who_give_up_get_more_droplets() {
 
 /// Visitors stop clicking, so the requests fall to 40%.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_stall_that_lowers_the_requests_keeps_the_droplets() {
     let day = day(6, 70.0, 55)
         .with(Trouble::between(Kind::FailingDatabase(0.4), 4, 40))

@@ -146,6 +146,7 @@ fn a_missing_scope_hides_its_section_and_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_group_has_a_status_a_cost_and_a_backtest() {
     let stranger = Stranger::new(&SCOPES);
     let status = stranger.document("status --cluster shop-lb");
@@ -229,6 +230,7 @@ fn fleet_with_neighbours() -> Fleet {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn with_a_configuration_names_reach_the_account_and_on_stays_in_the_cluster() {
     let fleet = fleet_with_neighbours();
     fleet.write("db/app.log", "hello\n");

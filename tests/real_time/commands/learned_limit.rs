@@ -35,6 +35,7 @@ fn the_status_names_no_ignored_limit() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_screen_names_no_limit_that_a_reload_has_made_it_ignore() {
     let site = site();
     site.api.store_limit();

@@ -29,6 +29,7 @@ fn sent(status: &Value) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn ten_looks_at_ten_droplets_fit_into_a_minute() {
     for settings in ["", "target.cpu = 60", "target.cpu = 60\nforecast = 'full'"] {
         let site = ten_droplets(settings);

@@ -57,6 +57,7 @@ fn booting_for_ever(clones: u32) -> Scenario {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn scaling_leaves_a_short_record() {
     let site = Site::new(1, "");
     let mut screens = site.final_screen("scale 4 --yes", 80);
@@ -67,6 +68,7 @@ fn scaling_leaves_a_short_record() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_release_ends_with_its_result_and_the_next_step() {
     let site = Site::new(1, "release.min_requests = 10\n");
     site.api.world.with(|world| world.add_built_image("bad", Flaw::Errors));
@@ -77,6 +79,7 @@ fn a_release_ends_with_its_result_and_the_next_step() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_base_droplet_returns_between_the_canary_and_the_other_clones() {
     let site = Site::new(1, "release.min_requests = 10\n");
     site.run("detach base --yes", 0);
@@ -90,6 +93,7 @@ fn the_base_droplet_returns_between_the_canary_and_the_other_clones() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_base_droplet_that_cannot_return_fails_its_step_but_not_the_release() {
     for (is_off, remedy) in [
         (true, "run `dropscale power-on base`, and then `dropscale attach base`."),

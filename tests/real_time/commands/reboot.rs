@@ -141,6 +141,7 @@ fn rebooted(api: &Api) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn all_reboots_the_clones_and_then_the_base_droplet_with_only_one_outside_at_a_time() {
     let api = Api::new(4, 0.25);
     let (off, guest) = (api.id("web002"), api.id("web004"));

@@ -185,6 +185,7 @@ fn running_in_production() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn releasing_and_troubleshooting() {
     let reader = Reader::with_cluster(three_droplets());
     reader.0.api.world.with(|world| world.add_snapshot("web-v2", Flaw::Errors));

@@ -186,6 +186,7 @@ fn doctor_reports_each_repair() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn workers_that_fill_the_maximum_are_named() {
     let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
     let settings = format!(
@@ -258,6 +259,7 @@ fn plans_describe_what_happens_to_workers() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn deploy_and_a_rehearsal_succeed() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     api.world.with(|world| world.add_snapshot("next", Flaw::None));

@@ -201,6 +201,7 @@ impl Site {
 
 #[test]
 #[cfg_attr(not(has_queue), ignore = "needs redis-server and prometheus")]
+#[cfg_attr(has_queue, ignore = "slow: .ci/run runs it")]
 fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
     let mut site = Site::new();
     let path = |name| site.home.path().join(name);

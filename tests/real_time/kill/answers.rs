@@ -57,6 +57,7 @@ fn answer_and_recover(case: &WrongAnswer<'_>) -> Result<(), String> {
 
 /// With the rest, nearly each change gets one of the five answers, or two of them.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_next_run_cleans_up_after_a_wrong_answer_to_any_change() {
     let all = setup::BY_ID.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::Answer));
     cases::run_all(

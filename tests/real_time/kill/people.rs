@@ -37,6 +37,7 @@ fn problems(harness: &Harness<'_>, commands: &[&[&str]]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_hand_made_droplet_that_the_load_balancer_refuses_stays() {
     let settings = "[[faults]]\nkind = \"error\"\nstatus = 422\nmethods = [\"POST\"]\npath = \
                     \"/v2/load_balancers/\"\n";
@@ -85,6 +86,7 @@ fn the_only_healthy_droplet_stays_although_the_others_are_idle() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_clone_that_someone_takes_out_to_debug_it_stays_out() {
     let mut found = Vec::new();
     for (by_tag, is_sick) in [(false, false), (false, true), (true, false), (true, true)] {

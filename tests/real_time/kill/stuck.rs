@@ -62,6 +62,7 @@ fn end_fault_and_finish(mut harness: Harness<'_>, first: Version, second: Versio
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn people_scale_beside_a_clone_whose_deletion_is_refused() {
     let setup = Setup { max: 6, expected: &[&["web001", "web003", "web004"]], ..DOWN };
     let harness = Harness::new(&setup);

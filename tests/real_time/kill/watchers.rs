@@ -182,6 +182,7 @@ fn watch_many(seeds: impl Iterator<Item = u64>, parallel: usize, second: Version
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn two_watchers_of_one_cluster_never_operate_at_once() {
     watch_many(sample(4, 1..=4), 4, Version::This);
 }

@@ -34,6 +34,7 @@ fn a_single_droplet_becomes_a_cluster_that_releases_a_version_and_goes_back() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
     let site = Site::new(1, "");
     let shown = site.in_terminal("deploy a --yes", "");
@@ -52,6 +53,7 @@ fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn only_snapshots_of_earlier_releases_are_named_for_deletion() {
     let site = Site::new(1, "");
     site.api.world.with(|world| world.add_snapshot("backup", Flaw::None));
@@ -137,6 +139,7 @@ fn the_scope_for_snapshots_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn every_machine_sees_a_rejection_and_what_the_base_droplet_serves() {
     let site = Site::new(1, "");
     site.api.world.with(|world| world.add_snapshot("bad", Flaw::Errors));
@@ -164,6 +167,7 @@ fn every_machine_sees_a_rejection_and_what_the_base_droplet_serves() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn what_terraform_undoes_is_reported_and_put_back() {
     let site = Site::new(1, "");
     for line in ["deploy a --yes", "scale 4 --yes", "detach web003 --yes", "pause 1h"] {
@@ -217,6 +221,7 @@ fn interrupted(line: &str, text: &str) -> Site {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_renewal_follows_the_interrupted_release_that_it_finishes() {
     let site = interrupted("deploy a --yes", "waiting for health check");
     let older = site.api.id("web002");

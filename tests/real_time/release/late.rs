@@ -47,6 +47,7 @@ fn a_cluster_is_set_up_scaled_and_released() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_next_command_sees_a_change() {
     let site = Site::of(account(1, Duration::from_secs(1)), "");
     site.run("pause 1h", 0);

@@ -65,6 +65,7 @@ fn a_plain_restart_loses_requests() {
 
 #[test]
 #[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
+#[cfg_attr(all(has_sshd, has_haproxy), ignore = "slow: .ci/run runs it")]
 fn a_version_with_a_fifth_of_errors_is_taken_back() {
     let (fleet, proxy) = start(3);
     run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses were server errors");

@@ -35,6 +35,7 @@ fn add_taken(site: &Site, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_release_deletes_what_its_plan_names_and_keeps_the_way_back() {
     let site = Site::new(1, KEEP_ONE);
     for _ in 0..2 {
@@ -121,6 +122,7 @@ fn a_release_that_fails_or_has_no_setting_deletes_nothing() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_missing_scope_or_a_gap_in_the_account_is_only_a_warning() {
     let site = Site::new(1, KEEP_ONE);
     add_taken(&site, "old");
@@ -207,6 +209,7 @@ fn without_the_base_droplet_the_release_of_another_cluster_still_needs_its_snaps
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_interface_deletes_what_it_has_named_before_it_asked() {
     let site = Site::new(1, KEEP_ONE);
     for name in ["old", "newer"] {
@@ -252,6 +255,7 @@ fn start_on_laptop(site: &Site, settings: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_machine_that_keeps_fewer_deletes_only_what_the_confirmed_plan_named() {
     for (settings, left) in
         [("release.keep_snapshots = 2\n", &["s2", "s3"][..]), ("", &["s1", "s2", "s3"])]
@@ -272,6 +276,7 @@ fn a_machine_that_keeps_fewer_deletes_only_what_the_confirmed_plan_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_plan_of_a_release_that_was_rolled_back_allows_nothing_later() {
     let site = Site::new(1, KEEP_ONE);
     for name in ["s1", "s2"] {
@@ -290,6 +295,7 @@ fn the_plan_of_a_release_that_was_rolled_back_allows_nothing_later() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_list_that_changes_during_the_release_adds_no_deletion() {
     let site = Site::new(1, KEEP_ONE);
     let [_, renamed, _] = ["s1", "s2", "s3"].map(|name| add_taken(&site, name));
@@ -302,6 +308,7 @@ fn a_list_that_changes_during_the_release_adds_no_deletion() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn rejected_snapshots_take_no_place() {
     let site = Site::new(1, "release.keep_snapshots = 3\n");
     for name in ["good1", "good2", "good3", "bad1", "bad2"] {
@@ -318,6 +325,7 @@ fn rejected_snapshots_take_no_place() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_snapshot_stays_if_it_is_copied_or_protected_even_after_the_plan() {
     let mut site = Site::new(1, KEEP_ONE);
     for name in ["copied", "protected", "unused", "newest"] {

@@ -82,6 +82,7 @@ fn errors_during_the_snapshot_are_reported_with_the_command_that_ends_them() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_snapshot_of_a_killed_command_is_ours_if_its_request_was_recorded() {
     let (site, clock) = Site::with_slow_snapshot("");
     let mut deploy = site.start("deploy --yes");
@@ -100,6 +101,7 @@ fn the_snapshot_of_a_killed_command_is_ours_if_its_request_was_recorded() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_release_that_loses_its_place_during_the_snapshot_continues_with_that_snapshot() {
     let (site, clock) = Site::with_slow_snapshot("max = 3\n");
     let mut terminal = Pty::run(site.command("deploy --yes").env("LANG", "C.UTF-8"), (250, 40));
@@ -192,6 +194,7 @@ fn errors_that_outlast_the_canary_may_have_another_cause() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_redirects_beside_passed_through_tls_are_not_trusted() {
     let site = Site::unconfigured(scenario(1, 0.4));
     let targets = "target = { requests = 50 }\nforecast = 'full'";

@@ -99,6 +99,7 @@ fn a_worker_is_never_idle_without_proof() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_dispatcher_runs_nothing_that_a_request_adds() {
     let fleet = workers(
         &key_options().replace("'systemctl is-active worker'", r#"\"echo 'it''s' ok!\""#),
@@ -139,6 +140,7 @@ fn the_dispatcher_runs_nothing_that_a_request_adds() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_doctor_tries_the_key_without_stopping_the_worker() {
     let without_entry = key_options().replace("'systemctl stop worker' ", "");
     let cases = [(key_options(), 0), ("", 0), (&without_entry, 1), (RELEASED_PROBE, 2)];
@@ -158,6 +160,7 @@ fn the_doctor_tries_the_key_without_stopping_the_worker() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_doctor_notes_a_database_on_the_base_droplet() {
     let fleet = workers("", "true");
     // A process has the name of its script.

@@ -101,6 +101,7 @@ impl Workers {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, &format!("{PREPARE}\nclone.prepare_timeout = '15s'"));
@@ -174,6 +175,7 @@ fn the_dispatcher_runs_a_request_of_the_last_release_without_printenv() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_doctor_names_the_risk_of_the_released_dispatcher() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, PREPARE);
@@ -195,6 +197,7 @@ fn the_doctor_names_the_risk_of_the_released_dispatcher() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_clone_that_refuses_the_key_once_serves_soon() {
     for_each_key(|key| {
         let workers =
@@ -207,6 +210,7 @@ fn a_clone_that_refuses_the_key_once_serves_soon() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn hooks_wait_for_cloud_init() {
     for (settings, hook) in [(PREPARE, "prepare"), (CHECK, "check")] {
         for key in [Key::Unrestricted, Key::Dispatcher] {
@@ -224,6 +228,7 @@ fn hooks_wait_for_cloud_init() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_preparation_is_repeated_after_a_lost_connection() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, PREPARE);
@@ -244,6 +249,7 @@ fn a_preparation_is_repeated_after_a_lost_connection() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_dropped_connection_rejects_no_release() {
     for_each_key(|key| {
         let workers = Workers::start(0, key, CHECK);
@@ -292,6 +298,7 @@ fn what_ssh_says_is_not_the_output_of_a_command() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_recording_follows_a_new_user_and_pauses_no_hook() {
     for_each_key(|key| {
         let settings = format!("{CHECK}\nrecord = true");
@@ -312,6 +319,7 @@ fn the_recording_follows_a_new_user_and_pauses_no_hook() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_worker_that_never_passes_its_check_has_final_logs() {
     let workers = Workers::start(
         0,

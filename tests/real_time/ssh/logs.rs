@@ -81,6 +81,7 @@ fn a_journal_that_the_user_may_not_read_is_reported() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join() {
     let fleet = Fleet::start(19);
     fleet.hang("web001");
@@ -146,6 +147,7 @@ fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_interface_shows_the_configured_logs() {
     let fleet = Fleet::start(2);
     fleet.refuse_key("web002");

@@ -39,6 +39,7 @@ fn its_output_is_only_in_the_journal() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn it_is_repeated_after_a_kill() {
     let fleet = fleet("echo run >> ~/runs; [ ! -p ~/pipe ] || cat ~/pipe");
     let pipe = fleet.pipe("later/pipe");

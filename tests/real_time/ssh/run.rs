@@ -9,6 +9,7 @@ use super::fleet::{Fleet, LATER};
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
     let fleet = Fleet::start(19);
     fleet.hang("web004");
@@ -81,6 +82,7 @@ fn a_command_that_floods_or_hangs_is_limited() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn a_lost_connection_and_ctrl_c_are_reported() {
     let fleet = Fleet::start(1);
     for (name, expected) in [("base", "base: connection lost"), ("web001", "web001: interrupted")] {

@@ -122,6 +122,7 @@ fn newer_code_is_reported_unless_a_hook_fetches_it() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn newer_code_is_compared_with_the_last_release_if_that_came_from_the_base_droplet() {
     let fleet = cluster_after_a_pull();
     let own = fleet.api.world.with(|world| world.add_snapshot("own", Flaw::None));
@@ -193,6 +194,7 @@ fn a_sudo_that_wants_a_password_is_named_and_leaves_the_survey_of_a_user() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_doctor_uses_sudo_on_both_droplets() {
     let fleet = Fleet::start(1);
     for droplet in ["base", "web001"] {

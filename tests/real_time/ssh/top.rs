@@ -147,6 +147,7 @@ fn watching_survives_a_lost_connection_and_leaves_nothing_behind_after_a_kill() 
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn the_page_logs_in_when_it_is_opened_and_shares_that_with_the_logs() {
     let fleet = Fleet::start(2);
     fleet.refuse_key("web002");

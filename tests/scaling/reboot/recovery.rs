@@ -43,6 +43,7 @@ async fn after_a_kill_with_late_reads_the_droplet_is_on_and_in_service() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn after_a_failure_of_any_request_the_droplet_is_on_and_in_service() {
     for (number, fault) in
         sample(17, pairs(1..=count_calls("", "web001", PowerCycle).await, faults()))

@@ -219,6 +219,7 @@ fn each_kind_of_trouble_has_its_sentence() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_healthy_cluster_has_nothing_odd_in_any_second() {
     let ordinary = |story: &mut Story| {
         if story.is("web001", 20..22) {

@@ -68,6 +68,7 @@ fn night_at_the_runaway() -> Screen {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
     for droplets in sample(3, [3, 12, 300]) {
         let mut screen = night(droplets, (80, 24));

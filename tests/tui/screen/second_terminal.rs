@@ -128,6 +128,7 @@ async fn a_snapshot_that_was_never_requested_stops_being_shown() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_steps_are_those_of_deploy_and_the_time_left_counts_down() {
     let bench = at_real_pace(2);
     detach_base(&bench).await;

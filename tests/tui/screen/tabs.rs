@@ -83,6 +83,7 @@ fn moving_through_the_tabs_logs_in_nowhere() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn two_presses_of_escape_reach_the_overview_after_any_keys() {
     let keys: Vec<char> = "ipTeRwcfo<>jh\r/\x1b".chars().collect();
     for seed in sample(5, 0..100) {

@@ -245,6 +245,7 @@ fn a_confirmed_command_runs_although_another_controller_has_finished_the_recover
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn operations_of_the_interface_are_in_the_journal_and_in_the_log() {
     let cloud = Cloud::new("20m");
     let log_file = cloud.home.path().join("dropscale.log");

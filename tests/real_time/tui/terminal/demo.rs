@@ -102,6 +102,7 @@ fn the_demo_scales_by_itself_and_quitting_reports_what_is_unfinished() {
 
 /// A test in `prologue.rs` checks the whole page, in virtual time.
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_default_demo_opens_with_the_recording_of_its_incident() {
     let mut pty = start();
     pty.expect("web-base");
@@ -112,6 +113,7 @@ fn the_default_demo_opens_with_the_recording_of_its_incident() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_runaway_process_is_named_with_its_droplet() {
     // Five droplets at their target, so that autoscaling removes none.
     let steady = QUICK.replace("base = 20.0", "base = 260.0") + "cluster.clones = 4";
@@ -157,6 +159,7 @@ fn the_keys_of_a_configuration_are_used_and_shown() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_plainest_terminal_gets_ascii_in_bold_and_reverse() {
     let mut pty = Pty::run(demo(&["--ascii"]).env("NO_COLOR", "1"), (120, 36));
     pty.expect("web001");
@@ -204,6 +207,7 @@ fn start_night() -> (Pty, tempfile::TempDir) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
     let (mut pty, folder) = start_night();
     for text in ["│ web-base ", "✗", "│ convert ", "FINAL LOGS"] {

@@ -11,6 +11,7 @@ use super::pty::{BEGIN, CLEAR, END, Pty, lines};
 use super::session::{start, ticks};
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn nothing_is_written_when_nothing_changed() {
     let (mut pty, journal) = start(Role::Repeating);
     let passed = |journal: &TempPath| lines(journal).iter().any(|line| line == TEN_SECONDS);

@@ -280,6 +280,7 @@ fn pasted_text_is_never_a_key() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_terminal_that_does_not_read_blocks_neither_the_worker_nor_signals() {
     let (mut pty, journal) = start(Role::Restless);
     pty.read(false);
