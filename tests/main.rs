@@ -1,6 +1,6 @@
 //! The tests that never wait: pure functions, screens in memory, and the engine in virtual time.
-//! Folders mirror `src`. Whatever depends on the real clock is in `real_time`, which cargo runs
-//! afterwards, so that these tests cannot slow it down.
+//! Folders are named after topics. Whatever depends on the real clock is in `real_time`, which cargo
+//! runs afterwards, so that these tests cannot slow it down.
 
 #![allow(
     clippy::unwrap_used,
