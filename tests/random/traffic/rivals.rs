@@ -111,7 +111,7 @@ fn cell(outcome: &Outcome) -> String {
     format!("{:.0} / {:.0}", outcome.failed_requests / 1000.0, outcome.droplet_hours)
 }
 
-/// Prints the table of `docs/measurements.md`.
+/// Prints a table, from which `docs/measurements.md` quotes our losses.
 #[test]
 #[ignore = "takes minutes"]
 fn a_good_day_and_the_bad_ones() {
