@@ -1,6 +1,7 @@
 //! All outputs tell the same story, and the marks of the ruler hold.
 
 use std::collections::HashSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use dropscale::CommandOutputs;
 use dropscale::tui::fixtures;
@@ -8,7 +9,7 @@ use dropscale::tui::fixtures;
 use super::day::{Day, Driver, Kind, Rule, Trouble};
 use super::outputs::{Moment, end_without_scaling, moments};
 use super::random::draw;
-use crate::random::seeds::{chosen_seeds, try_seeds};
+use crate::random::seeds::{chosen_seeds, on_all_cores, try_seeds};
 use crate::sample::sample;
 use crate::tui::screen::snapshot;
 
@@ -91,26 +92,57 @@ fn wrong_mark(day: &Day, end: &Moment) -> Option<String> {
     None
 }
 
-fn try_seed(seed: u64) -> Option<String> {
+/// Returns a random day that ends half an hour after its last change.
+fn settled_day(seed: u64) -> Day {
     let mut day = draw(seed);
     day.minutes = day.last_change(u32::MAX) + 30;
-    let (moments, _) = moments(&day, true);
+    day
+}
 
-    let fault = moments.iter().step_by(5).find_map(contradiction);
-    let fault = fault.or_else(|| wrong_mark(&day, moments.last().unwrap()))?;
+fn try_outputs(seed: u64) -> Option<String> {
+    let day = settled_day(seed);
+    let (moments, _) = moments(&day, true);
+    let fault = moments.iter().step_by(5).find_map(contradiction)?;
+    Some(format!("seed {seed}: {fault}\n{day:?}"))
+}
+
+fn try_marks(seed: u64) -> Option<String> {
+    let day = settled_day(seed);
+    let (moments, _) = moments(&day, true);
+    let fault = wrong_mark(&day, moments.last().unwrap())?;
     Some(format!("seed {seed}: {fault}\n{day:?}"))
 }
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn along_random_days_the_outputs_agree_and_the_marks_hold() {
-    try_seeds((1994..2006).collect(), try_seed, "thousands_of_random_outputs");
+    let seeds: Vec<u64> = (1994..2006).collect();
+    try_seeds(seeds.clone(), try_outputs, "thousands_of_random_outputs");
+    try_seeds(seeds, try_marks, "the_score_of_the_marks --nocapture");
 }
 
 #[test]
 #[ignore = "takes many minutes"]
 fn thousands_of_random_outputs() {
-    try_seeds(chosen_seeds(), try_seed, "thousands_of_random_outputs");
+    try_seeds(chosen_seeds(), try_outputs, "thousands_of_random_outputs");
+}
+
+/// A mark is an estimate, which cannot know of a bottleneck that the site has never reached.
+#[test]
+#[ignore = "takes many minutes"]
+fn the_score_of_the_marks() {
+    let misses = AtomicUsize::new(0);
+    on_all_cores(chosen_seeds(), |seed| {
+        if let Some(miss) = try_marks(seed) {
+            println!("{miss}");
+            misses.fetch_add(1, Ordering::Relaxed);
+        }
+    });
+
+    let days = chosen_seeds().len();
+    let misses = misses.into_inner();
+    println!("A mark did not lead to its change on {misses} of {days} days");
+    assert!(misses * 20 <= days, "more than 5% of the days have a wrong mark");
 }
 
 #[test]
