@@ -72,7 +72,7 @@ fn wrong_mark(day: &Day, end: &Moment) -> Option<String> {
     let cases = [(removal, -BEYOND, REMOVAL_MINUTES), (addition, BEYOND, ADDITION_MINUTES)];
 
     let lag_s = day.reports.extra_lags_s.into_iter().max().unwrap();
-    let lag_minutes = u32::try_from(lag_s / 60).unwrap();
+    let lag_minutes = lag_s / 60;
 
     for (mark, beyond, minutes) in cases {
         let Some(mark) = mark else { continue };

@@ -106,7 +106,7 @@ fn a_learned_limit_counts_in_status_plans_and_backtests() {
 
 #[test]
 fn every_plan_that_takes_a_droplet_out_warns_of_a_learned_limit() {
-    let commands = ["reboot --all", "reboot web001", "detach web001", "run --rolling true"];
+    let commands = ["reboot --all", "reboot web001", "detach web001", "run --rolling -- true"];
     for command in sample(4, commands) {
         for (load, is_too_much) in [(0.4, true), (0.2, false)] {
             let site = site(scenario(2, load), 60, |_, _| {});
