@@ -254,7 +254,7 @@ fn is_attached(droplet: &Droplet, world: &World) -> bool {
     world.balancers().last().unwrap().members.contains_key(&droplet.id)
 }
 
-/// The simulator also checks health during a request, which then is not the cause of a failure.
+/// A droplet can fail its health check during a request, although the request did not take it out.
 fn is_left_in_service(id: u64, world: &World) -> bool {
     let Ok(droplet) = world.droplet(id) else { return false };
     matches!(droplet.state, State::Active) && is_attached(droplet, world) && !is_leaving(droplet)

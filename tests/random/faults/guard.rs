@@ -41,7 +41,7 @@ impl Guard {
             locked: None,
             droplets: 0,
             leaving: BTreeSet::new(),
-            // No droplet fails by itself here, so late health excuses nothing.
+            // Droplets stay healthy in this suite, so the monitor need not allow for late checks.
             monitor: Monitor::new(world, &plan.setup(), Duration::ZERO),
             outcome: Outcome::default(),
         }
