@@ -14,7 +14,7 @@ use super::input::{Input, Setting};
 use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
 use super::release::{read_kept_snapshots, read_release};
-use crate::io::hook::{ChosenTimeouts, CloneHooks, ClusterSettings};
+use crate::io::hook::{CloneHooks, ClusterSettings};
 use crate::model::cluster::{
     CloneSpec, ClusterSpec, LogSource, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number,
     format_duration, is_reserved_tag, ownership_tag,
@@ -109,12 +109,8 @@ pub fn read_cluster(
 
     let settings = input.settings.clone();
     let cluster = ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings };
-    let chosen_timeouts = ChosenTimeouts {
-        attach: !input.is_default("timing.attach"),
-        health: !input.is_default("timing.health"),
-    };
     let ignores_errors = !scales_on_errors;
-    (cluster, ClusterSettings { hooks, records, ignores_errors, snapshots, chosen_timeouts })
+    (cluster, ClusterSettings { hooks, records, ignores_errors, snapshots })
 }
 
 /// Reads the settings that identify the cluster's resources. The other fields get their defaults.

@@ -35,10 +35,8 @@ fn for_library(
 }
 
 fn unsupported_setting(settings: &ClusterSettings) -> Option<&'static str> {
-    // Ignoring the others does no harm: nothing is recorded, no snapshot is deleted, and a timeout
-    // that differs from its default counts as chosen anyway.
-    let ClusterSettings { hooks, ignores_errors, records: _, snapshots: _, chosen_timeouts: _ } =
-        settings;
+    // Ignoring the others does no harm: nothing is recorded, and no snapshot is deleted.
+    let ClusterSettings { hooks, ignores_errors, records: _, snapshots: _ } = settings;
     if *hooks != CloneHooks::default() {
         return Some("`clone.prepare` or a hook with `ssh`");
     }

@@ -20,8 +20,9 @@ async fn a_broken_snapshot_causes_no_pile() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn up_fails_in_the_end_and_sooner_with_a_timeout_of_its_own() {
-    for (settings, minutes) in [("", 15..19), ("timing.health = '2m'", 6..9)] {
+async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
+    let cases = [("", 15..19), ("timing.health = '2m'", 6..9), ("timing.health = '5m'", 17..21)];
+    for (settings, minutes) in cases {
         let site = Site::new(BROKEN, settings);
         let started_at = Instant::now();
         let outcome = site.change(Change::Up(1)).await;

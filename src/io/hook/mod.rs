@@ -18,7 +18,7 @@ pub use self::clone::{CloneCall, CloneHooks, FailedClone, HookCommand, Preparati
 pub(crate) use self::contact::Contact;
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, program_name, run_here};
-pub use self::settings::{ChosenTimeouts, ClusterSettings, SharedSettings};
+pub use self::settings::{ClusterSettings, SharedSettings};
 use crate::model::cluster::{ClusterSpec, Droplet, Nonce};
 use crate::util::text::clean;
 

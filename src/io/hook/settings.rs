@@ -18,14 +18,6 @@ pub struct ClusterSettings {
     /// `scale_on_errors = false`: errors and slow responses add no droplets, and teach no limit.
     pub ignores_errors: bool,
     pub snapshots: SnapshotRetention,
-    pub chosen_timeouts: ChosenTimeouts,
-}
-
-/// Which timeouts of `timing` a person has set. dropscale never waits longer than those.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct ChosenTimeouts {
-    pub attach: bool,
-    pub health: bool,
 }
 
 /// The current [`ClusterSettings`] of all clusters. Its copies share them, so a reload reaches

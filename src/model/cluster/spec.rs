@@ -221,6 +221,21 @@ impl Timing {
         self.health + self.longest_sample_delay()
     }
 
+    /// The time that a new clone gets to be listed by the load balancer and to pass its check.
+    pub(crate) fn longest_joining(&self) -> Duration {
+        self.longest_confirmation().max(self.attach + self.health_known())
+    }
+
+    /// Returns true if `attach` is below its default. A slow load balancer then gets no extra time.
+    pub(crate) fn is_attach_shortened(&self) -> bool {
+        self.attach < Self::default().attach
+    }
+
+    /// Like [`Self::is_attach_shortened`], for `health`.
+    pub(crate) fn is_health_shortened(&self) -> bool {
+        self.health < Self::default().health
+    }
+
     /// The highest age of a source's newest sample that only means that the source is late.
     pub(crate) fn longest_sample_delay(&self) -> Duration {
         self.metrics_step * Self::LONGEST_DELAY_STEPS

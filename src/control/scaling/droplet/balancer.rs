@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use super::TaggedClone;
-use super::confirmation::chosen_timeouts;
 use super::health::{HealthResults, wait_for_health};
 use super::leave::{DetachedClones, FormerPlace, Removal};
 use crate::control::scaling::Phase;
@@ -290,7 +289,10 @@ pub async fn detach(
     let request = || work.run.cloud.load_balancer(&balancer.id);
     let leaves_within = |time| work.wait_until_gone_or(time, request, |current| !current.has(id));
     let mut has_left = leaves_within(timeout).await?;
-    if !has_left && balancer.membership != Membership::ById && !chosen_timeouts(work).attach {
+    if !has_left
+        && balancer.membership != Membership::ById
+        && !work.run.spec.timing.is_attach_shortened()
+    {
         work.note("the load balancer is slow to follow its tag");
         has_left = leaves_within(SLOW_TAG_PATIENCE).await?;
         timeout += SLOW_TAG_PATIENCE;

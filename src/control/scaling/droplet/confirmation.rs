@@ -16,7 +16,6 @@ use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::DropletWork;
 use crate::io::cloud::DynCloud;
-use crate::io::hook::ChosenTimeouts;
 use crate::model::cluster::{
     Droplet, FailureClass, LoadBalancer, Membership, Observation, OperationTag, RecordedReason,
     ScalingRecord, Timing, elapsed, parse_replaces,
@@ -40,13 +39,12 @@ pub async fn join(
 
     let is_of_release = droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
     let is_patient = !is_of_release && !is_suspect(work, droplet, observation);
-    let chosen = chosen_timeouts(work);
     let patience = Patience::new(work, balancer, droplet);
 
     work.enter(Phase::Attach);
     if let Membership::ByTag(tag) = &balancer.membership
         && is_patient
-        && !chosen.attach
+        && !spec.timing.is_attach_shortened()
     {
         if !droplet.has_tag(tag) {
             balancer::request_attachment(work, balancer, droplet.id).await?;
@@ -59,7 +57,7 @@ pub async fn join(
     }
 
     work.enter(Phase::Health);
-    if is_patient && !chosen.health {
+    if is_patient && !spec.timing.is_health_shortened() {
         return patience.wait_for_health(observation).await;
     }
     let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
@@ -86,17 +84,6 @@ fn is_suspect(work: &DropletWork<'_>, droplet: &Droplet, observation: &Observati
         || observation.member(droplet.id).is_some_and(|member| observation.is_set_aside(member))
 }
 
-/// A program that uses the library has no settings, and chooses a timeout by changing it.
-pub(super) fn chosen_timeouts(work: &DropletWork<'_>) -> ChosenTimeouts {
-    let spec = &work.run.spec;
-    let chosen = work.run.settings.of(&spec.name).chosen_timeouts;
-    let default = Timing::default();
-    ChosenTimeouts {
-        attach: chosen.attach || spec.timing.attach != default.attach,
-        health: chosen.health || spec.timing.health != default.health,
-    }
-}
-
 struct Patience<'a> {
     work: &'a DropletWork<'a>,
     balancer: &'a LoadBalancer,
@@ -109,8 +96,7 @@ impl<'a> Patience<'a> {
     /// Continues the wait of an earlier operation, or starts one.
     fn new(work: &'a DropletWork<'a>, balancer: &'a LoadBalancer, droplet: &'a Droplet) -> Self {
         let timing = &work.run.spec.timing;
-        let from_now =
-            work.run.cloud.clock().now() + timing.longest_confirmation().max(timing.attach);
+        let from_now = work.run.cloud.clock().now() + timing.longest_joining();
         let until = droplet.unconfirmed_until().unwrap_or(from_now).min(from_now);
         Self { work, balancer, droplet, timing, until }
     }
@@ -119,10 +105,10 @@ impl<'a> Patience<'a> {
         elapsed(self.work.run.cloud.clock().now(), self.until)
     }
 
-    /// A configured `timing.health` can only be enforced while the operation is running.
+    /// A shortened `timing.health` can only be enforced while the operation is running.
     fn may_hand_over(&self) -> bool {
         !self.work.run.operation.is_requested()
-            && !chosen_timeouts(self.work).health
+            && !self.timing.is_health_shortened()
             && !self.time_left().is_zero()
     }
 
@@ -141,12 +127,12 @@ impl<'a> Patience<'a> {
         if is_listed_within(self.time_left()).await? {
             return Ok(true);
         }
-        Err(balancer::not_listed(balancer, timing.longest_confirmation()))
+        Err(balancer::not_listed(balancer, timing.longest_joining()))
     }
 
     async fn wait_for_health(&self, observation: &Observation) -> Result<Joined, OperationError> {
         let Self { work, balancer, droplet, timing, until } = *self;
-        let since = until - timing.longest_confirmation();
+        let since = until - timing.longest_joining();
         let wait = HealthWait {
             work,
             balancer,
@@ -177,7 +163,7 @@ impl<'a> Patience<'a> {
             work.note("the load balancer has not confirmed it yet");
             reading = wait.poll(self.time_left(), |_| false).await?;
         }
-        wait.conclude(reading, timing.longest_confirmation()).await.map(Joined::Serving)
+        wait.conclude(reading, timing.longest_joining()).await.map(Joined::Serving)
     }
 
     async fn hand_over(&self) -> Result<Joined, OperationError> {
