@@ -7,6 +7,23 @@ use super::site::{MINUTE, Site, TARGET};
 use crate::sample::sample;
 
 const BROKEN: &str = "boot.ready_after = '24h'\nworkload.base = 210.0";
+const BUSY: &str = "workload.base = 210.0";
+const THRESHOLDS: &str = "scale_up.cpu = 60\nscale_down.cpu = 20";
+
+/// Waits for the fourth droplet, and keeps its application from starting.
+async fn break_next_clone(site: &Site) {
+    while site.count() < 4 {
+        sleep(MINUTE / 6).await;
+    }
+    site.world.with(|world| {
+        let id = world.droplets().last().unwrap().id;
+        world.set_unhealthy(id, true);
+    });
+}
+
+fn clones(site: &Site) -> Vec<String> {
+    site.world.with(|world| world.droplets().skip(1).map(|it| it.name.clone()).collect())
+}
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
@@ -15,7 +32,7 @@ async fn a_broken_snapshot_causes_no_pile() {
     let mut counts = Vec::new();
     let notifications = site.serve(async { counts = site.pass(75, 1.0).await }).await;
 
-    assert!(counts.iter().all(|count| *count <= 4) && counts[15..20].contains(&3), "{counts:?}");
+    assert!(counts.iter().all(|count| *count <= 5) && counts.contains(&3), "{counts:?}");
     assert!(notifications.iter().any(|it| it.starts_with("cannot_scale")), "{notifications:?}");
 }
 
@@ -38,12 +55,12 @@ async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unconfirmed_clone_blocks_no_growth_and_replaces_no_droplet() {
-    for (load_factor, count) in sample(2, [(1.25, 5), (0.7, 4)]) {
+    for (load_factor, count) in sample(2, [(1.25, 6), (0.4, 4)]) {
         let settings = format!("{TARGET}\nscale_down_after = '0s'");
         let site = Site::new(BROKEN, &settings);
         site.serve(async {
-            sleep(MINUTE * 6).await;
-            site.pass(8, load_factor).await;
+            sleep(MINUTE * 2).await;
+            site.pass(12, load_factor).await;
         })
         .await;
         assert_eq!(site.count(), count, "{:?}", site.scalings());
@@ -52,13 +69,51 @@ async fn an_unconfirmed_clone_blocks_no_growth_and_replaces_no_droplet() {
 
 #[tokio::test(start_paused = true)]
 async fn a_timer_finishes_the_clone_of_an_earlier_run_and_leaves_no_tag() {
-    for settings in [TARGET, "scale_up.cpu = 60\nscale_down.cpu = 20"] {
+    for settings in [TARGET, THRESHOLDS] {
         let site =
             Site::new("load_balancer.healthy_after = '10m'\nworkload.base = 210.0", settings);
         site.run_timer(7).await;
 
         let tags = site.world.with(|world| format!("{:?}", world.tags()));
-        assert!(site.count() == 4 && site.scalings().len() == 1, "{tags}");
+        let additions = site.scalings().iter().filter(|it| it.to > it.from).count();
+        assert!((4..=5).contains(&site.count()) && additions <= 2, "{tags}");
         assert!(!tags.contains("pending") && !tags.contains("unconfirmed"), "{tags}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_fails_gets_a_substitute_and_keeps_its_time() {
+    for settings in sample(1, [TARGET, THRESHOLDS]) {
+        let site = Site::new(BUSY, settings);
+        let story = async {
+            break_next_clone(&site).await;
+            let counts = site.pass(19, 1.0).await;
+            assert_eq!(counts[10..15], [5; 5], "{counts:?}");
+        };
+        let notifications = site.serve(story).await;
+
+        assert_eq!(clones(&site), ["web001", "web002", "web004"]);
+        assert!(!notifications.iter().any(|it| it.starts_with("cannot_")), "{notifications:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_samples_and_a_slow_creation_buy_no_substitute() {
+    let late_start = "metrics.lag = '7m'\nboot.ready_after = '3m'";
+    for difference in sample(1, [late_start, "metrics.lag = '4m'", "boot.time = '12m'"]) {
+        let site = Site::new(&format!("{BUSY}\n{difference}"), TARGET);
+        let mut counts = Vec::new();
+        site.serve(async { counts = site.pass(20, 1.0).await }).await;
+        assert_eq!(counts.iter().max(), Some(&4), "{difference}: {counts:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_clone_in_the_last_place_asks_for_no_higher_limit() {
+    for (load_factor, is_full) in sample(1, [(1.0, false), (1.35, true)]) {
+        let site = Site::new(BROKEN, &format!("{TARGET}\nmax_monthly_cost = 48"));
+        let notifications = site.serve(async { drop(site.pass(15, load_factor).await) }).await;
+        let was_sent = notifications.iter().any(|it| it.starts_with("at_maximum"));
+        assert_eq!(was_sent, is_full, "{notifications:?}");
     }
 }

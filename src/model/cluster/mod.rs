@@ -5,6 +5,7 @@
 
 mod account;
 mod advice;
+mod arrival;
 mod billing;
 mod finishing;
 mod format;
@@ -21,7 +22,6 @@ mod stage;
 mod stuck;
 mod tags;
 mod time;
-mod unconfirmed;
 
 #[doc(hidden)]
 pub use account::group::{Group, GroupId, Manager, Resources};

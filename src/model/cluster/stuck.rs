@@ -20,7 +20,7 @@ const LATEST_OVERDUE: Duration = Duration::from_secs(35 * 60);
 const MAX_EXTRA_ADDITIONS: usize = 2;
 
 /// The clones of one scale-up are requested within this time.
-const BATCH_TIME: Duration = Duration::from_secs(60);
+pub(super) const BATCH_TIME: Duration = Duration::from_secs(60);
 
 impl Observation {
     /// Returns the unfinished droplets on which the last attempt has failed.

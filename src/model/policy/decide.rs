@@ -102,7 +102,9 @@ pub(crate) fn decide_after(
 
     let Recommendation { action: wanted, desired, reason } = recommendation;
     let blocked_by = match wanted {
-        ScalingAction::Up => refusals_up(&rules, &reason, trial, observation, spec, policy),
+        ScalingAction::Up => {
+            refusals_up(&rules, &reason, desired, trial, observation, spec, policy)
+        }
         ScalingAction::Down => refusals_down(&rules, &reason, observation, spec, policy),
         ScalingAction::NoChange => Vec::new(),
     };
@@ -392,10 +394,9 @@ fn available_count(observation: &Observation) -> usize {
         |member: &Member| member.droplet.status == DropletStatus::Unknown && !member.is_draining();
     let is_present =
         if observation.is_check_suspect() { Member::is_in_rotation } else { Member::serves };
-    let is_coming = |member: &Member| member.is_pending() && !observation.is_stuck_addition(member);
     let counts = |member: &&Member| {
         is_present(member)
-            || is_coming(member)
+            || observation.is_expected(member)
             || is_unknown(member)
             || observation.serves_while_stuck(member)
     };
@@ -550,6 +551,7 @@ fn refusals(
 fn refusals_up(
     rules: &[Rule],
     reason: &Reason,
+    desired: usize,
     trial: Option<&HealthTrial>,
     observation: &Observation,
     spec: &ClusterSpec,
@@ -567,13 +569,24 @@ fn refusals_up(
 
     let (room, limit) = policy.room_for_clones(observation, spec);
     if room == 0 {
-        found.push(limit);
+        found.push(wait_for_places(desired, observation).unwrap_or(limit));
     }
     if let Err(problem) = observation.require_snapshot(spec) {
         found.push(Refusal::from(problem));
     }
     found.extend(refusals(Work::Addition, observation, spec, policy));
     found
+}
+
+/// Names the failing clones if they take up all the room that is missing. They will soon serve or
+/// leave, so there is no need for a higher limit.
+fn wait_for_places(desired: usize, observation: &Observation) -> Option<Refusal> {
+    let failing = observation.members.iter().filter(|member| observation.needs_substitute(member));
+    let droplets: Vec<String> = failing.map(|clone| clone.droplet.name.clone()).collect();
+    if droplets.is_empty() || desired > available_count(observation) + droplets.len() {
+        return None;
+    }
+    Some(Refusal::BeingCreated { droplets })
 }
 
 /// Returns true if the clones that are being created will bring every threshold back.
@@ -596,7 +609,7 @@ pub(super) fn refusals_down(
         found.push(Refusal::UpOnly);
     }
 
-    // They count as capacity, but may never serve.
+    // They may never serve, so no working droplet leaves in their place.
     let droplets: Vec<String> =
         observation.unconfirmed().map(|it| it.droplet.name.clone()).collect();
     if !droplets.is_empty() && !is_replacement {

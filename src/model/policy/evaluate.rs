@@ -161,7 +161,7 @@ fn is_unreachable(metric: Metric, up: f64, observation: &Observation) -> bool {
 /// Returns true if this metric is only busy until the clones that are being created serve.
 pub(super) fn will_be_relieved(rule: &Rule, observation: &Observation) -> bool {
     let serving = observation.serving().count();
-    let coming = observation.on_their_way().filter(|it| !observation.is_overdue(it)).count();
+    let coming = observation.on_their_way().filter(|it| observation.is_expected(it)).count();
     if coming == 0 {
         return false;
     }

@@ -205,7 +205,7 @@ impl ClusterObserver {
     }
 
     /// Adds the health checks to an observation. A clone that is being added has no health yet,
-    /// unless its addition is set aside, or has only waited for a good result.
+    /// unless its addition is set aside, or only waits for the load balancer.
     pub(crate) fn fill_in_health(&self, observation: &mut Observation) {
         let set_aside: Vec<DropletId> =
             observation.set_aside().iter().map(|member| member.droplet.id).collect();
@@ -213,13 +213,18 @@ impl ClusterObserver {
             let id = member.droplet.id;
             let is_starting = member.is_pending() && !set_aside.contains(&id);
             let result = self.health.get(&id);
-            let is_confirmed = is_starting
-                && member.droplet.unconfirmed_until().is_some()
-                && result.is_some_and(|checked| checked.health == Health::Healthy);
-            let checked = if is_starting && !is_confirmed { None } else { result };
+            let is_verdict =
+                is_starting && result.is_some_and(|it| self.is_verdict(it, &member.droplet));
+            let checked = if is_starting && !is_verdict { None } else { result };
             member.health = checked.map_or(Health::Unknown, |checked| checked.health);
             member.failing_since = checked.and_then(|checked| checked.failing_since);
         }
+    }
+
+    /// Returns true if a result says how an unconfirmed clone is doing.
+    fn is_verdict(&self, result: &health::Checked, clone: &Droplet) -> bool {
+        let Some(expected_at) = clone.expected_healthy_at(&self.spec.timing) else { return false };
+        result.health == Health::Healthy || result.at >= expected_at
     }
 }
 

@@ -196,7 +196,8 @@ fn first_step_with(
     let members = &timeline.evidence.observation.members;
     let is_of_record =
         |member: &&Member| member.scaling_record(timeline.evidence.spec).as_ref() == Some(record);
-    let clones: Vec<&Member> = members.iter().filter(is_of_record).collect();
+    let mut clones: Vec<&Member> = members.iter().filter(is_of_record).collect();
+    clones.retain(|clone| !timeline.evidence.observation.needs_substitute(clone));
     if clones.iter().any(|clone| clone.is_pending()) {
         return Some(later.len());
     }

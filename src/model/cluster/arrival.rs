@@ -1,0 +1,80 @@
+//! Clones that are *on their way*: DigitalOcean is still creating them, or the load balancer has not
+//! confirmed them. Either can take longer than others should wait for the lock, so the operation
+//! *hands the clone over* with a tag, and ends. Once the outcome is known, a recovery on any machine
+//! finishes the addition or undoes it.
+
+use jiff::Timestamp;
+
+use super::stuck::BATCH_TIME;
+use super::{Droplet, Health, Member, Observation, OperationTag, Stage, Timing, elapsed};
+
+impl Droplet {
+    /// Returns the end of the wait for the load balancer, if an operation has left it to a later one.
+    pub(crate) fn unconfirmed_until(&self) -> Option<Timestamp> {
+        self.tags
+            .iter()
+            .filter_map(|tag| OperationTag::parse_unconfirmed(tag))
+            .map(|it| it.at)
+            .min()
+    }
+
+    /// Returns the time from which a failed health check counts against an unconfirmed clone.
+    /// Earlier samples can include its start, however late they arrive.
+    pub(crate) fn expected_healthy_at(&self, timing: &Timing) -> Option<Timestamp> {
+        let joined_at = self.unconfirmed_until()?.checked_sub(timing.longest_joining()).ok()?;
+        joined_at.checked_add(timing.health + timing.metrics_step).ok()
+    }
+}
+
+impl Member {
+    /// Returns true if it was left to the load balancer and is not known to be healthy, whether or
+    /// not its time is over.
+    pub(crate) fn lacks_confirmation(&self) -> bool {
+        self.stage() == Stage::Joining
+            && self.droplet.unconfirmed_until().is_some()
+            && self.health != Health::Healthy
+    }
+}
+
+impl Observation {
+    /// Returns false as soon as a recovery can finish the addition, or has to undo it.
+    pub(crate) fn is_unconfirmed(&self, member: &Member) -> bool {
+        let Some(balancer) = &self.load_balancer else { return false };
+        let is_waiting = member.stage() == Stage::Joining
+            && member.droplet.unconfirmed_until().is_some_and(|until| self.at < until);
+        if !is_waiting || !member.attached || !member.is_active() || self.may_run_rejected(member) {
+            return false;
+        }
+
+        let is_health_reported = self.members.iter().any(|it| it.health != Health::Unknown);
+        !balancer.has(member.droplet.id) || (is_health_reported && member.health != Health::Healthy)
+    }
+
+    pub(crate) fn unconfirmed(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| self.is_unconfirmed(member))
+    }
+
+    /// The clones that wait for DigitalOcean, before their creation or after it.
+    pub(crate) fn on_their_way(&self) -> impl Iterator<Item = &Member> {
+        self.being_created().chain(self.unconfirmed())
+    }
+
+    /// Returns true for a clone that is being added, and counts as capacity already.
+    pub(crate) fn is_expected(&self, member: &Member) -> bool {
+        member.is_pending() && !self.is_stuck_addition(member) && !self.needs_substitute(member)
+    }
+
+    /// Returns true for an unconfirmed clone that fails its health check. That only applies to the
+    /// oldest batch of them, so that a slow load balancer or a broken snapshot causes no pile.
+    pub(crate) fn needs_substitute(&self, member: &Member) -> bool {
+        let fails =
+            |clone: &Member| clone.health == Health::Unhealthy && clone.lacks_confirmation();
+        if !fails(member) {
+            return false;
+        }
+        let oldest = self.members.iter().find(|it| fails(it) && !self.is_set_aside(it));
+        oldest.is_some_and(|it| {
+            elapsed(it.droplet.created_at, member.droplet.created_at) < BATCH_TIME
+        })
+    }
+}
