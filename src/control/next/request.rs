@@ -35,7 +35,10 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
     let is_way_out = matches!(operation.kind().id(), Kind::Limit | Kind::Deploy)
         || operation.kind().id().is_of_pause();
     let goes_beside = situation.observation.is_only_stuck() && !is_of_series(operation);
+    let replaces_recovery = matches!(&operation.change, Change::Down(Selection::Droplets(ids))
+        if situation.observation.replaces_recovery(ids));
     let recovers_first = attempts.operations.is_empty()
+        && !replaces_recovery
         && !is_way_out
         && !goes_beside
         && !operation.kind().id().is_recovery();

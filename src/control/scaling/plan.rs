@@ -145,14 +145,14 @@ impl<'a> PlanContext<'a> {
     }
 
     /// Checks what scaling up and down have in common. Returns warnings.
-    pub fn check_scaling(&self) -> Result<Vec<String>, Refusal> {
+    pub fn check_scaling(&self, removed: &[DropletId]) -> Result<Vec<String>, Refusal> {
         let Self { observation, spec, policy, options } = self;
         self.check_unlocked()?;
         let mut warnings = Vec::new();
 
         let unfinished: Vec<&Member> =
             observation.unfinished().filter(|member| !observation.is_set_aside(member)).collect();
-        if !unfinished.is_empty() {
+        if !unfinished.is_empty() && !observation.replaces_recovery(removed) {
             warnings.push(format!(
                 "an earlier operation is unfinished ({}) and will be finished first",
                 short_list(&unfinished, |member| member.droplet.name.clone())

@@ -6,7 +6,9 @@
 use jiff::Timestamp;
 
 use super::stuck::BATCH_TIME;
-use super::{Droplet, Health, Member, Observation, OperationTag, Stage, Timing, elapsed};
+use super::{
+    Droplet, DropletId, Health, Member, Observation, OperationTag, Stage, Timing, elapsed,
+};
 
 impl Droplet {
     /// Returns the end of the wait for the load balancer, if an operation has left it to a later one.
@@ -57,6 +59,13 @@ impl Observation {
     /// The clones that wait for DigitalOcean, before their creation or after it.
     pub(crate) fn on_their_way(&self) -> impl Iterator<Item = &Member> {
         self.being_created().chain(self.unconfirmed())
+    }
+
+    /// Returns true if removing these clones leaves nothing for the next recovery. That would only
+    /// remove them as well.
+    pub(crate) fn replaces_recovery(&self, removed: &[DropletId]) -> bool {
+        let is_removed = |it: &&Member| it.lacks_confirmation() && removed.contains(&it.droplet.id);
+        self.next_to_recover().iter().all(is_removed)
     }
 
     /// Returns true for a clone that is being added, and counts as capacity already.

@@ -351,9 +351,9 @@ impl Observation {
     }
 
     /// The clone that scaling down removes first. One that does not serve comes before all others:
-    /// one that is off, then the one that has failed its health check for longest, then a detached
-    /// one. Among serving clones it is the newest of an old version, or the newest of all, and one
-    /// that DigitalOcean has locked comes last.
+    /// a new one that the load balancer has not confirmed, then one that is off, then the one that
+    /// has failed its health check for longest, then a detached one. Among serving clones it is the
+    /// newest of an old version, or the newest of all, and one that DigitalOcean has locked is last.
     pub fn next_to_remove(&self, spec: &ClusterSpec, is_requested: bool) -> Option<&Member> {
         self.removable(spec, is_requested).max_by_key(|member| self.removal_rank(member, spec))
     }
@@ -371,6 +371,7 @@ impl Observation {
     /// The clone with the highest rank is removed first. No two clones have the same.
     fn removal_rank(&self, member: &Member, spec: &ClusterSpec) -> impl Ord + use<> {
         (
+            member.lacks_confirmation(),
             member.is_off(),
             member.failing_since.map(Reverse),
             !member.attached,
@@ -529,8 +530,7 @@ fn is_in_removable_stage(clone: &Member, is_requested: bool) -> bool {
         Stage::InService => is_requested || !clone.droplet.locked,
         Stage::Off => is_requested,
         stage @ Stage::Out(_) => is_requested && stage.is_detached(),
-        Stage::Creating | Stage::Joining | Stage::Finishing | Stage::Leaving | Stage::Abandoned => {
-            false
-        }
+        Stage::Joining => is_requested && clone.lacks_confirmation(),
+        Stage::Creating | Stage::Finishing | Stage::Leaving | Stage::Abandoned => false,
     }
 }

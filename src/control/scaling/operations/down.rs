@@ -52,7 +52,7 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     let Choice { clones, wanted, limit } = choose_all(selection, context)?;
     let ids: Vec<DropletId> = clones.iter().map(|clone| clone.droplet.id).collect();
 
-    let mut warnings = context.check_scaling()?;
+    let mut warnings = context.check_scaling(&ids)?;
     warnings.extend(removal_warnings(&clones, context));
     if let Some(limit) = &limit {
         warnings.push(format!("only {} of {wanted} clones can be removed: {limit}", clones.len()));

@@ -32,7 +32,9 @@ use super::result::{DropletResult, OperationError};
 use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};
 use super::{Kind, Operation, OperationKind, Plan, PlanOptions};
 use crate::io::cloud::RebootMethod;
-use crate::model::cluster::{ClusterSpec, DropletId, Observation, Pause, TemporaryLimits, Work};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits, Work,
+};
 use crate::model::policy::{Policy, Refusal};
 use crate::model::release::Deployment;
 
@@ -238,11 +240,17 @@ pub fn change_to_count(
         return Some(Change::Up(wanted - counted.len()));
     }
 
+    // A removal would start with the unconfirmed clones, which this number needs.
+    if wanted > counted.serving.len() && observation.members.iter().any(Member::lacks_confirmation)
+    {
+        return None;
+    }
+
     let is_requested = true;
     let removable = observation.removable(spec, is_requested);
     let idle = removable.filter(|member| !counted.serving.contains(&member.droplet.id)).count();
     let surplus = counted.serving.len().saturating_sub(wanted);
-    let is_settled = observation.unfinished().next().is_none();
+    let is_settled = observation.unfinished().all(Member::lacks_confirmation);
     if surplus > 0 || (idle > 0 && is_settled) {
         return Some(Change::Down(Selection::Count(surplus + idle)));
     }

@@ -31,7 +31,7 @@ pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let base = &observation.require_base(spec)?.droplet;
     let intake = observation.require_intake(spec)?;
     let room = room_for(count, context)?;
-    let mut warnings = context.check_scaling()?;
+    let mut warnings = context.check_scaling(&[])?;
 
     let names = unused_names(room.count, observation, spec);
     let clones = preview_clones(&names, base, context)?;

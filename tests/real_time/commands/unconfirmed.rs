@@ -1,0 +1,42 @@
+//! Commands beside a new clone that an earlier operation has left to the load balancer.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::release::site::Site;
+use crate::sample::sample;
+use crate::simulated_api::{Api, SKIPPED_TIME, SkippingClock, scenario};
+
+/// Two droplets serve. `web002` fails its health check, and its time ends with the clock's skip.
+fn with_failing_clone() -> (Site, Arc<SkippingClock>) {
+    let (api, clock) = Api::with_late_clock(&scenario(2, 0.3));
+    let site = Site { api, home: tempfile::tempdir().unwrap() }.with_cluster("");
+    set_failing(&site, true);
+    clock.skip(SKIPPED_TIME / 10);
+
+    let now = Timestamp::now();
+    let since = (now - SKIPPED_TIME).as_second();
+    site.api.tag("web002", &format!("dropscale:pending:{since}:476ba9be24b2df3e00"));
+    site.api
+        .tag("web002", &format!("dropscale-unconfirmed:{}:476ba9be24b2df3e00", now.as_second()));
+    (site, clock)
+}
+
+fn set_failing(site: &Site, is_failing: bool) {
+    let id = site.api.id("web002");
+    site.api.world.with(|world| world.set_unhealthy(id, is_failing));
+}
+
+#[test]
+fn a_removal_takes_it_first_before_and_after_its_time_is_over() {
+    let cases = [("down", false), ("down", true), ("scale 2", false), ("scale 2", true)];
+    for (command, is_over) in sample(1, cases) {
+        let (site, clock) = with_failing_clone();
+        if is_over {
+            clock.skip(SKIPPED_TIME);
+        }
+        site.run(&format!("{command} --yes"), 0).says("web002 was removed");
+        assert_eq!(site.api.droplets(), ["base", "web001"], "{command}");
+    }
+}
