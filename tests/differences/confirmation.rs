@@ -1,5 +1,6 @@
 //! Clones that the load balancer confirms late, or never.
 
+use dropscale::cluster::Pause;
 use dropscale::scaling::Change;
 use tokio::time::{Instant, sleep};
 
@@ -115,5 +116,29 @@ async fn a_failing_clone_in_the_last_place_asks_for_no_higher_limit() {
         let notifications = site.serve(async { drop(site.pass(15, load_factor).await) }).await;
         let was_sent = notifications.iter().any(|it| it.starts_with("at_maximum"));
         assert_eq!(was_sent, is_full, "{notifications:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_service_finishes_a_clone_on_its_way_during_a_pause() {
+    let cases =
+        [("boot.ready_after = '24h'", 3), ("boot.ready_after = '10m'", 4), ("boot.time = '9m'", 4)];
+    for (difference, count) in sample(1, cases) {
+        let site = Site::new(&format!("{BUSY}\n{difference}"), TARGET);
+        site.serve(async {
+            assert_eq!(site.pass(2, 1.0).await[1], 4);
+            let pause = Pause { until: site.world.clock().now() + MINUTE * 60 }.tag("web");
+            site.world.with(|world| {
+                let base = world.droplets().next().unwrap().id;
+                world.create_tag(&pause).unwrap();
+                world.tag_droplet(&pause, base).unwrap();
+            });
+            sleep(MINUTE * 18).await;
+        })
+        .await;
+
+        let tags = site.world.with(|world| format!("{:?}", world.tags()));
+        assert!(!tags.contains("pending") && !tags.contains("adding"), "{difference}: {tags}");
+        assert_eq!(site.count(), count, "{difference}");
     }
 }

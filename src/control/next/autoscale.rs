@@ -105,7 +105,7 @@ pub(crate) fn decided_change(decision: &Decision) -> Option<Change> {
 }
 
 /// Returns the operation that is due. Unfinished operations are not continued during a pause or
-/// backoff.
+/// backoff, except for additions that were handed over.
 pub(crate) fn due_operation(
     decision: &Arc<Decision>,
     situation: Situation<'_>,

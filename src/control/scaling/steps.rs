@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{CloneProgress, Kind, OperationKind, OperationState, Outcome, Phase, PhaseState};
-use crate::model::cluster::{DropletStatus, Lock, Member, OperationTag, Stage, Timing};
+use crate::model::cluster::{DropletStatus, Lock, Member, Stage, Timing};
 use crate::model::policy::ScalingAction;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,12 +136,12 @@ pub(crate) fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     for member in members {
         match member.stage() {
             Stage::Creating | Stage::Joining => {
-                if !is_left_to_cloud(member) {
+                if !member.droplet.was_handed_over() {
                     added.push(member);
                 }
             }
             Stage::Abandoned => {
-                if is_left_to_cloud(member) {
+                if member.droplet.was_handed_over() {
                     removed.push(member);
                 } else {
                     added.push(member);
@@ -172,12 +172,6 @@ pub(crate) fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     let nonce = lock.nonce.clone();
     let reason = String::new();
     OperationState { nonce, kind, reason, started_at, clones, outcome: None, ended_at: None }
-}
-
-/// Returns true for a clone that was left to DigitalOcean, so that no machine works on it.
-fn is_left_to_cloud(member: &Member) -> bool {
-    member.droplet.unconfirmed_until().is_some()
-        || member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
 }
 
 fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) -> CloneProgress {

@@ -20,6 +20,12 @@ impl Droplet {
             .min()
     }
 
+    /// Returns true if an operation has ended while it was on its way.
+    pub(crate) fn was_handed_over(&self) -> bool {
+        self.unconfirmed_until().is_some()
+            || self.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
+    }
+
     /// Returns the time from which a failed health check counts against an unconfirmed clone.
     /// Earlier samples can include its start, however late they arrive.
     pub(crate) fn expected_healthy_at(&self, timing: &Timing) -> Option<Timestamp> {
@@ -59,6 +65,20 @@ impl Observation {
     /// The clones that wait for DigitalOcean, before their creation or after it.
     pub(crate) fn on_their_way(&self) -> impl Iterator<Item = &Member> {
         self.being_created().chain(self.unconfirmed())
+    }
+
+    /// Returns true from the handover of a clone until a recovery has ended or failed on it.
+    pub(crate) fn is_handed_over(&self, member: &Member) -> bool {
+        matches!(member.stage(), Stage::Creating | Stage::Joining)
+            && member.droplet.was_handed_over()
+            && !self.is_set_aside(member)
+    }
+
+    /// Returns true if the next recovery only has clones that were handed over. It is the second
+    /// half of their addition, so neither a pause nor the failure of another addition delays it.
+    pub(crate) fn is_arrival_due(&self) -> bool {
+        let clones = self.next_to_recover();
+        !clones.is_empty() && clones.iter().all(|clone| self.is_handed_over(clone))
     }
 
     /// Returns true if removing these clones leaves nothing for the next recovery. That would only

@@ -96,6 +96,7 @@ impl Observation {
         };
 
         match work {
+            Work::Recovery if self.is_arrival_due() => None,
             // Beside a stuck droplet, an earlier version backs off from that, and not from adding.
             Work::Addition | Work::Recovery if self.is_only_stuck() => own(work),
             Work::Addition | Work::Recovery => of_additions,

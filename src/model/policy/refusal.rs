@@ -391,7 +391,8 @@ impl Refusal {
         spec: &ClusterSpec,
     ) -> impl Iterator<Item = Self> + use<> {
         let mut refusals = Vec::new();
-        if let Some(remaining) = observation.pause() {
+        let ends_addition = work == Work::Recovery && observation.is_arrival_due();
+        if !ends_addition && let Some(remaining) = observation.pause() {
             refusals.push(Self::Paused { remaining });
         }
         refusals.extend(Self::of_backoff(work, observation, spec));

@@ -32,7 +32,10 @@ impl Run {
         });
         let mut base_tags = start.noting_delay(lease.acquire()).await?;
         let locked_at = Instant::now();
-        self.check_pause(&base_tags)?;
+        let first_read = self.last_observation().await;
+        if !first_read.is_some_and(|seen| self.only_ends_additions(&seen)) {
+            self.check_pause(&base_tags)?;
+        }
 
         let mut observation =
             start.read_cluster_until(|seen| self.is_current(seen, base, locked_at)).await?;
@@ -41,6 +44,8 @@ impl Run {
             && let Some(current) = start.read_droplet(base).await?
         {
             base_tags = current.tags;
+        }
+        if !self.only_ends_additions(&observation) {
             self.check_pause(&base_tags)?;
         }
         self.check_backoff(&observation)?;
@@ -58,6 +63,11 @@ impl Run {
         }
         self.remember_clones(&planned, &observation);
         Ok((observation, planned))
+    }
+
+    /// Returns true for a recovery that a pause does not stop.
+    fn only_ends_additions(&self, observation: &Observation) -> bool {
+        self.operation.kind().id().is_recovery() && observation.is_arrival_due()
     }
 
     /// Returns the base droplet. Unless the driver has just planned the operation, this plans it
