@@ -1,6 +1,6 @@
 //! Clones that the load balancer confirms late, or never.
 
-use dropscale::cluster::Pause;
+use dropscale::cluster::{Backoff, Pause};
 use dropscale::scaling::Change;
 use tokio::time::{Instant, sleep};
 
@@ -141,4 +141,18 @@ async fn the_service_finishes_a_clone_on_its_way_during_a_pause() {
         assert!(!tags.contains("pending") && !tags.contains("adding"), "{difference}: {tags}");
         assert_eq!(site.count(), count, "{difference}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn failures_after_slow_creations_add_up_and_are_reported_once() {
+    let site = Site::new(&format!("{BROKEN}\nboot.time = '12m'"), TARGET);
+    let notifications = site.serve(sleep(MINUTE * 150)).await;
+
+    let backoff = site
+        .world
+        .with(|world| world.tags().into_iter().find_map(|(tag, _)| Backoff::parse("web", tag)));
+    assert!(backoff.is_some_and(|backoff| backoff.failures >= 4), "{backoff:?}");
+    let events: Vec<&str> = notifications.iter().filter_map(|it| it.split(':').next()).collect();
+    assert_eq!(events, ["cannot_scale"], "{notifications:?}");
 }
