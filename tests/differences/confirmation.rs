@@ -1,7 +1,7 @@
 //! Clones that the load balancer confirms late, or never.
 
 use dropscale::cluster::{Backoff, Pause};
-use dropscale::scaling::Change;
+use dropscale::scaling::{Change, Outcome};
 use tokio::time::{Instant, sleep};
 
 use super::site::{MINUTE, Site, TARGET};
@@ -155,4 +155,22 @@ async fn failures_after_slow_creations_add_up_and_are_reported_once() {
     assert!(backoff.is_some_and(|backoff| backoff.failures >= 4), "{backoff:?}");
     let events: Vec<&str> = notifications.iter().filter_map(|it| it.split(':').next()).collect();
     assert_eq!(events, ["cannot_scale"], "{notifications:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_frees_the_lock_and_still_reports_the_outcome() {
+    for (ready_after, count) in [("24h", 3), ("11m", 5)] {
+        let site = Site::new(&format!("boot.ready_after = '{ready_after}'"), TARGET);
+        let mut controller = site.controller();
+        let tags_meanwhile = async {
+            sleep(MINUTE * 10).await;
+            site.world.with(|world| format!("{:?}", world.tags()))
+        };
+        let (operations, tags) = tokio::join!(controller.add_clones(2), tags_meanwhile);
+
+        assert!(tags.contains("pending") && !tags.contains("claim"), "{tags}");
+        let outcome = operations[0].outcome.as_ref().unwrap();
+        assert_eq!(matches!(outcome, Outcome::Failed(_)), count == 3, "{outcome:?}");
+        assert_eq!(site.count(), count, "{outcome:?}");
+    }
 }

@@ -21,6 +21,8 @@ use crate::model::cluster::{DropletId, Observation};
 use crate::util::message::Message;
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
+const STOPPED_ADDITION: &str =
+    "exited before the addition was complete. `dropscale doctor --fix` continues it";
 const STOPPED_REMOVAL: &str =
     "exited before the removal was complete. `dropscale doctor --fix` continues it";
 
@@ -87,9 +89,8 @@ impl<'a> Operator<'a> {
             return Ok(state);
         }
 
-        let being_created: Vec<DropletId> = state.left_to_cloud().collect();
-        if !being_created.is_empty() {
-            self.finish_creation(&mut state, being_created).await?;
+        if !state.on_their_way().is_empty() {
+            self.finish_addition(&mut state).await?;
         } else if state.left_finishing().next().is_some() {
             self.finish_removal(&mut state).await?;
         }
@@ -100,22 +101,21 @@ impl<'a> Operator<'a> {
         Ok(state)
     }
 
-    /// Waits for the clones that DigitalOcean is still creating after a successful operation.
-    async fn finish_creation(
+    /// Waits for the clones that an operation has left on their way.
+    async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), Failure> {
+        let advice = "You can press Ctrl-C: autoscaling or the next command will continue";
+        self.say(&format!("{}. {advice}", outcome(state)));
+        let stopped = if state.has_unconfirmed() { STOPPED_ADDITION } else { STOPPED_CREATION };
+        self.drive(None, stopped, async |driver| driver.finish_addition(state).await).await
+    }
+
+    /// Waits for the outcome of clones that other operations have requested.
+    pub async fn finish_earlier_additions(
         &mut self,
-        state: &mut OperationState,
         clones: Vec<DropletId>,
     ) -> Result<(), Failure> {
-        if !is_done(state) {
-            return Ok(());
-        }
-
-        let advice = "You can press Ctrl-C: autoscaling or the next command will continue";
-        let has_continued_here = self.finish(state, clones, advice, STOPPED_CREATION).await?;
-        if !has_continued_here && let Some(observation) = &self.observation {
-            state.outcome = Some(sum_up_addition(state, observation));
-        }
-        Ok(())
+        let finish = async |driver: &mut Driver<'_>| driver.finish_earlier_additions(clones).await;
+        self.drive(None, STOPPED_ADDITION, finish).await
     }
 
     /// Waits until queue workers have finished their jobs and are deleted.
@@ -147,6 +147,15 @@ impl<'a> Operator<'a> {
         let stopped = "exited before the operation started";
         let mut operations =
             self.pursue(&Goal::Request(operation), Some(observation), stopped).await?;
+
+        // Without autoscaling, such a clone would stay billed in silence.
+        let recovery =
+            operations.iter().find(|it| it.kind.id().is_recovery() && it.has_unconfirmed());
+        if let Some(recovery) = recovery {
+            let text = format!("{}. `dropscale doctor --fix` waits for that", outcome(recovery));
+            self.console
+                .warn(&safe(&self.session.command_flags.complete(&text), self.console.style));
+        }
 
         // The requested operation is the last one, unless the driver only got as far as a recovery.
         match operations.pop() {
@@ -211,7 +220,7 @@ impl<'a> Operator<'a> {
 
         let has_continued = !later.is_empty();
         for operation in later {
-            append(state, operation);
+            state.append(operation);
         }
         Ok(has_continued)
     }
@@ -352,34 +361,12 @@ fn driver_failure(error: DriverError, stopped: &str, failure_code: Exit) -> Fail
     }
 }
 
-/// Adds the phases and the result of a later operation that has continued this one.
-fn append(state: &mut OperationState, rest: OperationState) {
-    for clone in &mut state.clones {
-        if let Some(continued) = rest.clones.iter().find(|other| other.droplet == clone.droplet) {
-            clone.phases.extend_from_slice(&continued.phases);
-            clone.outcome.clone_from(&continued.outcome);
-        }
-    }
-    state.outcome = rest.outcome;
-    state.ended_at = rest.ended_at;
-}
-
 /// Returns false for a deleted clone. After a signal, the observation can be older than the
 /// deletion.
 fn exists(clone: &CloneProgress, observation: &Observation) -> bool {
     let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
     let was_deleted = is_done && clone.phases.iter().any(|phase| phase.phase == Phase::Delete);
     !was_deleted && clone.droplet.and_then(|id| observation.member(id)).is_some()
-}
-
-/// Sums up an addition that another machine has continued.
-fn sum_up_addition(state: &OperationState, observation: &Observation) -> Outcome {
-    let gone = state.clones.iter().filter(|clone| !exists(clone, observation));
-    let names: Vec<&str> = gone.filter_map(|clone| clone.name.as_deref()).collect();
-    if names.is_empty() {
-        return Outcome::Done("another dropscale has finished the addition".to_owned());
-    }
-    Outcome::Failed(format!("{} meanwhile", describe_removal(&names, &[])))
 }
 
 /// Sums up a removal that several operations have shared, also those of other machines.

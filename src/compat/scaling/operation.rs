@@ -119,7 +119,8 @@ pub struct Operation {
 
 impl From<Operation> for program::Operation {
     fn from(Operation { change, decision }: Operation) -> Self {
-        Self { decision, ..Self::requested(change.into()) }
+        let awaits_confirmation = decision.is_none();
+        Self { decision, awaits_confirmation, ..Self::requested(change.into()) }
     }
 }
 

@@ -154,6 +154,17 @@ impl<C: Cloud> Controller<C> {
         Ok(Box::pin(driver.roll_series(batches)).await?)
     }
 
+    /// Adds clones as the commands do, for tests in virtual time.
+    #[doc(hidden)]
+    pub async fn add_clones(&mut self, count: usize) -> Vec<OperationState> {
+        let mut driver =
+            Driver::new(&mut self.0, &|_| {}, Arc::new(|_| {}), CancellationToken::new());
+        let mut operations = Vec::new();
+        // The outcomes say how it has ended.
+        let _ = Box::pin(driver.add_clones(count, &mut operations)).await;
+        operations
+    }
+
     /// Runs the steps of `replace`, for tests in virtual time.
     #[doc(hidden)]
     pub async fn replace_clone(

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{Overload, Situation};
 use crate::control::scaling::Operation;
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, Member};
 use crate::model::findings::Finding;
 use crate::model::policy::Refusal;
 use crate::model::release::{Blockage, LoadHold, NextStep, StepAction, Waiting, droplet_names};
@@ -43,8 +43,8 @@ pub(crate) enum Delay {
     Lock(Refusal),
     /// The end of what holds autoscaling back for now, such as the cooldown.
     Autoscaling(Refusal),
-    /// DigitalOcean is creating these clones.
-    Creation(Vec<DropletId>),
+    /// DigitalOcean is creating these clones, or the load balancer has yet to confirm them.
+    Arrival(Vec<DropletId>),
     /// DigitalOcean has created these clones, and another machine is expected to continue with
     /// them.
     Continuation(Vec<DropletId>),
@@ -131,8 +131,15 @@ impl Next {
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => {
                 format!("Waiting: {refusal}")
             }
-            Self::Wait(Delay::Creation(ids)) => {
-                format!("Waiting for DigitalOcean to create {}", names(ids))
+            Self::Wait(Delay::Arrival(ids)) => {
+                let is_joining =
+                    |id: &DropletId| observation.member(*id).is_some_and(Member::is_active);
+                let (joining, creating): (Vec<DropletId>, _) =
+                    ids.iter().copied().partition(is_joining);
+                if creating.is_empty() {
+                    return format!("Waiting for the load balancer to confirm {}", names(&joining));
+                }
+                format!("Waiting for DigitalOcean to create {}", names(&creating))
             }
             Self::Wait(Delay::Continuation(ids)) => {
                 format!("Waiting for an operation to continue with {}", names(ids))

@@ -127,6 +127,7 @@ pub(crate) fn due_operation(
         resize: None,
         required_count: None,
         is_retry: false,
+        awaits_confirmation: false,
         approved_snapshots: Vec::new(),
     })
 }

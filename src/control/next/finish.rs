@@ -1,11 +1,11 @@
-//! Finishes what outlasts an operation: it was interrupted, DigitalOcean is still creating a clone,
-//! or a queue worker has jobs.
+//! Finishes what outlasts an operation: it was interrupted, a new clone is on its way, or a
+//! queue worker has jobs.
 
 use std::sync::Arc;
 
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{Change, Operation, OperationState, has_unfinished};
-use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Stage};
+use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Member, Observation, Stage};
 use crate::model::findings::{Finding, FindingKind, findings};
 use crate::model::policy::{Decision, Refusal};
 
@@ -65,9 +65,9 @@ pub(super) fn next(droplets: &[DropletId], situation: Situation<'_>) -> Next {
     let observation = situation.observation;
     let is_followed = |member: &&Member| droplets.contains(&member.droplet.id);
     let unfinished = ids(observation.unfinished().filter(is_followed));
-    let being_created = ids(observation.being_created().filter(is_followed));
+    let on_their_way = ids(observation.on_their_way().filter(is_followed));
     let finishing = ids(observation.finishing().filter(is_followed));
-    if unfinished.is_empty() && being_created.is_empty() && finishing.is_empty() {
+    if unfinished.is_empty() && on_their_way.is_empty() && finishing.is_empty() {
         return Next::Done;
     }
 
@@ -83,12 +83,18 @@ pub(super) fn next(droplets: &[DropletId], situation: Situation<'_>) -> Next {
     }
 
     if finishing.is_empty() {
-        return Next::Wait(Delay::Creation(being_created));
+        return Next::Wait(Delay::Arrival(on_their_way));
     }
     match find_stuck_drain(&finishing, situation) {
         Some(finding) => Next::Blocked(BlockReason::NotDrained(finding)),
         None => Next::Wait(Delay::Jobs(finishing)),
     }
+}
+
+pub(super) fn arrival(clones: &[DropletId], situation: Situation<'_>) -> Next {
+    let mut pending = clones.to_vec();
+    pending.retain(|id| situation.observation.arrival(*id) == Arrival::Pending);
+    next(&pending, situation)
 }
 
 fn find_stuck_drain(finishing: &[DropletId], situation: Situation<'_>) -> Option<Finding> {
@@ -123,9 +129,9 @@ pub(super) fn repair(situation: Situation<'_>, attempts: &Attempts) -> Next {
     if let Some(wait) = ask_queue_workers(situation, attempts) {
         return wait;
     }
-    let mut being_created = ids(observation.being_created());
-    being_created.retain(is_untried);
-    next(&being_created, situation)
+    let mut on_their_way = ids(observation.on_their_way());
+    on_their_way.retain(is_untried);
+    next(&on_their_way, situation)
 }
 
 pub(super) fn has_failed_at_start(operation: &OperationState) -> bool {
@@ -133,6 +139,9 @@ pub(super) fn has_failed_at_start(operation: &OperationState) -> bool {
 }
 
 fn has_tried(operation: &OperationState, droplet: DropletId) -> bool {
+    if operation.on_their_way().contains(&droplet) {
+        return false;
+    }
     // A refusal at the start applies to all droplets.
     operation.was_refused_at_start() || operation.droplets().any(|id| id == droplet)
 }

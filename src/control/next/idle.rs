@@ -17,7 +17,7 @@ pub(super) fn next(situation: Situation<'_>, attempts: &Attempts) -> Next {
     let pending = awaited_clones(observation);
     let ids = pending.iter().map(|member| member.droplet.id).collect();
     if pending.iter().any(|member| member.is_being_created(observation.at)) {
-        return Next::Wait(Delay::Creation(ids));
+        return Next::Wait(Delay::Arrival(ids));
     }
 
     let may_be_continued = attempts.quiet_for < spec.timing.poll * REFRESHES_TO_CONTINUE;

@@ -43,6 +43,8 @@ pub(crate) enum Goal {
     Request(Operation),
     /// The end of the operations on these droplets.
     Finish(Vec<DropletId>),
+    /// The outcome of each of these new clones, even after one of them has failed.
+    Arrival(Vec<DropletId>),
     /// The end of everything that was interrupted, as far as one attempt achieves that.
     Repair,
     /// The removal of a new clone, whatever its stage. If it is not listed by this time, it does
@@ -93,6 +95,7 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
         Goal::Autoscale(decision, why) => autoscale::next(decision, Some(why), situation, attempts),
         Goal::Request(operation) => request::next(operation, situation, attempts),
         Goal::Finish(droplets) => finish::next(droplets, situation),
+        Goal::Arrival(clones) => finish::arrival(clones, situation),
         Goal::Repair => finish::repair(situation, attempts),
         Goal::Discard(clone, expected_until) => {
             request::discard(*clone, *expected_until, situation, attempts)
@@ -114,6 +117,7 @@ impl Goal {
             Self::Autoscale(..) => true,
             Self::Request(requested) => operation == requested || !may_follow(requested, state),
             Self::Finish(_) => !is_done && !is_refused,
+            Self::Arrival(_) => finish::has_failed_at_start(state),
             Self::Roll(_) if is_done => !operation.kind().id().is_recovery(),
             Self::Roll(_) => !state.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
@@ -140,7 +144,7 @@ impl Goal {
             Self::Autoscale(..) => {
                 situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_queue_workers
             }
-            Self::Finish(_) | Self::Discard(..) | Self::Release(_) => true,
+            Self::Finish(_) | Self::Arrival(_) | Self::Discard(..) | Self::Release(_) => true,
             Self::Request(_) | Self::Repair | Self::Roll(_) | Self::Deploy(_) | Self::Idle => false,
         }
     }

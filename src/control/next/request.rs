@@ -83,7 +83,7 @@ pub(super) fn discard(
     }
     if observation.member(id).is_none() {
         let may_appear = attempts.operations.is_empty() && observation.at < expected_until;
-        return if may_appear { Next::Wait(Delay::Creation(vec![id])) } else { Next::Done };
+        return if may_appear { Next::Wait(Delay::Arrival(vec![id])) } else { Next::Done };
     }
 
     let earlier_work = finish::next(&[id], situation);

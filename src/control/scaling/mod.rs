@@ -10,6 +10,7 @@
 
 mod adopt;
 mod backoff;
+mod continuation;
 mod droplet;
 mod housekeeping;
 mod kind;

@@ -24,6 +24,9 @@ pub struct Operation {
     pub(crate) required_count: Option<usize>,
     /// Whether it gives up within seconds, although it was requested.
     pub(crate) is_retry: bool,
+    /// Whether it keeps the lock until the load balancer has confirmed its clones. Programs that use
+    /// the library take the outcome of a requested operation as final.
+    pub(crate) awaits_confirmation: bool,
 }
 
 impl Operation {
@@ -37,6 +40,7 @@ impl Operation {
             resize: None,
             required_count: None,
             is_retry: false,
+            awaits_confirmation: false,
             approved_snapshots: Vec::new(),
         }
     }

@@ -171,8 +171,15 @@ impl CloneProgress {
 
     /// Returns true if the operation has ended before the load balancer confirmed its new clone.
     pub(crate) fn is_unconfirmed(&self) -> bool {
-        let is_new = self.phases.iter().any(|state| state.phase == Phase::Create);
-        is_new && (self.is_done_after(Phase::Attach) || self.is_done_after(Phase::Health))
+        let has_entered = |phase| self.phases.iter().any(|state| state.phase == phase);
+        let is_joining =
+            has_entered(Phase::Boot) && has_entered(Phase::Attach) && !has_entered(Phase::Cleanup);
+        is_joining && (self.is_done_after(Phase::Attach) || self.is_done_after(Phase::Health))
+    }
+
+    /// Returns true if a scaling has left the end of this addition to a later operation.
+    pub(crate) fn is_on_its_way(&self) -> bool {
+        self.is_left_to_cloud() || self.is_unconfirmed()
     }
 
     /// Returns true if the work on the clone has succeeded, with this as its last phase.

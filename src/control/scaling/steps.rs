@@ -102,8 +102,7 @@ impl OperationState {
     fn unfinished_phase(&self, clone: &CloneProgress) -> Option<Phase> {
         let has_ended_early = self.outcome.as_ref().is_some_and(|outcome| !outcome.is_done());
         let was_interrupted = has_ended_early && clone.outcome.is_none();
-        let is_left_to_cloud = self.kind.is_scaling && clone.is_left_to_cloud();
-        if was_interrupted || is_left_to_cloud || clone.is_unconfirmed() {
+        if was_interrupted || (self.kind.is_scaling && clone.is_on_its_way()) {
             Some(clone.phases.last()?.phase)
         } else {
             None

@@ -10,6 +10,15 @@ use super::{
     Droplet, DropletId, Health, Member, Observation, OperationTag, Stage, Timing, elapsed,
 };
 
+/// What has become of a new clone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Arrival {
+    Pending,
+    Complete,
+    /// It is gone, is being removed, or is set aside without serving.
+    Failed,
+}
+
 impl Droplet {
     /// Returns the end of the wait for the load balancer, if an operation has left it to a later one.
     pub(crate) fn unconfirmed_until(&self) -> Option<Timestamp> {
@@ -45,6 +54,17 @@ impl Member {
 }
 
 impl Observation {
+    pub(crate) fn arrival(&self, id: DropletId) -> Arrival {
+        let Some(clone) = self.member(id) else { return Arrival::Failed };
+        if clone.is_draining() {
+            return Arrival::Failed;
+        }
+        if !clone.is_pending() || self.serves_while_stuck(clone) {
+            return Arrival::Complete;
+        }
+        if self.is_set_aside(clone) { Arrival::Failed } else { Arrival::Pending }
+    }
+
     /// Returns false as soon as a recovery can finish the addition, or has to undo it.
     pub(crate) fn is_unconfirmed(&self, member: &Member) -> bool {
         let Some(balancer) = &self.load_balancer else { return false };

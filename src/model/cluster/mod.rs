@@ -26,6 +26,7 @@ mod time;
 #[doc(hidden)]
 pub use account::group::{Group, GroupId, Manager, Resources};
 pub use account::pool::{Pool, PoolEvent};
+pub(crate) use arrival::Arrival;
 pub(crate) use billing::bill::BalancerBilling;
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};

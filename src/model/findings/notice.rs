@@ -202,7 +202,7 @@ impl Notice {
             droplet: Some(member.droplet.id),
             findings: Vec::new(),
             what: format!("the load balancer has not confirmed {} yet", member.droplet.name),
-            consequence: format!("Autoscaling removes the clone if it still fails at {until}."),
+            consequence: format!("If it still fails at {until}, the next operation removes it."),
             solution: String::new(),
         })
     }

@@ -8,6 +8,8 @@ use crate::release::site::Site;
 use crate::sample::sample;
 use crate::simulated_api::{Api, SKIPPED_TIME, SkippingClock, scenario};
 
+const WAITING: &str = "Waiting for the load balancer to confirm web002";
+
 /// Two droplets serve. `web002` fails its health check, and its time ends with the clock's skip.
 fn with_failing_clone() -> (Site, Arc<SkippingClock>) {
     let (api, clock) = Api::with_late_clock(&scenario(2, 0.3));
@@ -39,4 +41,22 @@ fn a_removal_takes_it_first_before_and_after_its_time_is_over() {
         site.run(&format!("{command} --yes"), 0).says("web002 was removed");
         assert_eq!(site.api.droplets(), ["base", "web001"], "{command}");
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_repair_waits_for_the_outcome_of_the_clone() {
+    let (site, clock) = with_failing_clone();
+    let mut doctor = site.start("doctor --fix --yes");
+    doctor.wait_for(WAITING);
+    clock.skip(SKIPPED_TIME);
+    doctor.end().says("web002 was removed");
+    assert_eq!(site.api.droplets(), ["base", "web001"]);
+}
+
+#[test]
+fn another_addition_does_not_wait_for_it() {
+    let (site, _clock) = with_failing_clone();
+    site.run("up --yes", 0);
+    assert_eq!(site.api.droplets(), ["base", "web001", "web002", "web003"]);
 }

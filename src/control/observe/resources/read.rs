@@ -161,6 +161,16 @@ impl ClusterObserver {
         Ok(observation)
     }
 
+    /// Like [`Self::read`], with current health checks if a new clone depends on them.
+    pub async fn read_for_arrivals(&mut self) -> Result<Observation, CloudError> {
+        let observation = self.read().await?;
+        let mut pending = observation.members.iter().filter(|member| member.is_pending());
+        if pending.any(|clone| clone.droplet.unconfirmed_until().is_some()) {
+            return self.read_with_health_if_possible().await;
+        }
+        Ok(observation)
+    }
+
     /// Like [`Self::read_with_health`], but returns a temporary error of the canary beside the
     /// observation.
     async fn read_with_canary(&mut self) -> Result<CanaryReading, CloudError> {

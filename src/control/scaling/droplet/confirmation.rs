@@ -1,8 +1,8 @@
 //! Lets a new clone join the load balancer. The balancer may be slow to follow its tag or to show a
 //! new member as healthy, so an unconfirmed clone gets more time than our default timeouts.
 //!
-//! A person's operation waits for all of that time. Autoscaling leaves the rest to a later operation,
-//! because its lock would hold up further growth.
+//! An operation only waits for the usual time. It then hands the clone over to a later one, because
+//! its lock would hold up growth and rollbacks.
 
 use std::time::Duration;
 
@@ -107,7 +107,7 @@ impl<'a> Patience<'a> {
 
     /// A shortened `timing.health` can only be enforced while the operation is running.
     fn may_hand_over(&self) -> bool {
-        !self.work.run.operation.is_requested()
+        !self.work.run.operation.awaits_confirmation
             && !self.timing.is_health_shortened()
             && !self.time_left().is_zero()
     }

@@ -25,8 +25,8 @@ const CREATING: ResultText = ResultText::unfinished([
     "are still being created, and will be put into service later",
 ]);
 const UNCONFIRMED: ResultText = ResultText::unfinished([
-    "waits for the load balancer, and a later run will finish or remove it",
-    "wait for the load balancer, and a later run will finish or remove them",
+    "waits for the load balancer, and will be removed unless it becomes healthy",
+    "wait for the load balancer, and will be removed unless they become healthy",
 ]);
 
 /// Whether a new clone still needs `clone.prepare`.

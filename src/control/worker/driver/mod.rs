@@ -7,6 +7,7 @@
 //! - It gives up after [`PATIENCE`] of errors or obstacles. What ends without help is waited for:
 //!   it says what it waits for, and repeats that every few minutes.
 
+mod arrival;
 mod hold;
 pub(super) mod reboots;
 pub(super) mod replacement;
@@ -223,9 +224,10 @@ impl<'a> Driver<'a> {
                 }
                 Goal::Request(_)
                 | Goal::Finish(_)
+                | Goal::Arrival(_)
                 | Goal::Repair
                 | Goal::Discard(..)
-                | Goal::Idle => controller.observer.read().await,
+                | Goal::Idle => controller.observer.read_for_arrivals().await,
             }
         };
         let read = unless_stopped(&self.stop, Box::pin(request)).await?;
@@ -501,7 +503,7 @@ impl<'a> Driver<'a> {
                 self.sleep(observation.refresh_interval(timing.step_poll * 2)).await
             }
             Delay::Autoscaling(_)
-            | Delay::Creation(_)
+            | Delay::Arrival(_)
             | Delay::HealthChecks(_)
             | Delay::Release(_)
             | Delay::Load(_) => self.sleep(observation.refresh_interval(timing.poll)).await,
@@ -622,7 +624,7 @@ fn is_progress(delay: &Delay, observation: &Observation) -> bool {
             observation.replacements().next().is_some()
         }
         Delay::Release(Waiting::Pause(_) | Waiting::Doubt(_) | Waiting::Jobs(_))
-        | Delay::Creation(_)
+        | Delay::Arrival(_)
         | Delay::Continuation(_)
         | Delay::DrainCommand(_)
         | Delay::Jobs(_)

@@ -59,24 +59,22 @@ impl Driver<'_> {
     ) -> Result<Vec<Droplet>, DriverError> {
         let operation = Operation::requested(Change::Up(count));
         let mut attempts = 0;
-        let state = loop {
+        let mut state = loop {
             let observation = self.evaluate_when_idle().await?.observation;
             if let Some(state) = self.try_step(&operation, &observation, &mut attempts).await? {
                 break state;
             }
         };
+        let end = self.finish_addition(&mut state).await;
         operations.push(state.clone());
+        end?;
         require_done(&state)?;
 
-        let being_created: Vec<DropletId> = state.left_to_cloud().collect();
-        if !being_created.is_empty() {
-            self.finish_step(being_created, operations).await?;
-        }
         let clones: Vec<DropletId> = state.droplets().collect();
         self.wait_until_proven(&clones).await
     }
 
-    /// Waits for what outlasts an operation: a slow creation, or the jobs of a queue worker.
+    /// Waits for what outlasts an operation, such as the jobs of a queue worker.
     pub(super) async fn finish_step(
         &mut self,
         droplets: Vec<DropletId>,

@@ -1,0 +1,84 @@
+//! Gives one result to work that several operations have shared, possibly on several machines.
+
+use jiff::Timestamp;
+
+use super::{CloneProgress, OperationState, Outcome, Phase};
+use crate::model::cluster::{Arrival, DropletId, Observation};
+
+impl OperationState {
+    /// Returns the new clones that it has left to a later operation.
+    pub(crate) fn on_their_way(&self) -> Vec<DropletId> {
+        let clones = self.clones.iter().filter(|it| self.kind.is_scaling && it.is_on_its_way());
+        clones.filter_map(|clone| clone.droplet).collect()
+    }
+
+    pub(crate) fn has_unconfirmed(&self) -> bool {
+        self.kind.is_scaling && self.clones.iter().any(CloneProgress::is_unconfirmed)
+    }
+
+    /// Adds the phases and the result of a later operation that has continued this one.
+    pub(crate) fn append(&mut self, rest: Self) {
+        for clone in &mut self.clones {
+            if let Some(continued) = rest.clones.iter().find(|it| it.droplet == clone.droplet) {
+                clone.phases.extend_from_slice(&continued.phases);
+                clone.outcome.clone_from(&continued.outcome);
+            }
+        }
+        self.outcome = rest.outcome;
+        self.ended_at = rest.ended_at;
+    }
+
+    /// Ends an addition whose clones were on their way. `later` are the operations of this process
+    /// since then, and the observation shows what others have done.
+    pub(crate) fn conclude_addition(&mut self, later: Vec<Self>, observation: &Observation) {
+        let awaited = self.on_their_way();
+        let was_complete = self.outcome.as_ref().is_some_and(Outcome::is_done);
+        for operation in later {
+            self.append(operation);
+        }
+        for clone in &mut self.clones {
+            if let Some(id) = clone.droplet
+                && awaited.contains(&id)
+            {
+                clone.conclude_addition(observation.arrival(id), observation.at);
+            }
+        }
+
+        let outcomes: Vec<&Outcome> =
+            self.clones.iter().filter_map(|it| it.outcome.as_ref()).collect();
+        let mut texts: Vec<&str> = outcomes.iter().map(|outcome| outcome.text()).collect();
+        texts.dedup();
+        let text = texts.join("; ");
+        self.outcome = Some(if outcomes.iter().any(|it| matches!(it, Outcome::Failed(_))) {
+            Outcome::Failed(text)
+        } else if was_complete && outcomes.iter().all(|it| it.is_done()) {
+            Outcome::Done(text)
+        } else {
+            Outcome::Refused(format!("{text}. That is less than requested"))
+        });
+        self.ended_at = self.ended_at.max(Some(observation.at));
+    }
+}
+
+impl CloneProgress {
+    fn conclude_addition(&mut self, arrival: Arrival, now: Timestamp) {
+        let is_complete = arrival == Arrival::Complete;
+        if !self.is_on_its_way() {
+            // To a recovery, undoing an addition can be a success.
+            if !is_complete && let Some(Outcome::Done(text)) = &self.outcome {
+                self.outcome = Some(Outcome::Failed(text.clone()));
+            }
+            return;
+        }
+
+        let name = self.name.clone().unwrap_or_default();
+        if is_complete {
+            self.enter(Phase::Cleanup, now);
+            self.end_phase(now);
+            self.outcome = Some(Outcome::Done(format!("{name} was added")));
+        } else {
+            let text = format!("{name} did not go into service. Check with `dropscale status`");
+            self.outcome = Some(Outcome::Failed(text));
+        }
+    }
+}

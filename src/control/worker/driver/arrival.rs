@@ -1,0 +1,55 @@
+//! Waits for the outcome of new clones, without the lock.
+
+use super::series::require_done;
+use super::{Driver, DriverError};
+use crate::control::next::Goal;
+use crate::control::scaling::OperationState;
+use crate::model::cluster::DropletId;
+
+impl Driver<'_> {
+    /// Follows the clones that an addition has left on their way, and gives it their result.
+    pub async fn finish_addition(&mut self, state: &mut OperationState) -> Result<(), DriverError> {
+        let clones = state.on_their_way();
+        if clones.is_empty() {
+            return Ok(());
+        }
+
+        let later = self.follow_arrivals(clones).await?;
+        if let Some(observation) = &self.observation {
+            state.conclude_addition(later, observation);
+        }
+        Ok(())
+    }
+
+    /// Follows the clones of earlier additions. If one of them fails, that is only reported.
+    pub async fn finish_earlier_additions(
+        &mut self,
+        clones: Vec<DropletId>,
+    ) -> Result<(), DriverError> {
+        for operation in self.follow_arrivals(clones).await? {
+            if operation.on_their_way().is_empty()
+                && let Some(outcome) = &operation.outcome
+            {
+                self.remark(outcome.text());
+            }
+        }
+        Ok(())
+    }
+
+    async fn follow_arrivals(
+        &mut self,
+        clones: Vec<DropletId>,
+    ) -> Result<Vec<OperationState>, DriverError> {
+        let (end, mut operations) = self.pursue(&Goal::Arrival(clones)).await;
+        end?;
+
+        operations.retain(|operation| !operation.was_refused_at_start());
+        // A failure at the start has ended the goal early.
+        if let Some(last) = operations.last()
+            && last.droplets().next().is_none()
+        {
+            require_done(last)?;
+        }
+        Ok(operations)
+    }
+}
