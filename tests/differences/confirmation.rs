@@ -1,6 +1,7 @@
 //! Clones that the load balancer confirms late, or never.
 
 use dropscale::cluster::{Backoff, Pause};
+use dropscale::control::{scaling, worker};
 use dropscale::scaling::{Change, Outcome};
 use tokio::time::{Instant, sleep};
 
@@ -173,4 +174,41 @@ async fn a_command_frees_the_lock_and_still_reports_the_outcome() {
         assert_eq!(matches!(outcome, Outcome::Failed(_)), count == 3, "{outcome:?}");
         assert_eq!(site.count(), count, "{outcome:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scale_up_counts_as_what_becomes_of_its_clone() {
+    for (ready_after, is_success) in sample(1, [("24h", false), ("11m", true)]) {
+        let site = Site::new(
+            &format!("{BUSY}\nboot.ready_after = '{ready_after}'"),
+            &format!("{TARGET}\nmax_monthly_cost = 48"),
+        );
+        let handle = site.start(true);
+        let count = |result| {
+            handle.state.borrow().clusters[0].operation_counts.get(&("up", result)).copied()
+        };
+
+        sleep(MINUTE * 10).await;
+        assert_eq!([count(true), count(false)], [None; 2]);
+        sleep(MINUTE * 10).await;
+        assert_eq!([count(is_success), count(!is_success)], [Some(1), None]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_interface_adds_beside_a_failing_clone_and_still_removes_that() {
+    let site = Site::new("", TARGET);
+    let handle = site.start(false);
+    let add = async || {
+        let operation = scaling::Operation::requested(scaling::Change::Up(1));
+        handle.commands.send(worker::Command::Run { cluster: 0, operation }).await.unwrap();
+    };
+
+    sleep(MINUTE).await;
+    add().await;
+    break_next_clone(&site).await;
+    sleep(MINUTE * 10).await;
+    add().await;
+    sleep(MINUTE * 12).await;
+    assert_eq!(clones(&site), ["web001", "web002", "web004"]);
 }

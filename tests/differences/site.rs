@@ -8,7 +8,7 @@ use std::time::Duration;
 use dropscale::NotificationFeed;
 use dropscale::cloud::Cloud;
 use dropscale::cluster::{Nonce, ScalingRecord};
-use dropscale::control::worker::start;
+use dropscale::control::worker::{Handle, start};
 use dropscale::doctor::{Facts, Program, diagnose};
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, OperationState, Outcome};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud, TokioClock};
@@ -129,15 +129,21 @@ impl Site {
         Released { said: format!("{:?} {result:?}", outcomes.lock().unwrap()), result }
     }
 
-    /// Runs the service until `story` has ended. Returns its notifications, as `event: message`.
-    pub async fn serve(&self, story: impl Future<Output = ()>) -> Vec<String> {
-        let setup = Setup::new(vec![self.setup.clone()], self.nonces.clone());
-        let handle = start(
+    /// Starts the control loop, with or without autoscaling.
+    pub fn start(&self, auto: bool) -> Handle {
+        let setup =
+            Setup::new(vec![ClusterSetup { auto, ..self.setup.clone() }], self.nonces.clone());
+        start(
             self.cloud.clone(),
             self.cloud.hooks(),
             self.cloud.cluster_settings(),
             Setup { focus: None, range: Duration::ZERO, ..setup },
-        );
+        )
+    }
+
+    /// Runs the service until `story` has ended. Returns its notifications, as `event: message`.
+    pub async fn serve(&self, story: impl Future<Output = ()>) -> Vec<String> {
+        let handle = self.start(true);
         let mut feed = NotificationFeed::of(&handle);
         let sent = Mutex::new(Vec::new());
         let notify = async {

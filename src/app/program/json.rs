@@ -257,7 +257,7 @@ pub fn info(
 pub fn operation(state: &OperationState) -> Value {
     let outcome = state.outcome.as_ref();
     json!({
-        "success": outcome.is_some_and(Outcome::is_done),
+        "success": outcome.is_some_and(Outcome::is_done) && !state.has_unconfirmed(),
         "msg": outcome.map_or("it did not end", Outcome::text),
         "operation": progress(state),
     })

@@ -2,14 +2,17 @@
 
 use crate::control::scaling::{Kind, OperationState, Outcome, Phase};
 use crate::control::worker::{AppState, ClusterState, Command, EventKind, cluster_flag};
-use crate::model::cluster::PROTECT_TAG;
+use crate::model::cluster::{Member, PROTECT_TAG, short_list};
 use crate::util::advice::add_flags;
 
 /// Describes the operations that were running or waiting when the control loop was stopped.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
     let mut lines = Vec::new();
     for cluster in &before.clusters {
-        let Some(operation) = cluster.running() else { continue };
+        let Some(operation) = cluster.running() else {
+            lines.extend(describe_arrivals(cluster, before));
+            continue;
+        };
         let latest = find_again(operation, after).unwrap_or(operation);
         // A removal that was taken back ends as refused.
         if matches!(latest.outcome, None | Some(Outcome::Failed(_))) {
@@ -51,14 +54,28 @@ fn describe(operation: &OperationState, cluster: &ClusterState, state: &AppState
         None => String::new(),
     };
 
+    let advice = advise(cluster, state);
+    format!("Unfinished: {activity} of {}{droplet}{phase}. {advice}", cluster.spec.name)
+}
+
+/// Names the clones that are on their way after an operation of this program.
+fn describe_arrivals(cluster: &ClusterState, state: &AppState) -> Option<String> {
+    let clones: Vec<&Member> = cluster.observation.as_ref()?.on_their_way().collect();
+    if clones.is_empty() || cluster.operation.is_none() {
+        return None;
+    }
+    let names = short_list(&clones, |clone| clone.droplet.name.clone());
+    Some(format!("Unfinished: adding {names} to {}. {}", cluster.spec.name, advise(cluster, state)))
+}
+
+fn advise(cluster: &ClusterState, state: &AppState) -> String {
     let advice = if state.demo {
         "The demo's cloud is gone"
     } else {
         "The next scaling operation will finish or undo this. To do it now, run `dropscale \
          doctor --fix`"
     };
-    let advice = add_flags(advice, &cluster_flag(state, cluster));
-    format!("Unfinished: {activity} of {}{droplet}{phase}. {advice}", cluster.spec.name)
+    add_flags(advice, &cluster_flag(state, cluster))
 }
 
 /// Describes a change that has not reached the control loop.

@@ -12,10 +12,11 @@ use tokio::time::Instant;
 use super::clusters::Running;
 use super::documents::{self, STOPPED};
 use crate::app::program::json::{info, operation, refused};
-use crate::control::scaling::{Change, Kind, Operation};
+use crate::control::scaling::{Change, Kind, Operation, OperationState};
 use crate::control::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
 use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::Client;
+use crate::model::cluster::Arrival;
 use crate::model::policy::Refusal;
 
 /// How long the API's own description of the droplets is kept, so that no client can use up the API
@@ -207,9 +208,28 @@ async fn scale(running: &Running, kind: Kind) -> Value {
     let cluster = &after.clusters[0];
     let Some(event) = ending(cluster, kind, last_old_event) else { return refused("") };
     match (&event.kind, &cluster.operation) {
+        (EventKind::OperationEnded { .. }, Some(ended)) if ended.has_unconfirmed() => {
+            drop(guard);
+            wait_for_arrival(running, (**ended).clone()).await
+        }
         (EventKind::OperationEnded { .. }, Some(ended)) => operation(ended),
         _ => refused(&event.text()),
     }
+}
+
+/// Returns the document of an addition once the control loop has finished or undone it.
+async fn wait_for_arrival(running: &Running, mut addition: OperationState) -> Value {
+    let clones = addition.on_their_way();
+    let mut states = running.handle.state.clone();
+    while states.changed().await.is_ok() {
+        let Some(observation) = states.borrow().clusters[0].observation.clone() else { continue };
+        let is_current = Some(observation.at) >= addition.ended_at;
+        if is_current && clones.iter().all(|id| observation.arrival(*id) != Arrival::Pending) {
+            addition.conclude_addition(Vec::new(), &observation);
+            return operation(&addition);
+        }
+    }
+    refused(STOPPED)
 }
 
 fn plan(state: &AppState, kind: Kind) -> Result<Operation, String> {

@@ -1,6 +1,7 @@
 //! The task of one cluster: refreshes it, runs one operation at a time, and publishes changes.
 //! Requests to the cloud run as separate jobs, so that commands are handled immediately.
 
+mod arrivals;
 mod fast_path;
 mod operations;
 mod put_back;
@@ -14,6 +15,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrivals::AwaitedAddition;
 use fast_path::FastPath;
 use futures::future::OptionFuture;
 use operations::mark_crashed;
@@ -58,6 +60,7 @@ pub(super) struct Inbox {
     /// A confirmed operation that waits for another one.
     pub queued: Option<Operation>,
     pub resize: ResizeQueue,
+    pub awaited: Vec<AwaitedAddition>,
     pub replacement: Option<RunningReplacement>,
     /// Whether a person has started or rolled back a release here. Then it continues without
     /// autoscaling, too.
@@ -404,6 +407,7 @@ impl<'a> ClusterTask<'a> {
             self.log(EventKind::Reconnected { after });
         }
         self.log_changes(evaluation);
+        self.count_arrivals(observation);
 
         self.state.observation = Some(Arc::clone(observation));
         self.state.policy = Arc::clone(&evaluation.policy);

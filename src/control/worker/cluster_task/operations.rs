@@ -217,8 +217,8 @@ impl ClusterTask<'_> {
         true
     }
 
-    /// Without autoscaling, only what a person has requested here is continued: a clone that took
-    /// long to create, a queue worker that had to finish its jobs, and a release. After a person
+    /// Without autoscaling, only what a person has requested here is continued: a clone that is
+    /// on its way, a queue worker that had to finish its jobs, and a release. After a person
     /// has scaled, so are the droplets that are set aside.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
         for goal in self.requested_goals(&evaluation.observation) {
@@ -232,7 +232,7 @@ impl ClusterTask<'_> {
     }
 
     fn requested_goals(&self, observation: &Observation) -> Vec<Goal> {
-        let mut goals = Vec::new();
+        let mut goals = vec![Goal::Arrival(self.awaited_clones())];
 
         if let Some(last_operation) = &self.state.operation {
             let mut unfinished = Vec::new();
@@ -243,9 +243,6 @@ impl ClusterTask<'_> {
                     .filter(|member| member.droplet.finishing().is_some());
                 unfinished.extend(queue_workers.map(|member| member.droplet.id));
             }
-            unfinished.extend(last_operation.left_to_cloud());
-            let unconfirmed = last_operation.clones.iter().filter(|clone| clone.is_unconfirmed());
-            unfinished.extend(unconfirmed.filter_map(|clone| clone.droplet));
             goals.push(Goal::Finish(unfinished));
 
             if has_scaled(last_operation) && observation.is_only_stuck() {
@@ -325,7 +322,8 @@ impl ClusterTask<'_> {
             Outcome::Refused(_) => false,
             Outcome::Failed(_) => true,
         };
-        if is_counted {
+        let is_open = self.await_arrivals(operation);
+        if is_counted && !is_open {
             let counter = (operation.kind.key, outcome.is_done());
             *self.state.operation_counts.entry(counter).or_default() += 1;
         }
@@ -403,7 +401,7 @@ impl ClusterTask<'_> {
 fn has_scaled(operation: &OperationState) -> bool {
     matches!(operation.kind.id(), Kind::Up | Kind::Down | Kind::Recover)
         && operation.outcome.as_ref().is_some_and(Outcome::is_done)
-        && operation.left_to_cloud().next().is_none()
+        && operation.on_their_way().is_empty()
 }
 
 /// Marks an operation as failed if its task crashed before it could report the result.
