@@ -21,7 +21,7 @@ pub(crate) use autoscale::{
     decided_change, due_operation, outlook, plan_dry_run, release_operation,
 };
 pub(crate) use finish::clones_to_drain;
-pub(crate) use idle::awaited_clones;
+pub(crate) use idle::has_open_outcome;
 use jiff::Timestamp;
 pub use request::allows_next;
 pub(crate) use request::may_follow;

@@ -60,3 +60,32 @@ fn another_addition_does_not_wait_for_it() {
     site.run("up --yes", 0);
     assert_eq!(site.api.droplets(), ["base", "web001", "web002", "web003"]);
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn hosts_waits_for_the_outcome_of_the_clone_and_changes_nothing() {
+    for (becomes_healthy, code, text) in [(true, 0, "\"web002\""), (false, 3, "doctor --fix")] {
+        let (site, clock) = with_failing_clone();
+        site.run("hosts", 3).says("Pass --wait");
+        let mut hosts = site.start("hosts --wait --format json");
+        hosts.wait_for(WAITING);
+        set_failing(&site, !becomes_healthy);
+        clock.skip(SKIPPED_TIME);
+
+        assert_eq!(hosts.end().says(text).code, Some(code));
+        assert!(site.api.is_unchanged());
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_series_goes_on_after_the_clone_has_failed() {
+    let (site, clock) = with_failing_clone();
+    let mut series = site.start("reboot --all --yes");
+    series.wait_for(WAITING);
+    clock.skip(SKIPPED_TIME);
+
+    let ended = series.end();
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
+    assert_eq!(site.api.members().len(), 2);
+}

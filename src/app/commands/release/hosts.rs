@@ -16,12 +16,12 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::Lookup;
 use crate::app::program::session::Session;
 use crate::app::program::subject::{Subject, WatchedGroup};
-use crate::control::next::{Attempts, Goal, Next, Situation, awaited_clones, next};
+use crate::control::next::{Attempts, Goal, Next, Situation, has_open_outcome, next};
 use crate::control::worker::{Driver, DriverError};
 use crate::io::ssh::{Routes, Ssh, SshError};
 use crate::model::cluster::{
-    Droplet, GroupId, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag, TagValue,
-    is_unknown_tag, owning_cluster, short_list,
+    Droplet, GroupId, Health, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag,
+    TagValue, is_unknown_tag, owning_cluster, short_list,
 };
 use crate::model::policy::Refusal;
 use crate::util::text::escape;
@@ -206,14 +206,17 @@ async fn choose<'a>(
         return Err(Refusal::from(Problem::UnknownTag { tag: tag.clone() }).into());
     }
 
-    let pending: Vec<&&Member> = members.iter().filter(|member| member.is_pending()).collect();
+    // A clone that the load balancer has confirmed serves, even if it still has its pending tag.
+    let is_confirmed =
+        |clone: &Member| observation.is_handed_over(clone) && clone.health == Health::Healthy;
+    let pending: Vec<&&Member> =
+        members.iter().filter(|it| it.is_pending() && !is_confirmed(it)).collect();
     if pending.is_empty() {
         return Ok(members);
     }
 
     let names = short_list(&pending, |member| escape(&member.droplet.name));
-    let is_under_way = observation.lock().is_some()
-        || awaited_clones(observation).iter().any(|member| member.is_being_created(observation.at));
+    let is_under_way = observation.lock().is_some() || has_open_outcome(observation);
     let advice =
         if is_under_way { "Pass --wait" } else { "Run `dropscale doctor --fix` to finish that" };
     Err(Failure::new(

@@ -110,6 +110,14 @@ impl Driver<'_> {
 
             match unless_stopped(&self.stop, self.controller.evaluate()).await? {
                 Ok(evaluation) if evaluation.observation.lock().is_none() => {
+                    let observation = &evaluation.observation;
+                    // No other machine has finished these additions.
+                    if observation.is_arrival_due() {
+                        let clones =
+                            observation.next_to_recover().iter().map(|it| it.droplet.id).collect();
+                        self.finish_earlier_additions(clones).await?;
+                        continue;
+                    }
                     // Only the errors tell a backup from a droplet that is overloaded.
                     if has_full_droplet(&evaluation.observation)
                         && self.controller.observer.add_shown(Metric::Errors)

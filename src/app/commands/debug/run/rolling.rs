@@ -123,7 +123,7 @@ impl<'a> RollingCommand<'a> {
     fn check_plans(&self, mut observation: Observation) -> Result<(), Failure> {
         // Each batch waits for other operations, and lets interrupted ones be finished first. So
         // neither an unfinished operation nor a lock is a reason to refuse.
-        if observation.unfinished().next().is_some() {
+        if observation.unfinished().chain(observation.on_their_way()).next().is_some() {
             return Ok(());
         }
         observation.locks.clear();
