@@ -89,3 +89,33 @@ fn a_series_goes_on_after_the_clone_has_failed() {
     assert_eq!(ended.code, Some(0), "{}", ended.text);
     assert_eq!(site.api.members().len(), 2);
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn scale_only_succeeds_once_that_many_droplets_serve() {
+    for (wanted, becomes_healthy, code, serving) in
+        [(3, true, 0, 3), (3, false, 0, 3), (4, true, 0, 4), (4, false, 1, 3)]
+    {
+        let (site, clock) = with_failing_clone();
+        let id = site.api.id("web002");
+        let mut scale = site.start(&format!("scale {wanted} --yes"));
+        scale.wait_for(WAITING);
+        assert_eq!(site.api.droplets().len(), wanted);
+        set_failing(&site, !becomes_healthy);
+        clock.skip(SKIPPED_TIME);
+
+        let ended = scale.end();
+        assert_eq!((ended.code, site.api.members().len()), (Some(code), serving), "{}", ended.text);
+        assert_eq!(site.api.world.with(|world| world.droplet(id).is_ok()), becomes_healthy);
+    }
+}
+
+#[test]
+fn scale_removes_it_only_after_a_confirmation() {
+    let (site, clock) = with_failing_clone();
+    clock.skip(SKIPPED_TIME);
+    site.run("scale 3 --dry-run", 0).says("web002");
+    site.run("scale 3", 3);
+    site.run("scale 3 --yes --read-only", 3);
+    assert!(site.api.is_unchanged());
+}

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::Value;
 
+use super::arrival;
 use crate::app::commands::find::find_member;
 use crate::app::commands::operator::Operator;
 use crate::app::commands::{steps, text};
@@ -24,6 +25,9 @@ use crate::model::cluster::{
     DropletId, Metric, Observation, Role, format_duration, plural, start_sentence,
 };
 use crate::model::policy::{Policy, Refusal};
+
+/// `scale` waits for a clone that is on its way, and for the substitute that autoscaling adds for it.
+const MAX_WAITS: u32 = 2;
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct UpArgs {
@@ -237,9 +241,37 @@ async fn scale_to(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
+    let mut waits = 0;
     loop {
         let size = evaluation.observation.count_planned();
-        let Some(change) = change_to_count(&evaluation.observation, session.spec(), wanted) else {
+        let change = change_to_count(&evaluation.observation, session.spec(), wanted);
+        // The question before a wait covers substitutes, but no removal of other clones.
+        if waits > 0 && !yes && matches!(change, Some(Change::Down(_))) {
+            let text = format!("the cluster has {size} droplets by now. Ask for the number again");
+            return Err(Failure::new(Exit::Refused, text));
+        }
+        let yes = yes || waits > 0;
+
+        let awaited = arrival::needed_clones(wanted, &evaluation.observation);
+        // An addition only waits for clones whose outcome is known already.
+        let adds_at_once = matches!(change, Some(Change::Up(_)))
+            && (session.dry_run || !evaluation.observation.is_arrival_due());
+        if !awaited.is_empty() && !adds_at_once {
+            if waits == MAX_WAITS {
+                return Err(Failure::new(
+                    Exit::Failed,
+                    arrival::describe_shortfall(&evaluation.observation),
+                ));
+            }
+            if !arrival::ask(&awaited, yes, &evaluation.observation, session, console)? {
+                return Ok(Exit::Done);
+            }
+            waits += 1;
+            (controller, evaluation) = arrival::wait(awaited, controller, session, console).await?;
+            continue;
+        }
+
+        let Some(change) = change else {
             return keep_count(wanted, yes, &evaluation, controller, session, console).await;
         };
         if change.kind().id() == Kind::Up {
@@ -263,7 +295,8 @@ async fn scale_to(
         let count = (size + plan.new_names().len()).saturating_sub(plan.existing().len());
         let operation =
             Operation { required_count: Some(count), ..Operation::requested(plan.change.clone()) };
-        return run_planned(operation, &plan, &evaluation, controller, session, console).await;
+        return run_planned(operation, &plan, awaited, &evaluation, controller, session, console)
+            .await;
     }
 }
 
@@ -414,12 +447,14 @@ pub async fn execute(
     console: Console,
 ) -> Result<Exit, Failure> {
     let operation = Operation::requested(plan.change.clone());
-    run_planned(operation, plan, evaluation, controller, session, console).await
+    run_planned(operation, plan, Vec::new(), evaluation, controller, session, console).await
 }
 
+/// `awaited` are the clones of earlier additions that a success also depends on.
 async fn run_planned(
     operation: Operation,
     plan: &Plan,
+    awaited: Vec<DropletId>,
     evaluation: &Evaluation,
     controller: ClusterController,
     session: &Session,
@@ -431,6 +466,9 @@ async fn run_planned(
     let mut operator = Operator::new(controller, session, console)?;
     steps::begin(plan, &evaluation.observation, session.spec(), console);
     let mut state = operator.scale(operation, evaluation).await?;
+    if is_done(&state) && !awaited.is_empty() {
+        arrival::require(&awaited, &mut state, &mut operator).await?;
+    }
 
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
     let exit = conclude(state, &operator, session, console)?;

@@ -222,6 +222,11 @@ impl CountedDroplets {
         self.serving.len() + self.coming.len()
     }
 
+    /// Returns the clones that are being added, if this many droplets cannot serve without them.
+    pub fn needed_arrivals(&self, wanted: usize) -> Vec<DropletId> {
+        if wanted > self.serving.len() { self.coming.iter().copied().collect() } else { Vec::new() }
+    }
+
     pub fn contains(&self, id: DropletId) -> bool {
         self.serving.contains(&id) || self.coming.contains(&id)
     }

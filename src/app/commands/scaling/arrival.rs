@@ -1,0 +1,86 @@
+//! `scale` beside clones that others have requested. It only succeeds once they serve.
+
+use serde_json::json;
+
+use super::scale::{confirm, outcome};
+use crate::app::commands::operator::Operator;
+use crate::app::program::console::{Console, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::Session;
+use crate::control::scaling::{CountedDroplets, OperationState, Outcome};
+use crate::control::worker::{ClusterController, Evaluation};
+use crate::model::cluster::{Arrival, DropletId, Observation, plural};
+use crate::model::policy::Refusal;
+use crate::model::release::droplet_names;
+
+/// Returns the new clones without which fewer than `wanted` droplets serve.
+pub fn needed_clones(wanted: usize, observation: &Observation) -> Vec<DropletId> {
+    let mut clones = CountedDroplets::of(observation).needed_arrivals(wanted);
+    clones.retain(|id| observation.arrival(*id) == Arrival::Pending);
+    clones
+}
+
+/// Asks before the wait, because that removes a clone that fails. Returns false in a dry run.
+pub fn ask(
+    clones: &[DropletId],
+    yes: bool,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Result<bool, Failure> {
+    let text = format!(
+        "The number depends on the addition of {}. A clone that fails will be replaced",
+        droplet_names(clones, observation)
+    );
+    if session.dry_run {
+        let line = || console.style.wrap(&format!("{}\n", safe(&text, console.style)));
+        console.show(|| json!({ "success": true, "msg": text, "dryRun": true }), line)?;
+        return Ok(false);
+    }
+    if session.config.read_only {
+        return Err(Refusal::ReadOnly.into());
+    }
+
+    console.note(&safe(&text, console.style));
+    confirm(yes, "Wait for that?", console)?;
+    Ok(true)
+}
+
+/// Waits for the outcome of these clones, and evaluates the cluster again.
+pub async fn wait(
+    clones: Vec<DropletId>,
+    controller: ClusterController,
+    session: &Session,
+    console: Console,
+) -> Result<(ClusterController, Evaluation), Failure> {
+    let mut operator = Operator::new(controller, session, console)?;
+    operator.finish_earlier_additions(clones).await?;
+    let evaluation = tokio::select! {
+        evaluation = operator.controller.evaluate() => evaluation?,
+        () = operator.signals.receive() => {
+            return Err(Failure::new(Exit::Failed, "exited before the number was reached"));
+        }
+    };
+    Ok((operator.controller, evaluation))
+}
+
+/// Waits for these clones after a successful addition, which fails if they leave a gap.
+pub async fn require(
+    clones: &[DropletId],
+    state: &mut OperationState,
+    operator: &mut Operator<'_>,
+) -> Result<(), Failure> {
+    operator.finish_earlier_additions(clones.to_vec()).await?;
+    if let Some(observation) = operator.observation()
+        && clones.iter().any(|id| observation.arrival(*id) != Arrival::Complete)
+    {
+        let text = format!("{}, but {}", outcome(state), describe_shortfall(&observation));
+        state.outcome = Some(Outcome::Failed(text));
+    }
+    Ok(())
+}
+
+pub fn describe_shortfall(observation: &Observation) -> String {
+    let serving = plural(observation.serving().count(), "serving droplet");
+    format!("an earlier addition has failed, and the cluster has {serving}")
+}
