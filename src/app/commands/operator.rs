@@ -148,13 +148,8 @@ impl<'a> Operator<'a> {
         let mut operations =
             self.pursue(&Goal::Request(operation), Some(observation), stopped).await?;
 
-        // Without autoscaling, such a clone would stay billed in silence.
-        let recovery =
-            operations.iter().find(|it| it.kind.id().is_recovery() && it.has_unconfirmed());
-        if let Some(recovery) = recovery {
-            let text = format!("{}. `dropscale doctor --fix` waits for that", outcome(recovery));
-            self.console
-                .warn(&safe(&self.session.command_flags.complete(&text), self.console.style));
+        if let [recovery, _requested] = &operations[..] {
+            self.warn_of_leftovers(recovery);
         }
 
         // The requested operation is the last one, unless the driver only got as far as a recovery.
@@ -169,6 +164,18 @@ impl<'a> Operator<'a> {
             }
             _ => Err(Failure::new(Exit::Failed, stopped)),
         }
+    }
+
+    /// Says what the recovery before an operation has left, because that is still billed.
+    fn warn_of_leftovers(&self, recovery: &OperationState) {
+        let text = if recovery.has_unconfirmed() {
+            format!("{}. `dropscale doctor --fix` waits for that", outcome(recovery))
+        } else if let Some(Outcome::Failed(why)) = &recovery.outcome {
+            format!("an earlier operation has failed: {why}")
+        } else {
+            return;
+        };
+        self.console.warn(&safe(&self.session.command_flags.complete(&text), self.console.style));
     }
 
     /// Makes one attempt to finish what the last operation has left, and says its result.

@@ -28,7 +28,7 @@ pub(crate) use request::may_follow;
 pub(crate) use turn::{Obstacle, Overload, Purpose, SeriesStep, Turn, turn};
 
 use crate::control::scaling::{
-    ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, RollingTask,
+    ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, Retry, RollingTask,
 };
 use crate::model::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
 use crate::model::policy::{Decision, Explanation, Policy, Refusal, ScalingMode};
@@ -150,7 +150,12 @@ impl Goal {
     }
 }
 
-impl Situation<'_> {
+impl<'a> Situation<'a> {
+    pub fn retry(self) -> Retry<'a> {
+        let Self { observation, spec, policy } = self;
+        Retry { observation, spec, policy }
+    }
+
     /// Plans an operation as it will plan itself.
     pub fn plan(self, operation: &Operation) -> Result<Plan, Refusal> {
         let options = PlanOptions { own: None, force: operation.is_requested() };

@@ -1,5 +1,5 @@
 //! Runs operations that a person has asked for. What was interrupted is finished first, unless it is
-//! stuck.
+//! stuck and takes up no room that is needed.
 
 use jiff::Timestamp;
 
@@ -35,6 +35,13 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
     let is_way_out = matches!(operation.kind().id(), Kind::Limit | Kind::Deploy)
         || operation.kind().id().is_of_pause();
     let goes_beside = situation.observation.is_only_stuck() && !is_of_series(operation);
+    if goes_beside
+        && attempts.operations.is_empty()
+        && situation.retry().comes_first(&operation.change)
+    {
+        return Next::Do(Operation::retry().into());
+    }
+
     let replaces_recovery = matches!(&operation.change, Change::Down(Selection::Droplets(ids))
         if situation.observation.replaces_recovery(ids));
     let recovers_first = attempts.operations.is_empty()

@@ -43,7 +43,7 @@ pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests,
     unfinished_clones,
 };
-pub(crate) use operations::{CountedDroplets, first_tags};
+pub(crate) use operations::{CountedDroplets, Retry, Wish, first_tags};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use plan_text::{PlanLine, PlanText};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::ClusterState;
 use crate::control::scaling::{
-    Change, CloneProgress, Kind, OperationState, Outcome, Plan, PlanOptions, Selection,
+    Change, CloneProgress, Kind, OperationState, Outcome, Plan, Retry, Selection, Wish,
 };
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Stage,
@@ -86,8 +86,8 @@ impl<'a> ExpectedCluster<'a> {
     }
 
     fn plan(&self, change: &Change) -> Result<Plan, Refusal> {
-        let options = PlanOptions { own: None, force: true };
-        change.plan(&self.observation, self.spec, self.policy, options)
+        let retry = Retry { observation: &self.observation, spec: self.spec, policy: self.policy };
+        retry.plan(change, Wish::Change)
     }
 
     /// The load was measured on other droplets, so estimates have to use the real observation.

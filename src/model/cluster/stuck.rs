@@ -195,7 +195,7 @@ impl Observation {
         hanging.filter(|clone| elapsed(first_at, clone.droplet.created_at) >= stuck_after).count()
     }
 
-    fn is_deletion_stuck(&self) -> bool {
+    pub(crate) fn is_deletion_stuck(&self) -> bool {
         let failure = self.last_failure(Work::Recovery);
         failure.is_some_and(|failure| failure.attempt.step == FailedStep::Delete)
     }

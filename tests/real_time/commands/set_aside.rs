@@ -4,10 +4,11 @@ use dropscale::simulator::{ApiError, LastingFault, World};
 use jiff::Timestamp;
 
 use crate::release::site::Site;
+use crate::sample::sample;
 
 /// Three droplets serve, and `web003` cannot be deleted.
 fn during_fault() -> Site {
-    let site = Site::new(3, "");
+    let site = Site::new(3, "max = 5");
     let fault = LastingFault::DeletionRefused(site.api.id("web003"), ApiError::unprocessable("No"));
     site.api.world.with(|world| world.start_lasting_fault(fault));
     site.run("scale 3 --yes", 1).says("The next scaling operation will finish this");
@@ -45,10 +46,39 @@ fn an_addition_finishes_it_without_waiting_for_it() {
 #[test]
 fn nothing_is_deleted_without_a_confirmation() {
     let site = after_fault();
-    for line in ["scale 3", "scale 3 --yes --dry-run", "scale 3 --yes --read-only"] {
+    for line in ["scale 3", "scale 3 --yes --read-only"] {
         site.run(line, 0).says("stuck (web003)");
     }
     assert_eq!(site.api.droplets().len(), 4);
+}
+
+#[test]
+fn a_dry_run_lists_the_deletion() {
+    let site = after_fault();
+    let path = format!("/v2/droplets/{}", site.api.id("web003"));
+    for command in ["up", "down", "scale 3", "scale 5"] {
+        let ended = site.run(&format!("{command} --dry-run"), 0);
+        let plan = &ended.says("web003 will be deleted").document["plan"];
+        let mut requests = plan["requests"].as_array().unwrap().iter();
+        assert!(requests.any(|it| it["method"] == "DELETE" && it["path"] == path), "{plan}");
+    }
+    assert_eq!(site.api.droplets().len(), 4);
+}
+
+#[test]
+fn an_addition_that_needs_its_place_finishes_it_first() {
+    for command in sample(1, ["scale 5", "scale +2"]) {
+        let site = after_fault();
+        site.run(&format!("{command} --yes"), 0);
+        assert_eq!((site.api.droplets().len(), site.api.members().len()), (5, 5));
+    }
+}
+
+#[test]
+fn an_addition_takes_the_free_places_if_the_deletion_fails_again() {
+    let site = during_fault();
+    site.run("scale 5 --yes", 3).says("is still billed");
+    assert_eq!(site.api.members(), ["base", "web001", "web002", "web004"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationState, Outcome, Plan, PlanLine, PlanOptions, Selection,
+    Change, Kind, Operation, OperationState, Outcome, Plan, PlanLine, PlanOptions, Selection, Wish,
     change_to_count, has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
@@ -219,7 +219,7 @@ pub async fn set_count(
         read_cpu(&mut controller);
     }
     let evaluation = controller.evaluate().await?;
-    check_limits(args.droplets, &evaluation)?;
+    check_limits(args.droplets, &evaluation, session)?;
 
     let change = match args.droplets {
         DropletCount::More(count) => Change::Up(count),
@@ -277,7 +277,7 @@ async fn scale_to(
         if change.kind().id() == Kind::Up {
             evaluation = controller.count_other_droplets(&evaluation).await;
         }
-        let Some(plan) = ask(&change, yes, &evaluation, session, console)? else {
+        let Some(plan) = ask_for(Wish::Count, &change, yes, &evaluation, session, console)? else {
             return Ok(Exit::Done);
         };
 
@@ -286,7 +286,7 @@ async fn scale_to(
             let current = controller.evaluate().await?;
             if current.observation.count_planned() != size {
                 console.warn("the cluster has changed meanwhile");
-                check_limits(DropletCount::Exactly(wanted), &current)?;
+                check_limits(DropletCount::Exactly(wanted), &current, session)?;
                 evaluation = current;
                 continue;
             }
@@ -305,9 +305,13 @@ pub(crate) fn read_cpu(controller: &mut ClusterController) {
     controller.show(&[Metric::Cpu], Duration::ZERO);
 }
 
-fn check_limits(wanted: DropletCount, evaluation: &Evaluation) -> Result<(), Failure> {
+fn check_limits(
+    wanted: DropletCount,
+    evaluation: &Evaluation,
+    session: &Session,
+) -> Result<(), Failure> {
     let policy = &evaluation.policy;
-    let current = evaluation.observation.count();
+    let current = evaluation.situation(session.spec()).retry().count_remaining();
     if current == policy.max && matches!(wanted, DropletCount::More(_)) {
         // This refusal also names the queue workers that take up room while they leave.
         return Err(refuse(Refusal::AtMaximum { max: policy.max, off: 0 }, evaluation));
@@ -336,9 +340,13 @@ async fn keep_count(
     }
 
     let count = Some(observation.count_planned());
-    let may_change = (yes || console.can_ask) && !session.dry_run && !session.config.read_only;
-    if may_change && has_unfinished(observation) && is_retry_due(observation, count) {
-        ask(&Change::Recover, yes, evaluation, session, console)?;
+    let may_change = (yes || console.can_ask) && !session.config.read_only;
+    let is_retry_due =
+        evaluation.situation(session.spec()).retry().follows(&Change::Recover, Wish::Count);
+    if (may_change || session.dry_run) && has_unfinished(observation) && is_retry_due {
+        if ask_for(Wish::Count, &Change::Recover, yes, evaluation, session, console)?.is_none() {
+            return Ok(Exit::Done);
+        }
         Operator::new(controller, session, console)?.retry_set_aside(count).await;
     } else if let Some(warning) = observation.describe_set_aside() {
         console.warn(&safe(&session.command_flags.complete(&warning), console.style));
@@ -346,14 +354,6 @@ async fn keep_count(
 
     let text = format!("the cluster has {} already", plural(wanted, "droplet"));
     super::pause::report(&text, console)
-}
-
-/// Returns true if a command that scales also has to try the droplets that are set aside. An
-/// addition among them could exceed the number that was asked for.
-fn is_retry_due(observation: &Observation, required_count: Option<usize>) -> bool {
-    let set_aside = observation.set_aside();
-    let may_add = set_aside.iter().any(|member| observation.is_stuck_addition(member));
-    !set_aside.is_empty() && (required_count.is_none() || !may_add)
 }
 
 /// Shows what a change would do, asks for confirmation, and makes it.
@@ -383,7 +383,18 @@ pub fn ask(
     session: &Session,
     console: Console,
 ) -> Result<Option<Plan>, Failure> {
-    let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
+    ask_for(Wish::Change, change, yes, evaluation, session, console)
+}
+
+fn ask_for(
+    wish: Wish,
+    change: &Change,
+    yes: bool,
+    evaluation: &Evaluation,
+    session: &Session,
+    console: Console,
+) -> Result<Option<Plan>, Failure> {
+    let plan = evaluation.situation(session.spec()).retry().plan(change, wish);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
     if let Some(warning) = overload_warning(&plan, evaluation, session) {
         plan.warnings.push(warning);
@@ -474,11 +485,9 @@ async fn run_planned(
     let exit = conclude(state, &operator, session, console)?;
 
     // This comes last, so that it holds up no clone that visitors need.
-    let has_scaled = exit == Exit::Done && matches!(plan.change, Change::Up(_) | Change::Down(_));
-    if has_scaled
-        && !operator.signals.was_received
-        && is_retry_due(&evaluation.observation, required_count)
-    {
+    let wish = if required_count.is_some() { Wish::Count } else { Wish::Change };
+    let is_retry_due = evaluation.situation(session.spec()).retry().follows(&plan.change, wish);
+    if exit == Exit::Done && is_retry_due && !operator.signals.was_received {
         operator.retry_set_aside(required_count).await;
     }
     Ok(exit)

@@ -14,11 +14,13 @@ mod power_on;
 mod reboot;
 mod recover;
 mod replace;
+mod retry;
 mod roll;
 mod up;
 
 pub use down::removal_requests;
 pub use recover::{has_unfinished, unfinished_clones};
+pub(crate) use retry::{Retry, Wish};
 pub use roll::RollingTask;
 pub use up::{first_tags, new_droplet};
 

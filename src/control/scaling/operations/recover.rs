@@ -78,7 +78,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 
 /// Returns true for a removal that is set aside while its clone still gets requests. The load may
 /// have doubled since it was decided.
-fn is_outdated(clone: &Member, observation: &Observation) -> bool {
+pub(super) fn is_outdated(clone: &Member, observation: &Observation) -> bool {
     observation.load_balancer.is_some()
         && clone.stage() == Stage::Leaving
         && clone.attached
