@@ -117,8 +117,10 @@ struct Alert {
     /// Whether its cause is known to have lasted, however long it has been seen here.
     has_lasted: bool,
     notified_at: Option<Timestamp>,
-    /// Whether its end has to be reported.
+    /// Whether it was reported, and has not been over since.
     is_open: bool,
+    /// Whether its end has to be reported. That can wait for the end of other alerts.
+    owes_recovery: bool,
 }
 
 /// The events of a cluster that are going on or were reported recently.
@@ -227,15 +229,44 @@ impl Alerts {
 
         let mut notifications = self.open_due(cluster, now);
         notifications.extend(self.close_ended(cluster, now));
-        self.known.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
+        self.known
+            .retain(|_, alert| alert.owes_recovery || elapsed(alert.last_seen, now) < MIN_INTERVAL);
 
         self.mark_end_of_incident(&mut notifications, now);
         for notification in &mut notifications {
-            if notification.resolved.unwrap_or(notification.event) == AlertEvent::TrafficLost {
-                notification.prevents_scaling = self.has_balancer_failed;
-            }
+            notification.prevents_scaling = self.stands_for_cannot_scale(notification);
         }
         notifications
+    }
+
+    /// Returns true if a receiver that only asks for `cannot_scale` gets this under that name.
+    fn stands_for_cannot_scale(&self, notification: &Notification) -> bool {
+        let Some(resolved) = notification.resolved else {
+            return self.implies_cannot_scale(notification.event);
+        };
+        let has_other_cause = self
+            .known
+            .iter()
+            .any(|(key, alert)| key.event == AlertEvent::CannotScale && alert.owes_recovery);
+        self.implies_cannot_scale(resolved) && !has_other_cause
+    }
+
+    fn implies_cannot_scale(&self, event: AlertEvent) -> bool {
+        event == AlertEvent::TokenRefused
+            || (event == AlertEvent::TrafficLost && self.has_balancer_failed)
+    }
+
+    /// Returns true while any cause of `cannot_scale` goes on, even one that is not reported yet.
+    fn is_scaling_prevented(&self, now: Timestamp) -> bool {
+        if self.metrics_outage.is_some() {
+            return true;
+        }
+        self.known.iter().any(|(key, alert)| {
+            let is_cause =
+                key.event == AlertEvent::CannotScale || self.implies_cannot_scale(key.event);
+            let may_return = alert.owes_recovery && !alert.is_over(now);
+            is_cause && (alert.last_seen == now || may_return)
+        })
     }
 
     /// Returns true once metrics have been missing for long enough to report that.
@@ -277,6 +308,7 @@ impl Alerts {
         for (key, alert) in &mut self.known {
             if alert.is_due(key.event, now) {
                 alert.is_open = true;
+                alert.owes_recovery = key.event.is_lasting();
                 alert.notified_at = Some(now);
                 started.entry(key.event).or_default().push(alert.text.clone());
             }
@@ -293,14 +325,19 @@ impl Alerts {
     /// Closes the alerts that are over. Returns one notification for each kind of lasting event.
     fn close_ended(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         let mut ended = BTreeMap::<AlertEvent, EndedProblems>::new();
+        let is_scaling_prevented = self.is_scaling_prevented(now);
         for (key, alert) in &mut self.known {
-            if !alert.is_open || !alert.is_over(now) {
+            if !alert.is_over(now) {
                 continue;
             }
             alert.is_open = false;
-            if !key.event.is_lasting() {
+
+            // A pager has one incident for all causes, which only the end of the last may close.
+            let must_wait = key.event == AlertEvent::CannotScale && is_scaling_prevented;
+            if !alert.owes_recovery || must_wait {
                 continue;
             }
+            alert.owes_recovery = false;
 
             let problems = ended.entry(key.event).or_default();
             if is_droplet_gone(*key, cluster) {
@@ -378,6 +415,7 @@ impl Alert {
             has_lasted: false,
             notified_at: None,
             is_open: false,
+            owes_recovery: false,
         }
     }
 

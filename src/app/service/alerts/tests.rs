@@ -1,5 +1,7 @@
 //! What is reported when, minute by minute.
 
+use std::ops::Range;
+
 use super::*;
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{
@@ -288,4 +290,74 @@ fn one_mistake_in_the_setup_does_not_hide_another() {
         sent.extend(new.into_iter().map(|notification| (minute, notification.text)));
     }
     assert_eq!(sent, [(5, snapshot.to_string()), (10, format!("{snapshot}; {balancer}"))]);
+}
+
+/// Returns what is sent over an hour, if the metrics and the whole API fail in these minutes.
+fn sent_in_outages(
+    of_metrics: Range<u64>,
+    of_api: &[(Range<u64>, CloudErrorKind)],
+) -> Vec<(u64, Notification)> {
+    let healthy = cluster(Fixture::new(3));
+    let unread =
+        Problem::MetricsUnread { sources: vec!["web001".to_owned()], error: "500".to_owned() };
+    let mut alerts = Alerts::default();
+    let mut sent = Vec::new();
+    for minute in 0..60 {
+        alerts.set_metrics_outage(of_metrics.contains(&minute).then(|| unread.clone()));
+        let state = match of_api.iter().find(|(minutes, _)| minutes.contains(&minute)) {
+            Some((_, kind)) => failing(kind.clone()),
+            None => healthy.clone(),
+        };
+        let new = alerts.update(&state, now() + Duration::from_secs(minute * 60));
+        sent.extend(new.into_iter().map(|notification| (minute, notification)));
+    }
+    sent
+}
+
+fn events(sent: &[(u64, Notification)]) -> Vec<(u64, &'static str)> {
+    sent.iter().map(|(minute, notification)| (*minute, notification.event.key())).collect()
+}
+
+#[test]
+fn scaling_only_recovers_with_its_last_cause() {
+    let sent = sent_in_outages(0..45, &[(18..30, CloudErrorKind::Temporary)]);
+    assert_eq!(events(&sent), [(10, "cannot_scale"), (23, "cannot_scale"), (49, "recovered")]);
+    let text = &sent[2].1.text;
+    assert!(text.contains("cannot read the cluster") && text.contains("web001"), "{text}");
+}
+
+#[test]
+fn scaling_does_not_recover_while_a_cause_is_too_young_to_be_reported() {
+    let sent = sent_in_outages(10..60, &[(0..10, CloudErrorKind::Temporary)]);
+    assert_eq!(events(&sent), [(5, "cannot_scale"), (20, "cannot_scale")]);
+}
+
+#[test]
+fn a_brief_cause_only_delays_the_recovery_while_it_lasts() {
+    let sent = sent_in_outages(13..16, &[(0..10, CloudErrorKind::Temporary)]);
+    assert_eq!(events(&sent), [(5, "cannot_scale"), (16, "recovered")]);
+}
+
+#[test]
+fn a_repaired_token_only_means_that_scaling_works_if_nothing_else_fails() {
+    for (of_metrics, can_scale) in [(0..0, true), (0..60, false)] {
+        let sent = sent_in_outages(of_metrics, &[(18..30, CloudErrorKind::InvalidToken)]);
+        let (minute, last) = sent.last().unwrap();
+        assert_eq!((*minute, last.resolved), (34, Some(AlertEvent::TokenRefused)));
+        assert_eq!(last.prevents_scaling, can_scale);
+    }
+}
+
+#[test]
+fn scaling_does_not_recover_while_the_token_is_refused() {
+    let of_api = [(0..10, CloudErrorKind::Temporary), (12..60, CloudErrorKind::InvalidToken)];
+    let sent = sent_in_outages(0..0, &of_api);
+    assert_eq!(events(&sent), [(5, "cannot_scale"), (12, "token_refused")]);
+}
+
+#[test]
+fn a_repaired_token_ends_its_alert_although_metrics_fail_briefly() {
+    let sent = sent_in_outages(13..16, &[(0..10, CloudErrorKind::InvalidToken)]);
+    assert_eq!(events(&sent), [(0, "token_refused"), (14, "recovered")]);
+    assert!(sent[1].1.prevents_scaling);
 }

@@ -175,10 +175,11 @@ impl Checker<'_> {
                 }
                 continue;
             };
-            let Some(index) = open.iter().position(|event| *event == resolved) else {
+            if !open.contains(&resolved) {
                 continue;
-            };
-            open.remove(index);
+            }
+            // A pager has one incident for each event.
+            open.retain(|event| *event != resolved);
 
             let second = notification.second;
             let since_s = second.saturating_sub(LONGEST_OPERATION_S);
