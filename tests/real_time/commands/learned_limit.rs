@@ -64,6 +64,33 @@ fn limits_shows_the_learned_limit_and_whether_it_is_ignored() {
 }
 
 #[test]
+fn limits_reads_no_metrics_and_runs_no_command() {
+    let site = site();
+    let trace = site.home.path().join("has-run");
+    site.configure(&format!(
+        "metrics.jobs = {{ command = ['/usr/bin/touch', '{}'], per_droplet = 8 }}\n",
+        trace.display()
+    ));
+    site.api.store_limit();
+
+    site.run("limits -o text", 0).says("Learned limit: 45");
+    let requests = site.api.requests();
+    assert!(!requests.iter().any(|request| request.contains("/monitoring/")), "{requests:?}");
+    assert!(!trace.exists());
+
+    site.start("status").end();
+    assert!(trace.exists());
+}
+
+#[test]
+fn limits_shows_no_limit_of_another_size() {
+    let site = site();
+    let now = jiff::Timestamp::now().as_second();
+    site.api.tag("base", &format!("dropscale-full:web:{}:{}:45:adds:c-8", now - 30, now + 3600));
+    assert!(site.run("limits -o json", 0).document["learnedLimit"].is_null());
+}
+
+#[test]
 fn forgetting_writes_nothing_without_a_limit_or_without_permission() {
     let site = site();
     site.run("limits --forget", 0).says("There is no learned limit");

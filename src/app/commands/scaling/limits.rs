@@ -19,7 +19,7 @@ use crate::app::program::{Stream, json};
 use crate::config::When;
 use crate::control::scaling::{Change, Operation};
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{LearnedLimit, Observation, TemporaryLimits};
+use crate::model::cluster::{ClusterSpec, LearnedLimit, Observation, TemporaryLimits};
 use crate::model::policy::Limits;
 
 pub(crate) const NO_LEARNED_LIMIT: &str = "There is no learned limit";
@@ -137,17 +137,10 @@ fn reason_to_ignore(session: &Session) -> Option<&'static str> {
     None
 }
 
-/// Reads the cluster and its learned limit, which the samples know before any tag does.
-async fn read_with_limit(
-    session: &Session,
-) -> Result<(Observation, Option<LearnedLimit>), Failure> {
-    if reason_to_ignore(session).is_some() {
-        let observation = session.observer().read().await?;
-        let stored = observation.learned_limit(session.spec(), Duration::MAX);
-        return Ok((observation, stored));
-    }
-    let evaluation = session.controller().evaluate().await?;
-    Ok(((*evaluation.observation).clone(), evaluation.diagnosis.learned_limit().cloned()))
+/// Returns the learned limit from its tag, so that showing the limits needs no metrics.
+fn stored_limit(observation: &Observation, spec: &ClusterSpec) -> Option<LearnedLimit> {
+    let size = observation.size_for_limit(spec)?;
+    observation.learned_limit(spec, Duration::MAX).filter(|limit| limit.size == *size)
 }
 
 fn describe_learned(limit: &LearnedLimit, session: &Session) -> String {
@@ -173,7 +166,8 @@ fn learned_document(limit: &LearnedLimit, session: &Session) -> Value {
 }
 
 async fn show(session: &Session, console: Console) -> Result<Exit, Failure> {
-    let (observation, learned) = &read_with_limit(session).await?;
+    let observation = &session.observer().read().await?;
+    let learned = stored_limit(observation, session.spec());
     let configured = session.policy();
     let policy = session.policy().in_force(observation);
     let limits = Limits { min: policy.min, max: policy.max };
@@ -183,7 +177,7 @@ async fn show(session: &Session, console: Console) -> Result<Exit, Failure> {
     if let Some(next) = next_limits(configured, observation) {
         let _ = writeln!(text, "Next: {next}");
     }
-    if let Some(limit) = learned {
+    if let Some(limit) = &learned {
         text.push_str(&console.style.wrap(&describe_learned(limit, session)));
     }
 
