@@ -36,7 +36,7 @@ struct CachedRequests {
     /// What the requests belong to.
     source: String,
     /// Versions before 0.8.0 wrote none, and may have mixed two teams. The default matches no
-    /// cluster, so their samples are fetched again.
+    /// cluster, so their requests are only used if the API confirms them.
     #[serde(default)]
     owner: CacheOwner,
     /// The times of the samples, in seconds since 1970, and the requests per second.

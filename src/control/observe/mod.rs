@@ -294,7 +294,7 @@ impl ClusterObserver {
         Box::pin(async move {
             let start = self.cloud.clock().now();
             let mut observation = self.read().await?;
-            if self.forget_foreign_cache(&observation) {
+            if Box::pin(self.forget_foreign_cache(&observation)).await {
                 observation = self.read().await?;
             }
             Box::pin(self.tags.catch_up(&self.cloud, &self.spec, &observation, start)).await;

@@ -95,6 +95,19 @@ fn the_requests_of_another_team_with_the_same_names_are_not_used() {
 }
 
 #[test]
+fn the_requests_of_an_earlier_version_are_kept_if_their_last_hour_is_right() {
+    let site = team(0.5, 0);
+    let mut cache = update_cache(&site, Value::Null);
+    let owner = cache.as_object_mut().unwrap().remove("owner").unwrap();
+    // The API would not return this value.
+    cache["samples"][0][1] = 999.0.into();
+
+    let updated = update_cache(&site, cache);
+    assert!(highest_rate(&updated) > 900.0);
+    assert_eq!(updated["owner"], owner);
+}
+
+#[test]
 fn a_cached_status_decides_alike_and_a_change_reads_again() {
     let site = ten_droplets("target.cpu = 60");
     let fresh = site.run("status", 0).document;

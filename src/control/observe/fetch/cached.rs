@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::job::{Fetched, Job, Span};
 use super::schedule::{before, decision_range, is_same_step};
+use super::unnamed_cache;
 use crate::control::observe::ClusterObserver;
 use crate::control::observe::resources::creation::CreationTime;
 use crate::io::cloud::{DynCloud, Window};
@@ -124,15 +125,23 @@ impl ClusterObserver {
     }
 
     /// Forgets the cache if the first observation shows that it is about another cluster. Returns
-    /// true in that case, because the observation may have used it.
-    pub(crate) fn forget_foreign_cache(&mut self, observation: &Observation) -> bool {
-        let Some(owner) = self.cache_owner.take() else { return false };
+    /// true in that case, because the observation may have used it. Of a cache that names no
+    /// cluster, only the requests can be kept.
+    pub(crate) async fn forget_foreign_cache(&mut self, observation: &Observation) -> bool {
+        let Some(owner) = self.cache_owner.clone() else { return false };
         if owner == CacheOwner::of(observation) {
+            self.cache_owner = None;
             return false;
         }
 
-        self.requests = Arc::default();
-        self.schedule.set_known_requests(None);
+        let are_requests_ours = owner == CacheOwner::default()
+            && unnamed_cache::is_confirmed(&self.requests, &*self.cloud, observation).await;
+        if !are_requests_ours {
+            self.requests = Arc::default();
+            self.schedule.set_known_requests(None);
+        }
+        // A refresh that is cancelled before this line leaves the check to the next one.
+        self.cache_owner = None;
         self.cached_series.clear();
         self.cached_policy_series.clear();
         self.responses.clear();

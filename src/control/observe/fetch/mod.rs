@@ -8,3 +8,4 @@ pub(super) mod failing;
 pub(super) mod job;
 mod sampling;
 pub(super) mod schedule;
+mod unnamed_cache;
