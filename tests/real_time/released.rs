@@ -47,7 +47,7 @@ fn everything_for_a_released_version_still_works() {
         // `{id}` is the ID of a droplet.
         let read =
             |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
-        let needs_program = ["1e8ab29", "3a12ce0", "ad08f45", "54dd567", "e5b86e7"]
+        let needs_program = ["1e8ab29", "3a12ce0", "ad08f45", "54dd567", "e5b86e7", "47db354"]
             .iter()
             .any(|name| folder.ends_with(name));
         let reader = if needs_program { Reader::Program } else { Reader::Library };
@@ -186,6 +186,11 @@ fn the_journal_of_e5b86e7_is_read_whole() {
     assert_read_whole(include_str!("../released/e5b86e7/state/journal.jsonl"));
 }
 
+#[test]
+fn the_journal_of_47db354_is_read_whole() {
+    assert_read_whole(include_str!("../released/47db354/state/journal.jsonl"));
+}
+
 fn assert_read_whole(journal: &str) {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
@@ -234,6 +239,30 @@ fn with_started_release(template: &str, settings: &str) -> Site {
 }
 
 #[test]
+fn a_release_in_which_47db354_has_returned_the_base_droplet_is_finished() {
+    let site = with_started_release(include_str!("../released/47db354/release.toml"), "");
+
+    site.run("deploy --yes", 0);
+    assert_eq!(site.versions(), ["web-v4"]);
+    assert_eq!(site.api.tags("base", "dropscale-returned:"), [""; 0]);
+    assert_eq!(site.api.tags("base", "dropscale-forgot:").len(), 1);
+}
+
+#[test]
+fn a_limit_that_47db354_has_assumed_applies_until_it_is_forgotten() {
+    let site = Site::of(scenario(1, 0.4), "");
+    let shown = || site.run("limits -o json", 0).document["learnedLimit"].clone();
+    let now = Timestamp::now().as_second();
+
+    let limit = format!("dropscale-full:web:{}:{}:45:assumed:s-1vcpu-2gb", now - 60, now + 3600);
+    site.api.tag("base", &limit);
+    assert_eq!(shown()["requests"], 45.0);
+
+    site.api.tag("base", &format!("dropscale-forgot:web:{}", now - 30));
+    assert!(shown().is_null());
+}
+
+#[test]
 fn a_release_that_e5b86e7_has_accepted_is_finished() {
     let site = with_started_release(include_str!("../released/e5b86e7/release.toml"), "");
 
@@ -260,7 +289,7 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
 }
 
 /// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
-/// the released one, too. ad08f45, 54dd567 and e5b86e7 have the same scripts.
+/// the released one, too. ad08f45, 54dd567, e5b86e7 and 47db354 have the same scripts.
 #[test]
 fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
     assert_eq!(

@@ -16,7 +16,7 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 9] = [
+const RELEASES: [(&str, &str); 10] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
@@ -26,6 +26,7 @@ const RELEASES: [(&str, &str); 9] = [
     ("ad08f45", include_str!("ad08f45/cloud.toml")),
     ("54dd567", include_str!("54dd567/cloud.toml")),
     ("e5b86e7", include_str!("e5b86e7/cloud.toml")),
+    ("47db354", include_str!("47db354/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.

@@ -33,3 +33,8 @@ fn what_54dd567_has_recorded_is_read_whole() {
 fn what_e5b86e7_has_recorded_is_read_whole() {
     assert_eq!(count_samples("e5b86e7"), [55, 55]);
 }
+
+#[test]
+fn what_47db354_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("47db354"), [47, 47]);
+}
