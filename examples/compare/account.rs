@@ -1,6 +1,7 @@
 //! The simulated account of one run, and its API on a local port.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -28,7 +29,14 @@ const TAG_PRECISION_MINUTES: i64 = 10;
 const SETTLED_AFTER_READS: usize = 5;
 
 /// A service takes a problem for a new one if it has not seen it for five minutes.
-const LONGEST_SKIP: SignedDuration = SignedDuration::from_mins(2);
+const LONGEST_SKIP: Duration = Duration::from_secs(120);
+
+/// Samples that are further apart are not worth waiting for on the real clock.
+const LONGEST_REAL_WAIT: Duration = Duration::from_secs(10);
+
+/// After a new sample, a refresh and the operation each read the health checks once. Only a further
+/// read shows that the operation needs another sample.
+const WAITING_AFTER_READS: usize = 3;
 
 pub struct Account {
     pub url: String,
@@ -72,13 +80,37 @@ impl Account {
         self.clock.skipped_s.fetch_add(duration.as_secs(), Ordering::SeqCst);
     }
 
-    /// Moves the clock forward in steps, and lets a running program react to each.
-    pub async fn pass(&self, mut remaining: SignedDuration) {
+    /// Moves the clock forward in steps, and lets a running program react to each. The steps end at
+    /// round times, so that a slow program sees the same samples as a quick one.
+    pub async fn pass(&self, duration: SignedDuration) {
         self.wait_until_settled().await;
-        while remaining.is_positive() {
-            self.skip(remaining.min(LONGEST_SKIP));
-            remaining -= LONGEST_SKIP;
+        let end_s = self.clock.now().as_second() + duration.as_secs();
+        loop {
+            let remaining = SignedDuration::from_secs(end_s - self.clock.now().as_second());
+            if !remaining.is_positive() {
+                return;
+            }
+            self.skip(remaining.min(self.time_to_next(LONGEST_SKIP)));
             self.wait_until_settled().await;
+        }
+    }
+
+    /// Returns the time until the next multiple of an interval, which is when samples are taken.
+    fn time_to_next(&self, interval: Duration) -> SignedDuration {
+        let interval_s = i64::try_from(interval.as_secs()).unwrap_or(i64::MAX);
+        SignedDuration::from_secs(interval_s - self.clock.now().as_second().rem_euclid(interval_s))
+    }
+
+    /// Moves the clock to the next sample whenever an operation waits for one. It never returns.
+    pub async fn skip_waits_for_samples(&self) -> Infallible {
+        let step = self.world.with(|world| world.scenario().metrics.step);
+        if step <= LONGEST_REAL_WAIT {
+            return std::future::pending().await;
+        }
+
+        loop {
+            self.wait_until(is_waiting_for_health).await;
+            self.skip(self.time_to_next(step));
         }
     }
 
@@ -89,8 +121,13 @@ impl Account {
     /// Waits until a running program has finished what it was going to do. This counts the
     /// program's refreshes instead of seconds, so it waits longer on a slow machine.
     pub async fn wait_until_settled(&self) {
+        self.wait_until(is_settled).await;
+    }
+
+    /// Waits for a condition on the account and the calls from now on.
+    async fn wait_until(&self, is_met: fn(&World, &[Call]) -> bool) {
         let earlier_calls = self.world.with(|world| world.log().len());
-        while !self.world.with(|world| is_settled(world, &world.log()[earlier_calls..])) {
+        while !self.world.with(|world| is_met(world, &world.log()[earlier_calls..])) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -157,9 +194,20 @@ fn watch_creations(world: &mut World) -> watch::Receiver<BTreeSet<u64>> {
     created
 }
 
-fn is_settled(world: &World, calls: &[Call]) -> bool {
+fn is_locked(world: &World) -> bool {
     let mut tags = world.droplets().flat_map(|droplet| &droplet.tags);
-    if tags.any(|tag| tag.starts_with("dropscale:claim:")) {
+    tags.any(|tag| tag.starts_with("dropscale:claim:"))
+}
+
+/// Returns true if an operation has asked for health checks repeatedly, and written nothing since.
+fn is_waiting_for_health(world: &World, calls: &[Call]) -> bool {
+    let since_last_write = calls.iter().rev().take_while(|call| call.method == "GET");
+    let reads = since_last_write.filter(|call| call.path.contains("droplets_health_checks"));
+    is_locked(world) && reads.count() >= WAITING_AFTER_READS
+}
+
+fn is_settled(world: &World, calls: &[Call]) -> bool {
+    if is_locked(world) {
         return false;
     }
 

@@ -2,7 +2,9 @@
 
 use std::fs;
 use std::path::Path;
+use std::pin::pin;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -31,10 +33,16 @@ pub async fn run_case(
     start: Timestamp,
 ) -> Result<Outcome> {
     let mut run = Run::prepare(&case.situation, start).await?;
+    let account = Arc::clone(&run.account);
+    let mut skipping = pin!(account.skip_waits_for_samples());
     let mut steps = Vec::new();
     for Step { action, uses_old_binary } in &case.steps {
         let acting = if *uses_old_binary { old_binary } else { binary };
-        steps.push(match tokio::time::timeout(STEP_TIMEOUT, run.take(action, acting)).await {
+        let result = tokio::select! {
+            result = tokio::time::timeout(timeout_of(action), run.take(action, acting)) => result,
+            never = &mut skipping => match never {},
+        };
+        steps.push(match result {
             Ok(outcome) => outcome?,
             // With the path, this is a difference even if the step ends in neither run.
             Err(_) => StepOutcome::with_result(format!("no end of {}", binary.display())),
@@ -46,10 +54,19 @@ pub async fn run_case(
     Ok(Outcome { steps, account })
 }
 
+/// `@pass` consists of many waits. The clock runs meanwhile, so only the first and the last can add
+/// to its duration.
+fn timeout_of(action: &Action) -> Duration {
+    match action {
+        Action::Pass(duration) => STEP_TIMEOUT + duration.unsigned_abs(),
+        _ => STEP_TIMEOUT,
+    }
+}
+
 struct Run<'a> {
     situation: &'a Situation,
     service: Option<Service>,
-    account: Account,
+    account: Arc<Account>,
     home: TempDir,
 }
 
@@ -57,7 +74,7 @@ impl<'a> Run<'a> {
     async fn prepare(situation: &'a Situation, start: Timestamp) -> Result<Self> {
         let home = tempfile::tempdir()?;
         write_files(home.path(), situation)?;
-        let account = Account::serve(situation, start).await?;
+        let account = Arc::new(Account::serve(situation, start).await?);
         Ok(Self { situation, service: None, account, home })
     }
 
