@@ -90,9 +90,9 @@ fn is_backoff_needed(backoff: &Backoff, observation: &Observation, spec: &Cluste
     }
     // An ended backoff is kept for a while, because it counts the failures in a row. The next
     // attempt can take longer than that to fail.
-    let is_trying =
-        observation.members.iter().any(|it| it.is_pending() && !observation.is_set_aside(it));
-    elapsed(backoff.until, observation.at) <= longest || is_trying || observation.is_check_suspect()
+    elapsed(backoff.until, observation.at) <= longest
+        || observation.is_trying_clone()
+        || observation.is_check_suspect()
 }
 
 fn is_failure_needed(

@@ -87,6 +87,11 @@ impl Observation {
         self.being_created().chain(self.unconfirmed())
     }
 
+    /// Returns true while the outcome of any addition is open.
+    pub(crate) fn is_trying_clone(&self) -> bool {
+        self.members.iter().any(|member| member.is_pending() && !self.is_set_aside(member))
+    }
+
     /// Returns true from the handover of a clone until a recovery has ended or failed on it.
     pub(crate) fn is_handed_over(&self, member: &Member) -> bool {
         matches!(member.stage(), Stage::Creating | Stage::Joining)

@@ -13,7 +13,7 @@ use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::hook::SharedSettings;
-use crate::model::cluster::{DropletId, Member, Problem, elapsed, short_list};
+use crate::model::cluster::{DropletId, Member, Problem, Work, elapsed, short_list};
 use crate::model::findings::{FindingKey, GONE, Level, Notice, NoticeKind, RESOLVED};
 use crate::model::policy::ErrorLevel;
 use crate::util::text::clean;
@@ -460,6 +460,11 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
             let Some(observation) = observation else { return false };
             let Some(id) = key.subject else { return false };
             observation.member(DropletId(id)).is_some_and(Member::is_draining)
+        }
+        // Only the outcome of the next clone shows that additions work again.
+        AlertEvent::CannotScale if key.notice == Some(NoticeKind::Failure(Work::Addition)) => {
+            let Some(observation) = observation else { return false };
+            !observation.backoffs.is_empty() && observation.is_trying_clone()
         }
         // Only a reading within the limit shows that the errors are over.
         AlertEvent::ServerErrors => {
