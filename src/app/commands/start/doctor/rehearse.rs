@@ -164,7 +164,9 @@ async fn rehearse(
         board.announce(vec![REMOVE]);
         board.begin("Add", "one clone".to_owned(), expected(OperationKind::UP));
     });
-    let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
+    // After a handover, the time that the load balancer takes would be in none of the phases.
+    let addition = Operation { awaits_confirmation: true, ..Operation::requested(Change::Up(1)) };
+    let added = operator.scale(addition, evaluation).await?;
     console.board(|board| {
         board.conclude_step(steps::end_of(added.outcome.as_ref()), outcome(&added).to_owned());
     });
