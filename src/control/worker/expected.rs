@@ -105,7 +105,7 @@ impl<'a> ExpectedCluster<'a> {
         for member in std::mem::take(&mut self.observation.members) {
             match member.stage() {
                 Stage::Joining if member.lacks_confirmation() => {
-                    self.observation.members.push(member)
+                    self.observation.members.push(member);
                 }
                 Stage::Creating | Stage::Joining => self.add_starting(member),
                 Stage::Leaving | Stage::Abandoned => self.add_leaving(member),

@@ -108,6 +108,7 @@ impl AlertKey {
     }
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "independent states")]
 struct Alert {
     since: Timestamp,
     last_seen: Timestamp,
