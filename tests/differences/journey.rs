@@ -55,7 +55,7 @@ const ROWS: &[Row] = &[
     named("reports.responses = 'missing'", "no samples").blocking("release.error_rise"),
     named("reports.responses = 'counters'", "do not add up").blocking("release.error_rise"),
     named("reports.responses = 'other_labels'", "such as `5xx`").blocking("release.error_rise"),
-    named("reports.times_in_ms = true", "not in seconds"),
+    harmless("reports.times_in_ms = true"),
     named("faults = [{ kind = 'error', status = 403, path = '/v2/monitoring/metrics/load_balancer/Requests' }]", "other metrics"),
     named("faults = [{ kind = 'error', status = 403, path = '/v2/monitoring/metrics/load_balancer/Responses' }]", "other metrics").blocking("release.error_rise"),
     named("load_balancer.second = 'internal-lb'", "internal-lb"),

@@ -216,6 +216,11 @@ impl ClusterObserver {
         self
     }
 
+    /// Returns true if most errors of the running release are unanswered requests.
+    pub(crate) fn are_release_errors_unanswered(&self) -> bool {
+        self.canary.are_errors_unanswered
+    }
+
     /// The same observer with another handle to the account.
     #[must_use]
     pub fn with_cloud(self, cloud: Arc<dyn DynCloud>) -> Self {

@@ -105,7 +105,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Returns true for the droplets through which the release has brought its version to visitors.
-    pub(super) fn brings_version(&self, member: &Member) -> bool {
+    pub fn brings_version(&self, member: &Member) -> bool {
         match member.role {
             Role::Clone => self.has_target(member),
             Role::Base => self.returns_base() && !self.is_trial(),

@@ -291,8 +291,10 @@ fn check_response_rates(
 }
 
 fn check_response_times(times: Option<&[LabelledSeries]>) -> Assumption {
+    const LONGEST_USUAL_RESPONSE_S: f64 = 10.0;
+
     of_series("response_times", "Response times are in seconds, so mostly below 10", times, |all| {
-        let below_ten = values(all).filter(|time| *time < form::LONGEST_USUAL_RESPONSE_S).count();
+        let below_ten = values(all).filter(|time| *time < LONGEST_USUAL_RESPONSE_S).count();
         below_ten * 2 > values(all).count()
     })
 }

@@ -14,18 +14,17 @@ use jiff::Timestamp;
 
 use super::Grade;
 use super::fetch::schedule::{FINE_STEPS, before};
+use super::metrics::counts::Counts;
 use super::metrics::form::{Defect, FULL_HEALTH_PERCENT};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
-    Droplet, DropletId, FEW_ERRORS, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries,
-    Observation, Responses, Sample, Series, Timing, elapsed,
+    Droplet, DropletId, Health, LabelledSeries, LoadBalancer, LoadBalancerSeries, Observation,
+    Sample, Series, Timing, elapsed,
 };
-use crate::model::policy::is_mostly_served;
 
 /// A droplet whose last result is further behind those of the others is no longer checked.
 const MAX_STEPS_BEHIND: u32 = 2;
-/// Some droplet serves if this many steps are mostly served. The load balancer's own redirects are
-/// too few for that.
+/// Some droplet serves if this many steps are mostly served.
 const CONTRADICTING_STEPS: usize = 2;
 
 /// How long an error that may pass is waited for, where giving up would end a release or a rolling
@@ -114,12 +113,10 @@ impl HealthChecks {
     }
 
     /// Forgets the results if requests have succeeded for whole steps in which no droplet passed.
-    pub fn compare_with(&mut self, responses: &[Responses]) {
+    pub fn compare_with(&mut self, counts: &Counts) {
         let Some(since) = self.all_down_since() else { return };
         let is_down = |at| at > since && self.results.values().any(|it| it.at(at).is_some());
-        let contradictions = responses
-            .iter()
-            .filter(|step| is_down(step.at) && step.all >= FEW_ERRORS && is_mostly_served(step));
+        let contradictions = counts.served_steps().filter(|at| is_down(*at));
         if contradictions.count() >= CONTRADICTING_STEPS {
             self.distrust();
         }
@@ -282,7 +279,9 @@ pub async fn request(
         && balancer.forwards_http
         && let Ok(rates) = read(LoadBalancerSeries::Responses).await
     {
-        checks.compare_with(&Responses::read(&rates, &[], timing.metrics_step));
+        let mut counts = Counts::default();
+        counts.add_responses(&rates, &[], timing.metrics_step);
+        checks.compare_with(&counts);
     }
     Ok(checks)
 }

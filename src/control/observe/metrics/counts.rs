@@ -1,6 +1,6 @@
 //! Compares the load balancer's responses with its requests. Responses that have never matched them
-//! are unknown. If they have, and now fall short, the clients have probably given up, and the missing
-//! responses count as server errors.
+//! are unknown. If they have, and now fall short, the clients have probably given up. Those
+//! unanswered requests count as errors if visitors seem to be affected.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,10 +8,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::form::{Defect, RESPONSES_PER_REQUEST};
+use super::unanswered::{HarmlessSteps, Shortfall};
 use crate::model::cluster::{
-    FEW_ERRORS, FEW_RESPONSES, LabelledSeries, Responses, Timing, elapsed, quantile,
+    FEW_ERRORS, FEW_RESPONSES, LabelledSeries, Responses, Series, Timing, elapsed, quantile,
 };
-use crate::model::policy::RESPONSE_STEPS;
+use crate::model::policy::{RESPONSE_STEPS, is_mostly_served};
 
 /// The busy steps that it takes to say that the two counts match, or that they do not.
 const LEAST_STEPS: usize = 3;
@@ -20,7 +21,7 @@ const USUAL_STEPS: usize = 30;
 /// By this share, the responses can differ from the requests and still match them.
 const MATCH: f64 = 0.1;
 /// A clear shortfall exceeds this share, and this many times the usual deviation.
-const LEAST_SHORTFALL: f64 = 0.02;
+pub(super) const LEAST_SHORTFALL: f64 = 0.02;
 const DEVIATIONS: f64 = 6.0;
 /// Traffic is proven by this many steps with at least this rate. A single request can be counted in
 /// different steps by two metrics.
@@ -34,6 +35,8 @@ pub struct Counts {
     /// Whatever their labels. A step that is reported without any response has 0.
     responses: BTreeMap<Timestamp, f64>,
     by_status: BTreeMap<Timestamp, Responses>,
+    /// Those with a status of 2xx. Unlike redirects and errors, only a droplet can send them.
+    successes: BTreeMap<Timestamp, f64>,
 }
 
 /// The responses for each request on a good day, and the fewest that chance explains.
@@ -54,14 +57,33 @@ impl Counts {
         step: Duration,
     ) {
         merge(&mut self.responses, totals(rates, step));
+        let successes = rates.iter().filter(|series| Responses::is_success(series));
+        merge(&mut self.successes, totals(successes, step));
         let steps = Responses::read(rates, times, step).into_iter();
         merge(&mut self.by_status, steps.map(|responses| (responses.at, responses)).collect());
+    }
+
+    /// Adds response times that were read on their own.
+    pub fn set_times(&mut self, times_ms: &Series) {
+        for step in self.by_status.values_mut() {
+            step.p95_ms = times_ms.at(step.at).filter(|ms| *ms > 0.0);
+        }
+    }
+
+    /// Returns the steps in which some droplet must have served.
+    pub fn served_steps(&self) -> impl Iterator<Item = Timestamp> {
+        let are_trusted = self.defect().is_none();
+        let steps = self.successes.iter().filter(move |(at, count)| {
+            are_trusted && **count >= FEW_ERRORS && is_mostly_served(&self.reported(**at))
+        });
+        steps.map(|(at, _)| *at)
     }
 
     pub fn extend(&mut self, later: Self) {
         merge(&mut self.requests, later.requests);
         merge(&mut self.responses, later.responses);
         merge(&mut self.by_status, later.by_status);
+        merge(&mut self.successes, later.successes);
     }
 
     /// Returns why the responses have never made sense.
@@ -72,7 +94,13 @@ impl Counts {
         }
 
         let has_matched = self.ratios().any(|ratio| RESPONSES_PER_REQUEST.contains(&ratio));
-        (!has_matched && self.ratios().count() >= LEAST_STEPS).then_some(Defect::NoRates)
+        if has_matched || self.ratios().count() < LEAST_STEPS {
+            return None;
+        }
+        if self.ratios().all(|ratio| ratio < 1.0) {
+            return Some(Defect::MostlyUnanswered);
+        }
+        Some(Defect::NoRates)
     }
 
     /// Returns true if either count shows recent traffic. Without any, no source has to have samples.
@@ -94,15 +122,26 @@ impl Counts {
         (count >= FEW_RESPONSES && elapsed(at, now) <= timing.longest_sample_delay()).then_some(at)
     }
 
-    /// Returns the responses of each step, with the missing ones as server errors.
-    pub fn complete_responses(&self, now: Timestamp, timing: &Timing) -> Vec<Responses> {
+    /// Returns the responses of each step, with harmful unanswered requests among the server errors.
+    /// `new_shares` are the shares of the traffic that the droplets of a release had.
+    pub fn complete_responses(
+        &self,
+        now: Timestamp,
+        timing: &Timing,
+        new_shares: &Series,
+    ) -> Vec<Responses> {
         let usual = self.usual_ratio();
         let requests_until = self.requests_until(now, timing);
 
+        let mut harmless = HarmlessSteps::default();
         let mut steps = Vec::new();
         for &at in self.responses.keys() {
             let mut step = self.reported(at);
-            let missing = usual.as_ref().map_or(0.0, |usual| self.count_missing(&step, usual));
+            let unanswered = usual.as_ref().map_or(0.0, |usual| self.count_missing(&step, usual));
+            // The health checks can arrive later than the responses.
+            let new_share = new_shares.samples().iter().rfind(|share| share.at <= at);
+            let missing = harmless
+                .weigh(Shortfall { answers: step, unanswered }, new_share.map(|it| it.value));
             step.all += missing;
             step.server_errors += missing;
             if step.all > 0.0 {
@@ -115,6 +154,13 @@ impl Counts {
             }
         }
         steps
+    }
+
+    /// Returns true if most errors of these complete steps are unanswered requests.
+    pub fn are_errors_unanswered(&self, steps: &[Responses]) -> bool {
+        let errors: f64 = steps.iter().map(|step| step.server_errors).sum();
+        let answered: f64 = steps.iter().map(|step| self.reported(step.at).server_errors).sum();
+        answered < errors / 2.0
     }
 
     fn reported(&self, at: Timestamp) -> Responses {
@@ -147,9 +193,12 @@ impl Counts {
     }
 }
 
-fn totals(rates: &[LabelledSeries], step: Duration) -> BTreeMap<Timestamp, f64> {
+fn totals<'a>(
+    rates: impl IntoIterator<Item = &'a LabelledSeries>,
+    step: Duration,
+) -> BTreeMap<Timestamp, f64> {
     let mut totals = BTreeMap::new();
-    for sample in rates.iter().flat_map(|series| &series.samples) {
+    for sample in rates.into_iter().flat_map(|series| &series.samples) {
         *totals.entry(sample.at).or_default() += sample.value * step.as_secs_f64();
     }
     totals
@@ -187,7 +236,8 @@ mod tests {
         if let Some(defect) = counts.defect() {
             return Err(defect);
         }
-        let steps = counts.complete_responses(Timestamp::UNIX_EPOCH + STEP * 7, &Timing::default());
+        let now = Timestamp::UNIX_EPOCH + STEP * 7;
+        let steps = counts.complete_responses(now, &Timing::default(), &Series::default());
         let percent = |step: &Responses| format!("{:.0}", step.error_share() * 100.0);
         Ok(steps.iter().map(percent).collect::<Vec<_>>().join(" "))
     }
@@ -197,6 +247,7 @@ mod tests {
         assert_eq!(errors(&[100, 100, 100, 95, 20, 0]).unwrap(), "0 0 0 5 80 100");
         assert_eq!(errors(&[100, 100, 100, 100, 100, 50, 50]).unwrap(), "0 0 0 0 0 50");
         assert_eq!(errors(&[9000, 21_000, 33_000]), Err(Defect::NoRates));
+        assert_eq!(errors(&[20; 6]), Err(Defect::MostlyUnanswered));
     }
 
     #[test]

@@ -7,8 +7,6 @@ use crate::model::cluster::{LabelledSeries, Problem};
 
 /// Counters and other units are far outside of this.
 pub const RESPONSES_PER_REQUEST: Range<f64> = 0.5..2.0;
-/// Response times in seconds are mostly below this.
-pub const LONGEST_USUAL_RESPONSE_S: f64 = 10.0;
 pub const FULL_HEALTH_PERCENT: f64 = 100.0;
 
 /// Why a source is unknown, although the API answers.
@@ -26,8 +24,8 @@ pub enum Defect {
     NoStatus,
     #[error("they do not add up to the requests")]
     NoRates,
-    #[error("they are never below 10, so they are probably not in seconds")]
-    NoSeconds,
+    #[error("they do not add up to the requests, most of which seem to be unanswered")]
+    MostlyUnanswered,
     #[error("the samples do not count the seconds of the mode `idle`")]
     NoIdleTime,
 }

@@ -287,6 +287,14 @@ impl ClusterObserver {
                     samples.review_counts(now, timing);
                 }
             }
+            Job::LoadBalancer {
+                metric: metric @ Metric::ResponseTime, span: Span::Recent, ..
+            } => {
+                samples.add_balancer(*metric, convert::load_balancer(*metric, series));
+                if samples.counts.responses_until().is_some() {
+                    samples.review_counts(now, timing);
+                }
+            }
             Job::LoadBalancer { metric, .. } => {
                 samples.add_balancer(*metric, convert::load_balancer(*metric, series));
             }
@@ -310,7 +318,7 @@ impl ClusterObserver {
         }
 
         samples.checks.add(series.balancer(), &droplets);
-        samples.checks.compare_with(samples.responses.as_deref().unwrap_or_default());
+        samples.checks.compare_with(&samples.counts);
         if self.schedule.has_targets {
             samples.keep_healthy_counts();
             // A new observer must not know more about a failure than one that runs already.

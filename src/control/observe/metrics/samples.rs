@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::counts::Counts;
-use super::form::{Defect, LONGEST_USUAL_RESPONSE_S};
+use super::form::Defect;
 use crate::control::observe::health::HealthChecks;
 use crate::model::cluster::{
     DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, Timing, last,
@@ -17,8 +17,6 @@ use crate::util::sort::Sort;
 /// Traffic below this can end between two samples. Busier traffic does not.
 const FADED_REQUESTS_PER_SECOND: f64 = 1.0;
 
-/// Fewer slow samples may all be from one trouble of a new site.
-const LEAST_TIMES_FOR_DEFECT: usize = 30;
 const KEPT_RESPONSES: usize = RESPONSE_STEPS as usize;
 
 /// The samples of all droplets and of the load balancer.
@@ -78,10 +76,6 @@ impl Samples {
             if let Some(oldest) = last(self.response_times.samples(), KEPT_RESPONSES).first() {
                 self.response_times.forget_before(oldest.at);
             }
-            if self.times_defect().is_some() {
-                self.balancer.remove(&metric);
-                return;
-            }
         }
         let changed = self.balancer.entry(metric).or_default().merge(samples);
         if changed {
@@ -121,8 +115,9 @@ impl Samples {
             return;
         }
 
-        let responses = self.counts.complete_responses(now, timing);
-        self.checks.compare_with(&responses);
+        self.counts.set_times(&self.response_times);
+        let responses = self.counts.complete_responses(now, timing, &Series::default());
+        self.checks.compare_with(&self.counts);
         if self.checks.defect() == Some(Defect::Contradicted) {
             self.healthy_counts.retain(|count| count.value > 0.0);
             self.serving_counts.retain(|count| count.value > 0.0);
@@ -130,20 +125,8 @@ impl Samples {
         self.add_responses(responses);
     }
 
-    pub(super) fn times_defect(&self) -> Option<Defect> {
-        let times_ms = self.response_times.samples();
-        let was_usual = times_ms
-            .iter()
-            .any(|time| time.value > 0.0 && time.value < LONGEST_USUAL_RESPONSE_S * 1000.0);
-        let measured = times_ms.iter().filter(|time| time.value > 0.0);
-        (!was_usual && measured.count() >= LEAST_TIMES_FOR_DEFECT).then_some(Defect::NoSeconds)
-    }
-
     /// Returns the responses with their times, as far as those were read.
     pub(super) fn timed_responses(&self) -> Option<Vec<Responses>> {
-        if self.times_defect().is_some() {
-            return self.responses.clone();
-        }
         let with_time =
             |step: &Responses| Responses { p95_ms: self.response_times.at(step.at), ..*step };
         Some(self.responses.as_ref()?.iter().map(with_time).collect())

@@ -18,7 +18,6 @@ impl ClusterObserver {
                 "the load balancer (responses)",
                 silence(Metric::Errors).or(self.samples.counts.defect()),
             ),
-            ("the load balancer (response times)", self.samples.times_defect()),
         ];
         defects.into_iter().filter_map(|(source, defect)| Some(defect?.problem(source))).collect()
     }

@@ -15,7 +15,7 @@ use crate::control::observe::metrics::form::Defect;
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LabelledSeries, LoadBalancerSeries, Member,
-    Observation, Problem, Responses, Role, Timing, Trial, elapsed, last,
+    Observation, Problem, Responses, Role, Sample, Series, Timing, Trial, elapsed, last,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{JUDGED_STEPS, Rollout};
@@ -88,6 +88,8 @@ impl Unread {
 pub struct CanaryReader {
     /// Whether a release goes on if the error counts are unknown.
     pub are_errors_optional: bool,
+    /// Whether most errors since the new version serves are unanswered requests.
+    pub are_errors_unanswered: bool,
     baseline: Option<Baseline>,
     last: Option<LastReading>,
     unread_times: Option<UnreadTimes>,
@@ -124,6 +126,7 @@ struct UnreadTimes {
     unread: Unread,
 }
 
+#[derive(Default)]
 struct TimedCounts {
     counts: Counts,
     times_error: Option<CloudError>,
@@ -131,10 +134,22 @@ struct TimedCounts {
     requests_error: Option<CloudError>,
 }
 
-struct TimedResponses {
-    steps: Vec<Responses>,
-    /// The reason why the steps have no response times.
-    times_error: Option<CloudError>,
+impl TimedCounts {
+    /// Returns the responses as far as their requests are known.
+    fn steps(&self, now: Timestamp, timing: &Timing, new_shares: &Series) -> Vec<Responses> {
+        let mut steps = self.counts.complete_responses(now, timing, new_shares);
+        if let Some(until) = self.counts.requests_until(now, timing) {
+            steps.retain(|step| step.at <= until);
+        }
+
+        // Response times can only be compared if both periods have them.
+        if self.times_error.is_some() {
+            for step in &mut steps {
+                step.p95_ms = None;
+            }
+        }
+        steps
+    }
 }
 
 impl CanaryReader {
@@ -247,12 +262,14 @@ impl CanaryReader {
             future::try_join(read_checks, self.read_needed_responses(cloud, rollout, window))
                 .await?;
 
-        let TimedResponses { steps, times_error } = responses;
-        let before = steps.iter().filter(|it| it.at <= release_start).copied().collect();
-        let during = steps.into_iter().filter(|it| it.at >= window.start).collect();
         let mut health = HealthChecks::default();
         health.add(&checks, &new_clones);
-        Ok((summarize(observation, &health, &new_clones, before, during), times_error))
+        let steps = responses.steps(now, &rollout.spec.timing, &new_shares(&health, rollout));
+        let before = steps.iter().filter(|it| it.at <= release_start).copied().collect();
+        let during = steps.into_iter().filter(|it| it.at >= window.start).collect();
+        let trial = summarize(observation, &health, &new_clones, before, during);
+        self.are_errors_unanswered = responses.counts.are_errors_unanswered(&trial.since);
+        Ok((trial, responses.times_error))
     }
 
     async fn read_needed_responses(
@@ -260,22 +277,22 @@ impl CanaryReader {
         cloud: &dyn DynCloud,
         rollout: &Rollout<'_>,
         window: Window,
-    ) -> Result<TimedResponses, Unread> {
+    ) -> Result<TimedCounts, Unread> {
         match self.read_responses(cloud, rollout, window).await {
             Err(unread) if self.are_errors_optional && unread.transient_error.is_none() => {
-                Ok(TimedResponses { steps: Vec::new(), times_error: None })
+                Ok(TimedCounts::default())
             }
             read => read,
         }
     }
 
-    /// Returns the responses of the baseline and of a later window, as far as their requests are known.
+    /// Returns the counts of the baseline and of a later window.
     async fn read_responses(
         &mut self,
         cloud: &dyn DynCloud,
         rollout: &Rollout<'_>,
         window: Window,
-    ) -> Result<TimedResponses, Unread> {
+    ) -> Result<TimedCounts, Unread> {
         let timing = &rollout.spec.timing;
         let now = window.end;
         let recent = read_counts(cloud, rollout.observation, window, timing.metrics_step).await?;
@@ -294,19 +311,8 @@ impl CanaryReader {
             return Err(Unread::unknown_counts(&Defect::NoSamples));
         }
 
-        let mut steps = counts.complete_responses(now, timing);
-        if let Some(until) = counts.requests_until(now, timing) {
-            steps.retain(|step| step.at <= until);
-        }
-
-        // Response times can only be compared if both periods have them.
         let times_error = recent.times_error.or(times_error);
-        if times_error.is_some() {
-            for step in &mut steps {
-                step.p95_ms = None;
-            }
-        }
-        Ok(TimedResponses { steps, times_error })
+        Ok(TimedCounts { counts, times_error, requests_error: None })
     }
 
     /// A verdict without the requests can miss a version that hangs, so it waits for them at first.
@@ -378,6 +384,19 @@ fn clones_with_target<'a>(rollout: &Rollout<'a>) -> Vec<&'a Droplet> {
         .filter(|member| member.role == Role::Clone && rollout.has_target(member))
         .map(|member| &member.droplet)
         .collect()
+}
+
+/// Returns the share of the healthy droplets that ran the new version at each time.
+fn new_shares(health: &HealthChecks, rollout: &Rollout<'_>) -> Series {
+    let new_droplets = rollout.observation.members.iter().filter(|it| rollout.brings_version(it));
+    let results: Vec<_> = new_droplets.flat_map(|it| health.grades(&it.droplet)).collect();
+
+    let mut shares = Series::default();
+    for (at, healthy) in health.count_healthy() {
+        let new = results.iter().filter(|it| it.at == at && it.grade.is_healthy()).count();
+        shares.merge([Sample { at, value: new as f64 / healthy.max(1) as f64 }]);
+    }
+    shares
 }
 
 /// Compares the responses before and after the first of the new clones started to serve.

@@ -69,6 +69,11 @@ impl Responses {
         steps
     }
 
+    /// Returns true if a series counts responses with a status of 2xx.
+    pub(crate) fn is_success(series: &LabelledSeries) -> bool {
+        status_class(series).is_some_and(|class| class.starts_with('2'))
+    }
+
     /// Adds up several steps. Of their times, the median counts.
     pub(crate) fn sum(steps: &[Self]) -> Option<Self> {
         let sum = |count: fn(&Self) -> f64| steps.iter().map(count).sum();

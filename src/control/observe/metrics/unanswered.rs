@@ -1,0 +1,108 @@
+//! Decides whether unanswered requests are those of visitors. A crawler that hangs up only adds
+//! requests, whereas an application that hangs gives fewer answers, or slower ones.
+
+use super::counts::LEAST_SHORTFALL;
+use crate::model::cluster::{Responses, last, quantile};
+use crate::model::policy::is_far_slower;
+
+/// The median of this many steps is the level of the answers.
+const LEVEL_STEPS: usize = 5;
+/// This many steps tell how much the answers vary, and how long they take.
+const USUAL_STEPS: usize = 30;
+/// A clear loss of answers is this many times their usual change from one step to the next.
+const CLEAR_CHANGES: f64 = 4.0;
+/// However much the answers vary, the loss of this share is clear.
+const ALWAYS_CLEAR_LOSS: f64 = 0.4;
+/// A visitor who gives up sends no further requests. If more than this many answers are lost for
+/// each unanswered request, the traffic has fallen for another reason.
+const MOST_LOST_PER_UNANSWERED: f64 = 4.0;
+/// By how much, relative to the new droplets' share, the unanswered requests can differ from it.
+const MATCH: f64 = 0.15;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Shortfall {
+    pub answers: Responses,
+    pub unanswered: f64,
+}
+
+/// The earlier steps in which no visitor seemed to lack an answer. A crawler soon becomes a part of
+/// them, so it is not blamed when the traffic falls later. A stall never does.
+#[derive(Debug, Default)]
+pub struct HarmlessSteps(Vec<Shortfall>);
+
+impl HarmlessSteps {
+    /// Returns how many unanswered requests of the next step count as errors.
+    pub fn weigh(&mut self, step: Shortfall, new_share: Option<f64>) -> f64 {
+        if step.unanswered > 0.0 {
+            if step.answers.all <= 0.0 || self.is_slower(&step.answers) {
+                return step.unanswered;
+            }
+
+            let additional = (step.unanswered - self.level(|it| it.unanswered)).max(0.0);
+            let share = additional / (step.answers.all + additional);
+            let is_of_new_droplets = new_share.is_some_and(|new| (share - new).abs() < new * MATCH);
+            if share >= LEAST_SHORTFALL
+                && (is_of_new_droplets || self.has_lost_answers(&step.answers, share))
+            {
+                return additional;
+            }
+        }
+        self.0.push(step);
+        0.0
+    }
+
+    fn level(&self, count: fn(&Shortfall) -> f64) -> f64 {
+        quantile(last(&self.0, LEVEL_STEPS).iter().map(count), 50).unwrap_or(0.0)
+    }
+
+    fn is_slower(&self, answers: &Responses) -> bool {
+        let times = last(&self.0, USUAL_STEPS).iter().filter_map(|step| step.answers.p95_ms);
+        answers.p95_ms.zip(quantile(times, 50)).is_some_and(|(ms, usual)| is_far_slower(ms, usual))
+    }
+
+    fn has_lost_answers(&self, answers: &Responses, unanswered_share: f64) -> bool {
+        let level = self.level(|step| step.answers.all);
+        if level <= 0.0 {
+            return false;
+        }
+        let pairs = last(&self.0, USUAL_STEPS).windows(2);
+        let changes = pairs.map(|pair| (pair[1].answers.all - pair[0].answers.all).abs() / level);
+        let by_chance = quantile(changes, 50).unwrap_or(0.0) * CLEAR_CHANGES;
+
+        let lost_share = 1.0 - answers.all / level;
+        lost_share >= by_chance.clamp(LEAST_SHORTFALL, ALWAYS_CLEAR_LOSS)
+            && lost_share <= unanswered_share * MOST_LOST_PER_UNANSWERED
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the errors of steps with these answers and unanswered requests, after calm ones.
+    fn errors(steps: &[(u16, u16)], p95_ms: f64) -> String {
+        let mut harmless = HarmlessSteps::default();
+        let mut weigh = |(answers, unanswered): (u16, u16), ms| {
+            let answers =
+                Responses { all: answers.into(), p95_ms: Some(ms), ..Responses::default() };
+            harmless.weigh(Shortfall { answers, unanswered: unanswered.into() }, None)
+        };
+        for answers in [1000, 1020, 1000, 980, 1000] {
+            weigh((answers, 0), 100.0);
+        }
+        steps.iter().map(|step| weigh(*step, p95_ms).to_string()).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn a_crawler_is_not_blamed_for_the_evening_and_hides_no_stall() {
+        let steps = [(970, 100), (1000, 100), (1000, 100), (800, 100), (300, 600)];
+        assert_eq!(errors(&steps, 100.0), "0 0 0 0 500");
+    }
+
+    #[test]
+    fn retries_visitors_who_leave_and_a_rush_hide_no_harm() {
+        assert_eq!(errors(&[(875, 875); 4], 100.0), "875 875 875 875");
+        assert_eq!(errors(&[(160, 160)], 100.0), "160");
+        assert_eq!(errors(&[(2000, 900)], 5000.0), "900");
+    }
+}
