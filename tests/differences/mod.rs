@@ -7,6 +7,6 @@ mod balancer;
 mod confirmation;
 mod journey;
 pub mod reports;
-mod site;
+pub mod site;
 mod sources;
 mod times;

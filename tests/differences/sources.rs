@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dropscale::cluster::{Droplet, DropletId, LoadBalancerSeries};
 use dropscale::control::worker::Replacement;
 use dropscale::scaling::RollingTask;
-use dropscale::simulator::{LastingFault, RequestKind};
+use dropscale::simulator::{LastingFault, RequestKind, Traffic};
 use dropscale::worker::ReleaseError;
 use futures::FutureExt;
 use tokio::time::sleep;
@@ -15,6 +15,8 @@ use crate::sample::sample;
 
 const GRADUAL: &str = "reports.health_window = '5m'";
 const IMPATIENT: &str = "reports.clients_leave_after = '10s'";
+/// No failure gets a response, or shows in the response times.
+const SILENT: &str = "reports.clients_leave_after = '0s'";
 const HANGS: &str = "kind = 'database', work = 0.2, delay = '30s'";
 
 #[tokio::test(start_paused = true)]
@@ -86,7 +88,10 @@ async fn a_version_that_hangs_is_rejected_although_nobody_waits_for_its_errors()
             "release.slowdown = 'off'",
         );
         let release = site.release("v2").await;
-        assert!(release.result.is_err() && release.said.contains("errors"), "{lag}: {release:?}");
+        assert!(
+            release.result.is_err() && release.said.contains("unanswered"),
+            "{lag}: {release:?}"
+        );
     }
 }
 
@@ -126,9 +131,11 @@ async fn responses_that_are_lost_during_a_stall_keep_its_hold() {
 #[tokio::test(start_paused = true)]
 async fn an_unknown_source_delays_a_removal_unless_a_target_needs_it() {
     let with_time = "target = { cpu = 60, response_time = 800 }";
+    let refusal = "faults = [{ kind = 'error', status = 403, path = \
+                   '/v2/monitoring/metrics/load_balancer/ResponseTime' }]";
     let thresholds = "scale_up.cpu = 80\nscale_down.cpu = 30";
     for (settings, shrinks) in sample(3, [(TARGET, true), (thresholds, true), (with_time, false)]) {
-        let site = Site::new("reports.times_in_ms = true", settings);
+        let site = Site::new(refusal, settings);
         site.pass(20, 0.3).await;
         site.run_timer(3).await;
         assert_eq!(site.count(), 3, "{settings}");
@@ -171,4 +178,55 @@ async fn a_real_crash_of_all_droplets_is_believed() {
         problems.contains("3 of 3 droplets fail") && !problems.contains("cannot read"),
         "{problems}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn responses_of_the_load_balancer_itself_hide_no_crash() {
+    let site = Site::new("workload.troubles = [{ kind = 'crash', from = '1m' }]", TARGET);
+    let scanned =
+        Traffic { requests_per_second: 1.0, client_errors_per_second: 0.9, ..Traffic::default() };
+    site.world.with(|world| world.measure_traffic(move |_| scanned));
+    sleep(MINUTE * 20).await;
+    let problems = site.doctor().await;
+    assert!(problems.contains("3 of 3 droplets fail"), "{problems}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_polls_are_no_problem() {
+    let site = Site::new("metrics.past = '0s'\nhistory = '0s'", TARGET);
+    site.world.with(|world| {
+        world.measure_traffic(|world| Traffic { p95_s: 25.0, ..world.balancers()[0].traffic });
+    });
+    sleep(MINUTE * 60 * 13).await;
+    let problems = site.doctor().await;
+    assert!(!problems.contains("cannot read"), "{problems}");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_crawler_that_hangs_up_changes_nothing() {
+    for rate in [6.0, 20.0, 150.0] {
+        let crawler = format!("{{ kind = 'bots', from = '3m', rate = {rate:?}, work = 0.0 }}");
+        let differences = format!("{SILENT}\nworkload.troubles = [{crawler}]");
+        let release = Site::new(&differences, TARGET).release("v2").await;
+        assert_eq!(release.result, Ok(()), "{rate}: {release:?}");
+
+        let site = Site::new(&differences, TARGET);
+        let notifications = site.serve(sleep(MINUTE * 35)).await;
+        assert!(notifications.is_empty() && site.scalings().is_empty(), "{notifications:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canary_that_hangs_is_rejected_although_rising_traffic_brings_more_answers() {
+    for minute in sample(3, [1, 0, 3]) {
+        let differences = format!(
+            "{SILENT}\nworkload.base = 90.0\n\
+             workload.ramps = [{{ at = '{minute}m', over = '1m', add = 60.0 }}]\n\
+             workload.troubles = [{{ snapshot = 'v2', kind = 'database', failing = 1.0, work = 0.2 }}]"
+        );
+        let release = Site::new(&differences, TARGET).release("v2").await;
+        assert!(release.result.is_err() && release.said.contains("unanswered"), "{release:?}");
+        assert!(!release.said.contains("works"), "{release:?}");
+    }
 }

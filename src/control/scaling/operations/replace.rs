@@ -145,7 +145,7 @@ impl Run {
             && let Some(rollout) = &rollout
             && rollout.is_judged()
         {
-            let _ = self.store_caveats(self.find_caveats(rollout), rollout).await;
+            let _ = self.store_caveats(self.find_caveats(rollout).await, rollout).await;
         }
 
         let results = match action {
@@ -355,15 +355,18 @@ impl Run {
     }
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
-        let caveats = match &verdict {
+        let mut caveats = match &verdict {
             Verdict::Fails(failure) if rollout.withdrawal().as_ref() == Some(failure) => {
                 Caveats::of_withdrawal()
             }
             Verdict::Works { .. }
             | Verdict::NotChecked(_)
-            | Verdict::Fails(ReleaseFailure::Strict) => self.find_caveats(rollout),
+            | Verdict::Fails(ReleaseFailure::Strict) => self.find_caveats(rollout).await,
             Verdict::Fails(_) => rollout.observation.caveats(&rollout.record).after_rejection(),
         };
+        if matches!(verdict, Verdict::Fails(ReleaseFailure::Errors { .. })) {
+            caveats.are_errors_unanswered = self.are_errors_unanswered().await;
+        }
         self.store_caveats(caveats, rollout).await?;
 
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
@@ -383,8 +386,14 @@ impl Run {
         Ok(Done::sentence(text))
     }
 
-    fn find_caveats(&self, rollout: &Rollout<'_>) -> Caveats {
-        rollout.caveats(has_sticky_sessions(&*self.cloud, rollout.observation))
+    async fn find_caveats(&self, rollout: &Rollout<'_>) -> Caveats {
+        let mut caveats = rollout.caveats(has_sticky_sessions(&*self.cloud, rollout.observation));
+        caveats.are_errors_unanswered |= self.are_errors_unanswered().await;
+        caveats
+    }
+
+    async fn are_errors_unanswered(&self) -> bool {
+        self.reader.lock().await.observer.are_release_errors_unanswered()
     }
 
     /// Writes what the result has to say besides the verdict, unless that has not changed.

@@ -21,9 +21,17 @@ pub(crate) struct Caveats {
     /// that the release was withdrawn without blame.
     pub was_overloaded: bool,
     pub has_sticky_sessions: bool,
+    /// Whether most errors were requests that got no response at all.
+    pub are_errors_unanswered: bool,
+    /// The highest percentage of responses with a status of 4xx, if they rose. Otherwise 0.
+    client_error_percent: u8,
 }
 
 impl Caveats {
+    /// A further sentence after a rise of responses with a status of 4xx.
+    pub const CAUSES_OF_CLIENT_ERRORS: &str = ". Likely causes are missing pages, a scanner, or \
+        scripts and styles that only one of the two versions has";
+
     pub fn of_withdrawal() -> Self {
         Self { was_overloaded: true, ..Self::default() }
     }
@@ -48,14 +56,32 @@ impl Caveats {
         }
     }
 
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a percentage")]
+    pub fn note_client_errors(&mut self, share: f64) {
+        self.client_error_percent = self.client_error_percent.max((share * 100.0).round() as u8);
+    }
+
     /// Returns sentences to append to a result. Empty if there is nothing to say.
     pub fn remarks(&self) -> String {
         let mut text = String::new();
         if self.errors > 0 {
             let errors = group_digits(self.errors.to_string());
             let responses = group_digits(self.responses.to_string());
-            let verb = if self.errors == 1 { "was a server error" } else { "were server errors" };
-            text = format!(". During the release, {errors} of {responses} responses {verb}");
+            let what = if self.are_errors_unanswered {
+                "requests were unanswered or failed"
+            } else if self.errors == 1 {
+                "responses was a server error"
+            } else {
+                "responses were server errors"
+            };
+            text = format!(". During the release, {errors} of {responses} {what}");
+        }
+        if self.client_error_percent > 0 {
+            text = format!(
+                "{text}. Responses with a status of 4xx rose to {}% during the release{}",
+                self.client_error_percent,
+                Self::CAUSES_OF_CLIENT_ERRORS
+            );
         }
         if self.has_sticky_sessions {
             text += ". With sticky sessions, only new visitors reached the canary, so it may have \
@@ -79,11 +105,14 @@ impl CaveatsTag {
         else {
             return None;
         };
+        let (_, percent) = letters.split_once('c').unwrap_or_default();
         let caveats = Caveats {
             errors: errors.parse().ok()?,
             responses: responses.parse().ok()?,
             was_overloaded: letters.contains('o'),
             has_sticky_sessions: letters.contains('s'),
+            are_errors_unanswered: letters.contains('u'),
+            client_error_percent: percent.parse().unwrap_or(0),
         };
         Some(Self { release: release.parse().ok()?, at: parse_unix_seconds(at)?, caveats })
     }
@@ -95,11 +124,17 @@ impl CaveatsTag {
     }
 
     pub fn tag(&self, prefix: &str) -> String {
-        let Caveats { errors, responses, was_overloaded, has_sticky_sessions } = self.caveats;
+        let Caveats { errors, responses, was_overloaded, has_sticky_sessions, .. } = self.caveats;
         let overloaded = if was_overloaded { "o" } else { "" };
         let sticky = if has_sticky_sessions { "s" } else { "" };
+        let unanswered = if self.caveats.are_errors_unanswered { "u" } else { "" };
+        let client_errors = match self.caveats.client_error_percent {
+            0 => String::new(),
+            percent => format!("c{percent}"),
+        };
+        let letters = [overloaded, sticky, unanswered, &client_errors].concat();
         format!(
-            "dropscale-caveats:{prefix}:{}:{}:{errors}:{responses}:{overloaded}{sticky}",
+            "dropscale-caveats:{prefix}:{}:{}:{errors}:{responses}:{letters}",
             self.release,
             self.at.as_second()
         )

@@ -97,6 +97,19 @@ pub enum ReleaseFailure {
     Strict,
 }
 
+impl ReleaseFailure {
+    pub(crate) fn describe(&self, caveats: Caveats) -> String {
+        match self {
+            Self::Errors { before, since } if caveats.are_errors_unanswered => format!(
+                "{:.1}% of all requests were unanswered or failed, {:.1}% before",
+                since * 100.0,
+                before * 100.0
+            ),
+            _ => self.to_string(),
+        }
+    }
+}
+
 impl Verdict {
     /// Returns it in the characters of a tag. Shares are in hundredths of a percent.
     pub(super) fn code(&self) -> String {
@@ -197,7 +210,10 @@ impl Verdict {
                 format!("{failure}. The cluster was too busy for a comparison")
             }
             Self::Fails(failure) if caveats.was_overloaded => {
-                format!("the cluster was too busy for a comparison, and {failure}")
+                format!(
+                    "the cluster was too busy for a comparison, and {}",
+                    failure.describe(caveats)
+                )
             }
             Self::NotChecked(why @ Unchecked::NoLoadBalancer) => {
                 format!("only `clone.check` can judge it, because {why}")
@@ -205,7 +221,7 @@ impl Verdict {
             Self::NotChecked(why) => {
                 format!("only the health check, because {why}. `clone.check` can check more")
             }
-            Self::Fails(failure) => failure.to_string(),
+            Self::Fails(failure) => failure.describe(caveats),
         }
     }
 }

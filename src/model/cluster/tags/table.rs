@@ -569,7 +569,8 @@ const RECORDS: &[TagKind] = &[
         read: |fields| CaveatsTag::from_fields(fields).map(TagValue::Caveats),
         carrier: Carrier::Base,
         meaning: "What the result of the last release adds to its verdict: unusual server errors, \
-                  an overload (`o`) or sticky sessions (`s`)",
+                  an overload (`o`), sticky sessions (`s`), unanswered requests (`u`) or a rise of \
+                  4xx (`c` and a percentage)",
         end: "with the next release, or after 20 if it has an `o`",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],

@@ -159,7 +159,7 @@ fn examples(prefix: &str) -> Vec<String> {
         SingleRun { at, host: "bastion".to_owned() }.tag(prefix),
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
         ReleaseRecord::implied(&release, at).tag(prefix),
-        format!("dropscale-caveats:{prefix}:7:{}:412:9000:os", at.as_second()),
+        format!("dropscale-caveats:{prefix}:7:{}:412:9000:osuc12", at.as_second()),
         SnapshotRequest::new(DropletId(7), at, "web-1").tag(prefix),
         SnapshotProof::new(DropletId(7), 2, "web-1").tag(prefix),
     ]

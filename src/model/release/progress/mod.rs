@@ -320,9 +320,11 @@ pub(crate) fn describe_verdict(
             format!("the release of {version} is withdrawn: {}", failed.reason_with(caveats))
         }
         Verdict::Fails(why) if observation.renewal().is_some() => {
+            let why = why.describe(caveats);
             format!("the renewal has stopped, and {version} stays in use: {why}{times}")
         }
         Verdict::Fails(why) => {
+            let why = why.describe(caveats);
             let why = format!("{why}{}{times}", remark_on_share(record, observation));
             NotReleased::Rejected { version, why }.to_string()
         }
@@ -389,7 +391,7 @@ pub(crate) fn describe_rejection(
     let remarks = if record.verdict == Some(Verdict::Fails(ReleaseFailure::Strict)) {
         observation.caveats(&record).remarks()
     } else {
-        remark_on_share(&record, observation)
+        remark_on_cause(&record, observation)
     };
     let fate = observation.caveats(&record).fate();
     let rejection = Message::new(format!("{name} was {fate}")).with_remarks(&remarks);
@@ -398,6 +400,14 @@ pub(crate) fn describe_rejection(
             .with_remarks(&remark_on_base(observation, spec))
             .with_remarks(&remark_on_stuck(observation)),
     )
+}
+
+/// Says in a further sentence what else can have caused a rejection. Otherwise it is empty.
+fn remark_on_cause(record: &ReleaseRecord, observation: &Observation) -> String {
+    if matches!(record.verdict, Some(Verdict::Fails(ReleaseFailure::ClientErrors { .. }))) {
+        return Caveats::CAUSES_OF_CLIENT_ERRORS.to_owned();
+    }
+    remark_on_share(record, observation)
 }
 
 /// Names in a further sentence the droplets that a rollback has not waited for.
@@ -446,6 +456,7 @@ fn describe_result(
             format!("the release of {version} was withdrawn, and {name} stays in use: {why}")
         }
         (Some(Verdict::Fails(why)), _) if is_renewal => {
+            let why = why.describe(observation.caveats(record));
             return Message::new(format!("the renewal has stopped: {why}"))
                 .and("Check what has changed for new clones, since scaling creates them alike");
         }
@@ -457,10 +468,11 @@ fn describe_result(
         }
         (Some(Verdict::Fails(why)), _) => {
             let failed = observation.version_name(&record.version);
+            let why = why.describe(observation.caveats(record));
             return Message::new(format!(
                 "{failed} was rejected, so {name} is in use again: {why}"
             ))
-            .with_remarks(&remark_on_share(record, observation));
+            .with_remarks(&remark_on_cause(record, observation));
         }
         (_, ReleaseKind::Cancel | ReleaseKind::Undo) => format!("{name} is in use again"),
         _ if all == 0 => format!("{name} is in use"),
