@@ -24,6 +24,7 @@ const STEP_S: f64 = 120.0;
 /// A sample has been read this long after its end, at the latest.
 const SAMPLE_DELAY_MS: i64 = 180_000;
 const BEFORE_S: u32 = 6 * 3600;
+const BROKEN: &str = "{ snapshot = 'new', kind = 'database', failing = 1.0, work = 1.0 }";
 
 /// A version and its surroundings.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -32,6 +33,16 @@ pub enum Case {
     Errors(f64),
     TenTimesSlower,
     NotFound,
+    /// Every page is missing, and visitors reload it up to twice.
+    Reloaded,
+    /// The workers have been full for half an hour, at this share of the CPU. The version fails every
+    /// request.
+    BrokenHotfix(f64),
+    GoodHotfix,
+    /// A good version after half an hour in which the database has been the limit.
+    FullDatabase,
+    /// Errors start up to four minutes before the release, and jump between 0 and 8% with each sample.
+    Jumping,
     /// Every request times out, clients retry, and the traffic rises by up to half.
     Hanging,
     /// While it serves, each request costs every droplet four times the CPU.
@@ -57,12 +68,17 @@ pub enum Case {
     QuietWithStrayError,
 }
 
-pub const CASES: [Case; 19] = [
+pub const CASES: [Case; 24] = [
     Case::Errors(1.0),
     Case::Errors(0.05),
     Case::Incident(0.15),
     Case::TenTimesSlower,
     Case::NotFound,
+    Case::Reloaded,
+    Case::BrokenHotfix(0.5),
+    Case::GoodHotfix,
+    Case::FullDatabase,
+    Case::Jumping,
     Case::Hanging,
     Case::Costly,
     Case::Good,
@@ -83,6 +99,7 @@ impl Case {
     /// Returns true if the simulated processors decide how the droplets respond.
     fn is_about_load(self) -> bool {
         matches!(self, Self::Detached | Self::Quadrupling | Self::Hanging | Self::Costly)
+            || matches!(self, Self::BrokenHotfix(_) | Self::GoodHotfix | Self::FullDatabase)
     }
 
     fn requests_per_second(self, droplets: u32) -> f64 {
@@ -120,9 +137,33 @@ impl Case {
                 "base = {:?}, troubles = [{{ while_serving = 'new', kind = 'slow', factor = 4.0 }}]",
                 f64::from(droplets * rng.u32(40..58))
             ),
+            Self::BrokenHotfix(cpu) => {
+                overload(f64::from(droplets) * cpu, &format!("{}, {BROKEN}", workers(cpu)), rng)
+            }
+            Self::GoodHotfix => overload(f64::from(droplets) * 0.5, &workers(0.5), rng),
+            Self::FullDatabase => {
+                let rate = f64::from(droplets * 50);
+                let limit = format!("{{ kind = 'throughput', rate = {rate:?}, timeout = '5s' }}");
+                overload(rate / 100.0, &limit, rng)
+            }
             _ => "base = 10.0".to_owned(),
         }
     }
+}
+
+fn workers(cpu: f64) -> String {
+    format!("{{ kind = 'workers', count = 8, cpu = {cpu:?}, timeout = '5s' }}")
+}
+
+/// Returns a workload that exceeds the work of this many busy droplets, from half an hour before
+/// the release.
+fn overload(capacity: f64, troubles: &str, rng: &mut Rng) -> String {
+    format!(
+        "base = {:?}, ramps = [{{ at = '{}s', over = '0s', add = {:?} }}], troubles = [{troubles}]",
+        capacity * 50.0,
+        BEFORE_S - 1800,
+        capacity * 2.0 * f64::from(rng.u32(30..70))
+    )
 }
 
 struct Model {
@@ -183,6 +224,11 @@ impl Model {
             Case::Errors(errors) => failing += share * (errors - failing),
             Case::TenTimesSlower => slow = share,
             Case::NotFound => refused += share * 0.98,
+            Case::Reloaded => {
+                refused += share * 0.98;
+                load += share + share * share;
+            }
+            Case::Jumping => failing += started * 0.08 * self.rng.f64(),
             Case::Good => {}
             Case::BadFirstMinute => failing += share - self.share(world, 60.0),
             Case::Wandering(step) => {
@@ -193,7 +239,13 @@ impl Model {
             Case::Incident(errors) => failing += started * 0.02 + share * errors,
             Case::Scanner => scanned = started * self.scanner,
             Case::Doubling => load += started,
-            Case::Detached | Case::Quadrupling | Case::Hanging | Case::Costly => {
+            Case::Detached
+            | Case::Quadrupling
+            | Case::Hanging
+            | Case::Costly
+            | Case::BrokenHotfix(_)
+            | Case::GoodHotfix
+            | Case::FullDatabase => {
                 self.requests_per_second = of_processors.requests_per_second;
                 let served = of_processors.responses_per_second / self.requests_per_second;
                 failing += (1.0 - served).max(0.0) * (1.0 - failing - refused);
@@ -243,7 +295,9 @@ pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
         Case::QuietAndBroken => is_rejected || names_errors || !has_shown_error,
         Case::Errors(_) | Case::Hanging | Case::Costly => is_rejected && replaced == 0,
         Case::Incident(0.0) => matches!(verdict, Verdict::Works { before: Some(0.01..), .. }),
-        Case::TenTimesSlower | Case::NotFound | Case::Incident(_) => {
+        Case::BrokenHotfix(_) => matches!(verdict, Verdict::Fails(_)) && replaced == 0,
+        Case::GoodHotfix | Case::FullDatabase => !matches!(verdict, Verdict::Fails(_)),
+        Case::TenTimesSlower | Case::NotFound | Case::Reloaded | Case::Incident(_) => {
             is_rejected && replaced * 2 < droplets as usize
         }
         _ => matches!(verdict, Verdict::Works { .. }),
@@ -312,8 +366,11 @@ async fn release(case: Case, droplets: u32, seed: u64) -> Ending {
     let background = if matches!(case, Case::Wandering(_)) { rng.f64() * 0.08 } else { 0.001 };
     let (event_s, scanner) = (f64::from(BEFORE_S + rng.u32(60..600)), rng.f64());
     let (forked, start_s) = (rng.fork(), BEFORE_S + rng.u32(0..120));
-    let event_s =
-        if let Case::Incident(_) = case { f64::from(start_s - rng.u32(180..600)) } else { event_s };
+    let event_s = match case {
+        Case::Incident(_) => f64::from(start_s - rng.u32(180..600)),
+        Case::Jumping => f64::from(start_s - rng.u32(0..240)),
+        _ => event_s,
+    };
 
     let text = format!(
         "description = 'verdict'\nlimits = {{ hour = 0, minute = 0 }}\ncluster.clones = {}\n\

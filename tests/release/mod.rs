@@ -4,6 +4,7 @@ mod base;
 mod cases;
 pub mod driver;
 pub mod faults;
+mod hotfix;
 pub mod large;
 mod late_advice;
 mod named_rollback;

@@ -150,6 +150,12 @@ fn an_earlier_overload_of_the_workers_hides_no_broken_version() {
     assert_eq!(try_seed(1866), None);
 }
 
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn late_sources_and_an_overload_hide_no_broken_version() {
+    assert_eq!(try_seed(4035), None);
+}
+
 /// Responses were slow in two samples after the removal, and only failed in the third.
 #[test]
 #[ignore = "slow: .ci/run runs it"]

@@ -69,12 +69,32 @@ fn after_an_hour_of_overload_a_release_is_withdrawn_without_blame() {
 #[ignore = "slow: .ci/run runs it"]
 fn without_room_a_withdrawn_canary_leaves_first_and_the_release_can_be_repeated() {
     let tasks = vec![Task::Release; 2];
-    let outcome = passes(&Shift { max: 3, tasks, ..surging(Task::Release, 120.0, 66) });
+    let outcome = passes(&Shift { max: 3, tasks, ..surging(Task::Release, 180.0, 66) });
     assert!(
         outcome.says("was withdrawn") && outcome.attempts[1].result == Some(Ok(())),
         "{outcome}"
     );
     assert!(outcome.ticks.iter().all(|tick| tick.droplets <= 3), "{outcome}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_canary_that_carries_a_rush_at_the_maximum_stays_until_there_is_room() {
+    let outcome = passes(&Shift { max: 3, ..surging(Task::Release, 120.0, 600) });
+    assert!(outcome.says("canary helps") && outcome.says("again with --extra"), "{outcome}");
+    assert!(outcome.says("was withdrawn") && outcome.counts() == [2, 3, 4, 3], "{outcome}");
+
+    let outcome = passes(&Shift { max: 3, ..surging(Task::Release, 120.0, 66) });
+    assert!(outcome.says("canary helps") && outcome.says("works: about"), "{outcome}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_rush_at_the_maximum_keeps_no_broken_canary() {
+    for task in [Task::BadRelease, Task::HangingRelease] {
+        let outcome = passes(&Shift { max: 3, ..surging(task, 120.0, 600) });
+        assert!(is_rejected(&outcome) && !outcome.says("canary helps"), "{outcome}");
+    }
 }
 
 /// The traffic rises by this share as the canary starts, and clients retry.

@@ -121,6 +121,23 @@ impl Rollout<'_> {
         way_out.into_blockage(refusal)
     }
 
+    /// Finds the way out for a canary that the cluster needs, and has no room to replace.
+    pub(super) fn blockage_of_withdrawal(&self, limit: Refusal) -> Blockage {
+        let way_out = if matches!(limit, Refusal::AtMaximum { .. }) {
+            WayOut::run(
+                "the canary helps to carry an overload, so it stays until it can be judged or \
+                 replaced. To make room, run",
+                self.limits_command(),
+            )
+        } else {
+            WayOut::advise(
+                "the canary helps to carry an overload, so it stays until it can be judged, or \
+                 until you raise that limit",
+            )
+        };
+        way_out.into_blockage(limit)
+    }
+
     fn advise_rollback(&self) -> WayOut {
         WayOut::run("to roll back, run", self.command_to_roll_back())
     }

@@ -293,6 +293,9 @@ impl Rollout<'_> {
         }
 
         if let Some(failure) = self.withdrawal() {
+            if let Some(limit) = self.limit_that_keeps_canary() {
+                return Ok(NextStep::Blocked(self.blockage_of_withdrawal(limit)));
+            }
             return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure))));
         }
         match self.evidence() {

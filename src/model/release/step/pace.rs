@@ -47,11 +47,19 @@ pub(crate) struct LoadHold {
 #[derive(Debug, Clone, PartialEq)]
 enum HeldStep {
     /// The responses are bad, but the load explains that.
-    Verdict { ends_in_withdrawal: bool },
+    Verdict { end: TrialEnd },
     /// These droplets have been replaced, and the first of them would leave this load behind.
     Departure { droplets: Vec<DropletId>, load: RemainingLoad },
     /// These droplets have been replaced, but requests already fail with them.
     DepartureInOverload { droplets: Vec<DropletId> },
+}
+
+/// What happens to a trial if the overload lasts.
+#[derive(Debug, Clone, PartialEq)]
+enum TrialEnd {
+    NotChecked,
+    Withdrawn,
+    Blocked,
 }
 
 /// Like [`next_step`], for those who make the step or announce it.
@@ -107,11 +115,11 @@ impl LoadHold {
     pub fn describe(&self, observation: &Observation) -> String {
         let time_left = format_time_left(self.time_left);
         let mut text = match &self.held {
-            HeldStep::Verdict { ends_in_withdrawal } => {
-                let end = if *ends_in_withdrawal {
-                    "the release is withdrawn"
-                } else {
-                    "its trial ends as not checked"
+            HeldStep::Verdict { end } => {
+                let end = match end {
+                    TrialEnd::NotChecked => "its trial ends as not checked",
+                    TrialEnd::Withdrawn => "the release is withdrawn",
+                    TrialEnd::Blocked => "the release is withdrawn if the canary can be replaced",
                 };
                 format!("Waiting for less load before judging the version. In {time_left}, {end}")
             }
@@ -145,8 +153,14 @@ impl Rollout<'_> {
         if !samples.ends_with_overload() || samples.is_overload_lasting() || !is_waited_for {
             return None;
         }
-        let held =
-            HeldStep::Verdict { ends_in_withdrawal: self.obstacle_to_acceptance().is_some() };
+        let end = if self.obstacle_to_acceptance().is_none() {
+            TrialEnd::NotChecked
+        } else if self.limit_that_keeps_canary().is_some() {
+            TrialEnd::Blocked
+        } else {
+            TrialEnd::Withdrawn
+        };
+        let held = HeldStep::Verdict { end };
         Some(self.hold(held, self.duration_of_steps(samples.steps_left_to_wait())))
     }
 

@@ -1,8 +1,11 @@
 //! Ends a release that an hour of overload has kept from being judged. A broken version can hide
 //! behind the load, so it is not accepted. It is not blamed either, and can be released again.
+//! A canary that helps to carry the overload only leaves once another droplet can take its place.
 
 use crate::model::cluster::{ReleaseFailure, Responses, last};
+use crate::model::policy::Refusal;
 use crate::model::release::Rollout;
+use crate::model::release::rollout::TEMPORARY;
 use crate::model::release::verdict::CHECKS;
 use crate::model::release::verdict::baseline::Baseline;
 use crate::model::release::verdict::evidence::ResponseVerdict;
@@ -15,6 +18,20 @@ impl Rollout<'_> {
             return None;
         }
         self.obstacle_to_acceptance()
+    }
+
+    /// Returns the limit that leaves no room for a successor, if the cluster needs the canary.
+    pub(super) fn limit_that_keeps_canary(&self) -> Option<Refusal> {
+        let limit = self.room(TEMPORARY).err()?;
+        let trial = self.observation.trial.as_ref()?;
+        let baseline = Baseline::new(trial, self);
+        let load = TrialLoad::new(self, &baseline);
+
+        let recent = last(&trial.since, CHECKS);
+        let is_needed = recent.iter().any(|it| load.were_crowded(it) || baseline.is_overloaded(it));
+        let is_helping =
+            !baseline.errors_can_be_share(&Responses::sum(recent)?) && load.do_new_ones_work();
+        (self.is_trial() && is_needed && is_helping).then_some(limit)
     }
 
     /// Returns what will withdraw the release if the overload lasts. Responses that are only as bad
@@ -37,11 +54,13 @@ impl Rollout<'_> {
             }
         }
 
-        // Beside full processors, a canary that works would have let more requests succeed.
+        // Beside full processors or workers, a canary that works would have let more requests succeed.
         let sum = Responses::sum(recent)?;
         let load = TrialLoad::new(self, &baseline);
+        let are_old_full =
+            recent.iter().all(|it| load.were_crowded(it)) || load.is_work_unchanged();
         let is_useless =
-            recent.iter().all(|it| load.were_crowded(it) && baseline.may_hide_failing_share(it));
+            are_old_full && recent.iter().all(|it| baseline.may_hide_failing_share(it));
         if self.is_trial() && is_useless && self.policy.release.error_rise.is_some() {
             let before = baseline.errors_before().unwrap_or(0.0);
             return Some(ReleaseFailure::Errors { before, since: sum.error_share() });

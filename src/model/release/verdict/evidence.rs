@@ -58,6 +58,10 @@ impl Rollout<'_> {
         {
             return ResponseVerdict::Against(failure);
         }
+        let missing_pages = self.missing_pages(responses, trial, baseline);
+        if let Some(ResponseVerdict::Against(failure)) = missing_pages {
+            return ResponseVerdict::Against(failure);
+        }
         let scattered = self.scattered_errors(since_joining(&samples.counted, trial), baseline);
         if let Some(errors) = &scattered
             && errors.are_conclusive()
@@ -76,7 +80,7 @@ impl Rollout<'_> {
             if recent.len() == CHECKS && recent.iter().all(is_bad) {
                 return ResponseVerdict::Against(suspicion.failure);
             }
-            return self.weigh_suspicion(suspicion, &samples, now);
+            return missing_pages.unwrap_or_else(|| self.weigh_suspicion(suspicion, &samples, now));
         }
 
         // A few errors prove nothing, but more requests may.
@@ -86,7 +90,7 @@ impl Rollout<'_> {
         {
             return ResponseVerdict::Doubt(errors.failure);
         }
-        ResponseVerdict::Fine
+        missing_pages.unwrap_or(ResponseVerdict::Fine)
     }
 
     fn weigh_suspicion(
@@ -186,6 +190,7 @@ impl Rollout<'_> {
         let is_worse = |window: &[Responses]| baseline.compare(window).is_some();
         trial.since.chunks(1).chain(trial.since.windows(CHECKS)).any(is_worse)
             || trial.since.iter().any(|sample| baseline.may_hide_failing_share(sample))
+            || trial.since.iter().any(|sample| baseline.gross_client_errors(sample).is_some())
             || self.scattered_errors(since_joining(&trial.since, trial), &baseline).is_some()
     }
 
@@ -210,6 +215,9 @@ impl Rollout<'_> {
         }
         if let Some(sum) = self.responses_with_unusual_errors() {
             caveats.note_errors(&sum);
+        }
+        if let Some(share) = self.peak_of_client_errors() {
+            caveats.note_client_errors(share);
         }
         caveats
     }

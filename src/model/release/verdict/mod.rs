@@ -2,12 +2,14 @@
 //!
 //! `evidence` compares their responses with a `baseline`. It leaves out what an `overload` or an
 //! `overrun` explains, holds a `suspicion`, rejects a `broken` canary early, and adds up the errors
-//! of a `quiet` site. `blame` says who may be at fault.
+//! of a `quiet` site. `missing_pages` tells a version from a scanner, and `blame` says who may be at
+//! fault.
 
 pub(super) mod baseline;
 pub(super) mod blame;
 mod broken;
 pub(super) mod evidence;
+mod missing_pages;
 pub(super) mod overload;
 mod overrun;
 mod quiet;

@@ -9,6 +9,7 @@ use super::baseline::Baseline;
 use crate::model::cluster::{LoadSample, Member, Metric, Responses, elapsed};
 use crate::model::policy::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEVER_IDLE_PERCENT};
 use crate::model::policy::target::is_saturated;
+use crate::model::policy::usage_of_smallest;
 use crate::model::release::Rollout;
 use crate::model::release::step::pace::NOISE_PERCENT;
 
@@ -17,6 +18,12 @@ const ROOMY_CPU_PERCENT: f64 = BUSY_PERCENT;
 
 /// An older sample of the CPU usage says nothing about the responses.
 const STALE_CPU_STEPS: u32 = 3;
+
+/// A lower CPU usage is mostly that of the system, and says nothing about the requests.
+const TELLING_CPU_PERCENT: f64 = 10.0;
+
+/// A droplet that handles its requests does at least this share of another one's work.
+const LEAST_SHARE_OF_WORK: f64 = 0.8;
 
 /// An hour of samples. A release does not wait longer for samples that count.
 pub(super) const LONGEST_OVERLOAD_STEPS: usize = 30;
@@ -58,6 +65,9 @@ pub(crate) struct TrialLoad<'a> {
     /// The number of new droplets, if those are full while the old ones have room.
     full_new_droplets: Option<f64>,
     has_full_old_droplet: bool,
+    old_mean_percent: Option<f64>,
+    /// The share of the droplets that were replaced although an overload left the canary unchecked.
+    unchecked_share: f64,
 }
 
 impl<'a> TrialLoad<'a> {
@@ -73,6 +83,8 @@ impl<'a> TrialLoad<'a> {
             rollout,
             baseline,
             full_new_droplets: (are_new_full && have_old_room).then_some(new.len() as f64),
+            unchecked_share: unchecked_share(rollout, new.len(), old.len()),
+            old_mean_percent: mean(&old_usages).map(|percent| usage_of_smallest(percent, &old)),
             has_full_old_droplet: old_usages.into_iter().any(is_full),
         }
     }
@@ -99,8 +111,11 @@ impl<'a> TrialLoad<'a> {
     }
 
     /// Returns true if the version fills its own droplets or fails its whole share of the requests,
-    /// while the old droplets are known to cope.
+    /// while the old droplets are known to cope, or if the successes have left with the old droplets.
     pub fn points_to_version(&self, sample: &Responses) -> bool {
+        if self.baseline.has_lost_share(sample, self.unchecked_share) {
+            return true;
+        }
         let Some(old_percent) = self.old_usage_around(sample.at) else { return false };
         if self.full_new_droplets.is_some() && old_percent < CROWDED_PERCENT {
             return true;
@@ -171,6 +186,25 @@ impl<'a> TrialLoad<'a> {
             && self.old_usage_around(sample.at).is_some_and(|percent| percent >= least_percent)
     }
 
+    /// Returns true if the old droplets work as hard as before they shared their requests, so that
+    /// their workers are the limit. Behind a full database, the new droplets take over some work.
+    pub fn is_work_unchanged(&self) -> bool {
+        let (Some(before), Some(now)) = (self.rollout.usage_at_start(), self.old_mean_percent)
+        else {
+            return false;
+        };
+        before >= TELLING_CPU_PERCENT && (now / before - 1.0).abs() < self.baseline.share / 2.0
+    }
+
+    /// Returns true if the new droplets do about as much work as the old ones. Those that hang do not.
+    pub fn do_new_ones_work(&self) -> bool {
+        let (new, old): (Vec<&Member>, Vec<&Member>) =
+            self.rollout.observation.serving().partition(|it| self.rollout.brings_version(it));
+        mean_work(&new)
+            .zip(mean_work(&old))
+            .is_some_and(|(new, old)| new >= old * LEAST_SHARE_OF_WORK)
+    }
+
     /// A crowded cluster can still be compared with itself, as long as it gets no busier.
     fn lacks_room(&self, percent: f64) -> bool {
         let is_as_before =
@@ -205,12 +239,29 @@ impl<'a> TrialLoad<'a> {
     }
 }
 
+fn unchecked_share(rollout: &Rollout<'_>, new_droplets: usize, old_droplets: usize) -> f64 {
+    let observation = rollout.observation;
+    if !observation.caveats(&rollout.record).was_overloaded {
+        return 0.0;
+    }
+    let replaced = new_droplets.saturating_sub(observation.replacements().count());
+    replaced as f64 / (replaced + old_droplets).max(1) as f64
+}
+
 fn is_full(percent: f64) -> bool {
     is_saturated(Metric::Cpu, percent)
 }
 
 fn cpu_readings(members: &[&Member]) -> Vec<f64> {
     members.iter().filter_map(|member| Some(member.readings.get(&Metric::Cpu)?.value)).collect()
+}
+
+/// Returns the mean CPU usage in percent of one vCPU, because a release can change the size.
+fn mean_work(members: &[&Member]) -> Option<f64> {
+    let work = |member: &&Member| {
+        Some(member.readings.get(&Metric::Cpu)?.value * f64::from(member.droplet.size.vcpus))
+    };
+    mean(&members.iter().filter_map(work).collect::<Vec<_>>())
 }
 
 fn mean(values: &[f64]) -> Option<f64> {

@@ -6,6 +6,7 @@ use super::usual::LEVEL_SAMPLES;
 use crate::model::cluster::{FEW_ERRORS, LoadSample, Observation, Responses, last, quantile};
 use crate::model::policy::target::LOOKBACK_STEPS;
 use crate::model::policy::{is_far_slower, is_mostly_served, known_good_load};
+use crate::model::release::Rollout;
 
 /// Droplets with up to this many times as many requests have a similar load.
 const SIMILAR_LOAD: f64 = 1.3;
@@ -79,6 +80,23 @@ impl Baseline<'_> {
         }
     }
 
+    /// Returns the successes for each droplet in an overload, if the old version has gained droplets
+    /// since. The canary must not get the credit for their work.
+    pub(super) fn find_capacity_before_growth(
+        &self,
+        earlier: &[Responses],
+        rollout: &Rollout<'_>,
+    ) -> Option<f64> {
+        let observation = self.observation;
+        let first_at = earlier.first()?.at;
+        let mut old_droplets = observation.serving().filter(|it| !rollout.brings_version(it));
+        if !self.is_trial || !old_droplets.any(|it| observation.booted_at(it) > first_at) {
+            return None;
+        }
+        let overloaded = earlier.iter().filter(|sample| self.is_overloaded(sample));
+        overloaded.map(|sample| successes_per_droplet(sample, observation)).reduce(f64::min)
+    }
+
     /// Returns the load of a sample as a multiple of the known-good one.
     fn load_factor(&self, step: &Responses) -> Option<f64> {
         // Droplets that fail their check still count, or a broken canary would raise the load.
@@ -137,6 +155,10 @@ pub(crate) fn load_of(sample: &Responses, observation: &Observation) -> f64 {
         history.get(next).or(history.last()).map(|load| load.serving)
     };
     sample.all / droplets.unwrap_or_else(|| observation.serving().count() as f64).max(1.0)
+}
+
+pub(super) fn successes_per_droplet(sample: &Responses, observation: &Observation) -> f64 {
+    load_of(sample, observation) * sample.successes() / sample.all
 }
 
 /// Leaves out the older counts. Only some machines read those, and all must reach the same verdict.

@@ -6,7 +6,10 @@ mod load;
 mod usual;
 
 pub(super) use load::load_of;
-use load::{RISEN_LOAD, TimeAtLoad, known_good_load_of, quick_time_ms, times_at_loads};
+use load::{
+    RISEN_LOAD, TimeAtLoad, known_good_load_of, quick_time_ms, successes_per_droplet,
+    times_at_loads,
+};
 pub(super) use usual::{DEVIATIONS, chance, usual_errors_below};
 use usual::{EarlierSamples, LEVEL_SAMPLES, MOST_USUAL_RISE, UsualValue};
 
@@ -49,6 +52,8 @@ pub(crate) struct Baseline<'a> {
     load: Option<f64>,
     /// The most of those that were fine, unless they are so few that one scanner multiplies them.
     known_good_load: Option<f64>,
+    /// The successes for each droplet in an overload before the trial, if old droplets were added since.
+    capacity_before_growth: Option<f64>,
     quick_ms: Option<f64>,
     times: Vec<TimeAtLoad>,
     /// All earlier responses together.
@@ -86,12 +91,15 @@ impl<'a> Baseline<'a> {
             load: quantile(loads, 50),
             known_good_load: known_good_load_of(before_release, observation)
                 .filter(|load| *load >= rollout.spec.timing.metrics_step.as_secs_f64()),
+            capacity_before_growth: None,
             quick_ms: quick_time_ms(before_release),
             times: times_at_loads(&samples.calm, observation),
             total: Responses::sum(&samples.calm),
         };
 
         if samples.latest.iter().any(|sample| baseline.is_overloaded(sample)) {
+            baseline.capacity_before_growth =
+                baseline.find_capacity_before_growth(&samples.latest, rollout);
             let mut unqueued = samples;
             unqueued.calm.retain(|sample| !baseline.have_queued(sample));
             unqueued.latest.clear();
@@ -155,14 +163,30 @@ impl<'a> Baseline<'a> {
     }
 
     fn failing_part_of_share(&self, step: &Responses) -> f64 {
-        newly_failing(step, self.errors_before().unwrap_or(0.0)) / self.share
+        let usual = self.errors_beside_overload(step).or(self.errors).unwrap_or_default();
+        newly_failing(step, usual.level) / self.share
     }
 
     /// Returns true if errors that are no worse than before could still be the new droplets' whole
     /// share. In an overloaded cluster, those fail the requests that others would have failed.
     pub fn may_hide_failing_share(&self, step: &Responses) -> bool {
         let have_successes_risen = self.traffic(step.successes()) > 1.0 + self.share / 2.0;
-        step.error_share() >= self.share * (1.0 - MATCH) && !have_successes_risen
+        let is_rise_of_others = self.capacity_before_growth.is_some_and(|capacity| {
+            successes_per_droplet(step, self.observation) < capacity * (1.0 - self.share / 2.0)
+        });
+        self.errors_can_be_share(step) && (!have_successes_risen || is_rise_of_others)
+    }
+
+    /// Returns true if the successes have fallen by about the share of the droplets that were replaced.
+    pub fn has_lost_share(&self, step: &Responses, replaced_share: f64) -> bool {
+        let lost_share = 1.0 - self.traffic(step.successes());
+        self.errors_can_be_share(step)
+            && (lost_share - replaced_share).abs() < replaced_share * MATCH
+    }
+
+    /// Returns false if so few requests fail that the new droplets must have answered some of theirs.
+    pub fn errors_can_be_share(&self, step: &Responses) -> bool {
+        step.error_share() >= self.share * (1.0 - MATCH)
     }
 
     /// Returns true if a sample is worse, and overload cannot be the reason: that needs more
@@ -236,18 +260,31 @@ impl<'a> Baseline<'a> {
         share_before + rise / self.share
     }
 
+    pub fn client_errors_before(&self) -> Option<f64> {
+        self.client_errors.map(|usual| usual.level)
+    }
+
+    /// Returns the rise in the share of client errors, if it exceeds their usual variation.
+    pub fn unusual_client_errors(&self, sum: &Responses) -> Option<f64> {
+        let UsualValue { level, variation } = self.client_errors?;
+        let rise = sum.client_errors / sum.all - level;
+        (rise > DEVIATIONS * (chance(level, sum.all) + variation)).then_some(rise)
+    }
+
+    /// Returns client errors that are too many, provided that the version causes them.
+    pub fn gross_client_errors(&self, sum: &Responses) -> Option<ReleaseFailure> {
+        let before = self.client_errors_before()?;
+        let rise = self.unusual_client_errors(sum)?;
+        let allowed_rise = self.limits.client_error_rise? / 100.0 * self.share * (1.0 - before);
+        let is_gross = rise > allowed_rise.max(LEAST_CLIENT_ERRORS);
+        is_gross.then_some(ReleaseFailure::ClientErrors { before, since: before + rise })
+    }
+
     /// A scanner adds client errors to the traffic. A broken version turns successful requests into
     /// them.
     fn check_client_errors(&self, sum: &Responses, traffic: f64) -> Option<ReleaseFailure> {
-        let UsualValue { level: before, variation } = self.client_errors?;
-        let since = sum.client_errors / sum.all;
-        let rise = since - before;
-
-        let allowed_rise = self.limits.client_error_rise? / 100.0 * self.share * (1.0 - before);
-        let usual_rise = DEVIATIONS * (chance(before, sum.all) + variation);
-        let is_gross = rise > allowed_rise.max(LEAST_CLIENT_ERRORS).max(usual_rise);
-        let has_lost_successes = traffic < 1.0 - rise / 2.0;
-        (is_gross && has_lost_successes).then_some(ReleaseFailure::ClientErrors { before, since })
+        let has_lost_successes = traffic < 1.0 - self.unusual_client_errors(sum)? / 2.0;
+        if has_lost_successes { self.gross_client_errors(sum) } else { None }
     }
 
     fn check_time(&self, sum: &Responses, traffic: f64, load: f64) -> Option<ReleaseFailure> {
