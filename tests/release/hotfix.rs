@@ -57,3 +57,11 @@ fn a_hotfix_that_fails_every_request_is_stopped_at_any_cpu_usage() {
         }
     }
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_fix_is_released_although_a_full_database_allows_no_more_successes() {
+    for seed in 0..3 {
+        assert!(!is_rejected(Case::FullDatabase, 4, seed), "seed {seed}");
+    }
+}
