@@ -219,11 +219,11 @@ async fn a_crawler_that_hangs_up_changes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_canary_that_hangs_is_rejected_although_rising_traffic_brings_more_answers() {
-    for minute in sample(3, [1, 0, 3]) {
+    for (minute, failing) in sample(3, [(1, 1.0), (0, 1.0), (3, 1.0), (1, 0.5), (0, 0.3)]) {
         let differences = format!(
             "{SILENT}\nworkload.base = 90.0\n\
              workload.ramps = [{{ at = '{minute}m', over = '1m', add = 60.0 }}]\n\
-             workload.troubles = [{{ snapshot = 'v2', kind = 'database', failing = 1.0, work = 0.2 }}]"
+             workload.troubles = [{{ snapshot = 'v2', kind = 'database', failing = {failing:?}, work = 0.2 }}]"
         );
         let release = Site::new(&differences, TARGET).release("v2").await;
         assert!(release.result.is_err() && release.said.contains("unanswered"), "{release:?}");

@@ -18,6 +18,10 @@ const ALWAYS_CLEAR_LOSS: f64 = 0.4;
 const MOST_LOST_PER_UNANSWERED: f64 = 4.0;
 /// By how much, relative to the new droplets' share, the unanswered requests can differ from it.
 const MATCH: f64 = 0.15;
+/// A version is suspected of hanging on some pages from this part of its share on.
+const LEAST_PART_OF_SHARE: f64 = 1.0 / 6.0;
+/// Once a shortfall has done harm in this many steps, higher traffic no longer excuses it.
+const PROVING_STEPS: usize = 2;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Shortfall {
@@ -26,37 +30,54 @@ pub struct Shortfall {
 }
 
 /// The earlier steps in which no visitor seemed to lack an answer. A crawler soon becomes a part of
-/// them, so it is not blamed when the traffic falls later. A stall never does.
+/// them, so it is not blamed when the traffic falls later. A proven stall never does.
 #[derive(Debug, Default)]
-pub struct HarmlessSteps(Vec<Shortfall>);
+pub struct HarmlessSteps {
+    steps: Vec<Shortfall>,
+    /// In how many steps the present shortfall has done harm.
+    harmful_steps: usize,
+}
 
 impl HarmlessSteps {
     /// Returns how many unanswered requests of the next step count as errors.
     pub fn weigh(&mut self, step: Shortfall, new_share: Option<f64>) -> f64 {
-        if step.unanswered > 0.0 {
-            if step.answers.all <= 0.0 || self.is_slower(&step.answers) {
-                return step.unanswered;
-            }
-
-            let additional = (step.unanswered - self.level(|it| it.unanswered)).max(0.0);
-            let share = additional / (step.answers.all + additional);
-            let is_of_new_droplets = new_share.is_some_and(|new| (share - new).abs() < new * MATCH);
-            if share >= LEAST_SHORTFALL
-                && (is_of_new_droplets || self.has_lost_answers(&step.answers, share))
-            {
-                return additional;
-            }
+        if step.unanswered > 0.0 && (step.answers.all <= 0.0 || self.is_slower(&step.answers)) {
+            self.harmful_steps += 1;
+            return step.unanswered;
         }
-        self.0.push(step);
+
+        let additional = (step.unanswered - self.level(|it| it.unanswered)).max(0.0);
+        let share = additional / (step.answers.all + additional).max(1.0);
+        if share < LEAST_SHORTFALL {
+            self.harmful_steps = 0;
+        } else if self.harmful_steps >= PROVING_STEPS
+            || self.has_lost_answers(&step.answers, share)
+            || new_share.is_some_and(|new| self.may_be_of_version(&step.answers, share, new))
+        {
+            self.harmful_steps += 1;
+            return additional;
+        }
+        self.steps.push(step);
         0.0
     }
 
+    /// Returns true if the new droplets may hang on all of their requests, or on a part of them.
+    /// Only steady answers show that such a part has come on top of the visitors' requests.
+    fn may_be_of_version(&self, answers: &Responses, share: f64, new_share: f64) -> bool {
+        if (share - new_share).abs() < new_share * MATCH {
+            return true;
+        }
+        let level = self.level(|step| step.answers.all);
+        let are_answers_steady = (answers.all - level).abs() < level * share / 2.0;
+        (new_share * LEAST_PART_OF_SHARE..new_share).contains(&share) && !are_answers_steady
+    }
+
     fn level(&self, count: fn(&Shortfall) -> f64) -> f64 {
-        quantile(last(&self.0, LEVEL_STEPS).iter().map(count), 50).unwrap_or(0.0)
+        quantile(last(&self.steps, LEVEL_STEPS).iter().map(count), 50).unwrap_or(0.0)
     }
 
     fn is_slower(&self, answers: &Responses) -> bool {
-        let times = last(&self.0, USUAL_STEPS).iter().filter_map(|step| step.answers.p95_ms);
+        let times = last(&self.steps, USUAL_STEPS).iter().filter_map(|step| step.answers.p95_ms);
         answers.p95_ms.zip(quantile(times, 50)).is_some_and(|(ms, usual)| is_far_slower(ms, usual))
     }
 
@@ -65,7 +86,7 @@ impl HarmlessSteps {
         if level <= 0.0 {
             return false;
         }
-        let pairs = last(&self.0, USUAL_STEPS).windows(2);
+        let pairs = last(&self.steps, USUAL_STEPS).windows(2);
         let changes = pairs.map(|pair| (pair[1].answers.all - pair[0].answers.all).abs() / level);
         let by_chance = quantile(changes, 50).unwrap_or(0.0) * CLEAR_CHANGES;
 
@@ -97,6 +118,14 @@ mod tests {
     fn a_crawler_is_not_blamed_for_the_evening_and_hides_no_stall() {
         let steps = [(970, 100), (1000, 100), (1000, 100), (800, 100), (300, 600)];
         assert_eq!(errors(&steps, 100.0), "0 0 0 0 500");
+    }
+
+    #[test]
+    fn more_traffic_does_not_end_a_stall() {
+        let steps = [(700, 300), (700, 300), (980, 420), (980, 420), (980, 420), (700, 300)];
+        assert_eq!(errors(&steps, 100.0), "300 300 420 420 420 300");
+        let crawler_afterwards = [(700, 300), (700, 300), (1000, 0), (1000, 100)];
+        assert_eq!(errors(&crawler_afterwards, 100.0), "300 300 0 0");
     }
 
     #[test]
