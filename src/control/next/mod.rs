@@ -58,6 +58,8 @@ pub(crate) enum Goal {
     Release(Option<Deployment>),
     /// A moment at which no operation works on the cluster. This goal never runs one.
     Idle,
+    /// Like `Idle`, for a series. That finishes an addition itself, instead of waiting for others.
+    IdleOrArrival,
 }
 
 /// What is known about a cluster.
@@ -103,7 +105,10 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
         Goal::Roll(task) => request::roll(task, situation),
         Goal::Deploy(confirmed) => release::start(confirmed, situation),
         Goal::Release(deployment) => release::next(deployment.as_ref(), situation),
-        Goal::Idle => idle::next(situation, attempts),
+        Goal::IdleOrArrival if situation.observation.is_arrival_due() => {
+            situation.wait_for_lock().unwrap_or(Next::Done)
+        }
+        Goal::Idle | Goal::IdleOrArrival => idle::next(situation, attempts),
     }
 }
 
@@ -121,7 +126,11 @@ impl Goal {
             Self::Roll(_) if is_done => !operation.kind().id().is_recovery(),
             Self::Roll(_) => !state.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
-            Self::Repair | Self::Discard(..) | Self::Release(_) | Self::Idle => false,
+            Self::Repair
+            | Self::Discard(..)
+            | Self::Release(_)
+            | Self::Idle
+            | Self::IdleOrArrival => false,
         }
     }
 
@@ -145,7 +154,12 @@ impl Goal {
                 situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_queue_workers
             }
             Self::Finish(_) | Self::Arrival(_) | Self::Discard(..) | Self::Release(_) => true,
-            Self::Request(_) | Self::Repair | Self::Roll(_) | Self::Deploy(_) | Self::Idle => false,
+            Self::Request(_)
+            | Self::Repair
+            | Self::Roll(_)
+            | Self::Deploy(_)
+            | Self::Idle
+            | Self::IdleOrArrival => false,
         }
     }
 }

@@ -119,3 +119,12 @@ fn scale_removes_it_only_after_a_confirmation() {
     site.run("scale 3 --yes --read-only", 3);
     assert!(site.api.is_unchanged());
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn replacing_the_failing_clone_ends_with_one_that_serves() {
+    let (site, clock) = with_failing_clone();
+    clock.skip(SKIPPED_TIME);
+    site.run("replace web002 --yes", 0).says("web002 was replaced");
+    assert_eq!(site.api.members().len(), 3);
+}

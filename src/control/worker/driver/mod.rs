@@ -227,7 +227,8 @@ impl<'a> Driver<'a> {
                 | Goal::Arrival(_)
                 | Goal::Repair
                 | Goal::Discard(..)
-                | Goal::Idle => controller.observer.read_for_arrivals().await,
+                | Goal::Idle
+                | Goal::IdleOrArrival => controller.observer.read_for_arrivals().await,
             }
         };
         let read = unless_stopped(&self.stop, Box::pin(request)).await?;

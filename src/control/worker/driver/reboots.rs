@@ -46,7 +46,7 @@ fn reason_to_skip(member: Option<&Member>) -> Option<&'static str> {
     match member {
         None => Some("is gone"),
         Some(member) if member.is_draining() => Some("is being removed"),
-        Some(member) if member.is_pending() => Some("is still being added"),
+        Some(member) if member.is_pending() => Some("was not in service yet"),
         // After an interrupted reboot, recovery powers it on first.
         Some(member) if member.is_off() && !member.is_rolling() => Some("is off"),
         Some(_) => None,

@@ -9,6 +9,7 @@ use crate::control::scaling::{
     Change, Operation, OperationState, Outcome, Plan, PlanOptions, ReplacementOrder,
     ReplacementPlan, Selection,
 };
+use crate::control::worker::Evaluation;
 use crate::model::cluster::{Droplet, DropletId, Member, Observation, Role};
 use crate::util::advice;
 use crate::util::message::Message;
@@ -146,7 +147,19 @@ impl Driver<'_> {
         replacement: &mut Replacement,
         begin: StepSink<'_>,
     ) -> Result<(), DriverError> {
-        let plan = self.plan_replacement(replacement).await?;
+        let evaluation = self.evaluate_when_idle().await?;
+        // A clone that was still on its way may have failed during that wait.
+        let is_gone = evaluation.observation.member(replacement.droplet.id).is_none();
+        if is_gone && replacement.droplet.pending().is_some() {
+            replacement.is_removed = true;
+            let addition = Operation::requested(Change::Up(1));
+            if let Ok(plan) = evaluation.situation(&self.controller.spec).plan(&addition) {
+                begin(&plan);
+            }
+            return self.fill_free_place(replacement).await;
+        }
+
+        let plan = self.plan_replacement(replacement, &evaluation).await?;
         match plan.order {
             ReplacementOrder::AddFirst => {
                 begin(&plan.addition);
@@ -168,9 +181,9 @@ impl Driver<'_> {
     async fn plan_replacement(
         &mut self,
         replacement: &Replacement,
+        evaluation: &Evaluation,
     ) -> Result<ReplacementPlan, DriverError> {
-        let evaluation = self.evaluate_when_idle().await?;
-        let evaluation = self.controller.count_other_droplets(&evaluation).await;
+        let evaluation = self.controller.count_other_droplets(evaluation).await;
         let plan = ReplacementPlan::new(
             replacement.droplet.id,
             &evaluation.observation,

@@ -105,7 +105,7 @@ impl Driver<'_> {
         }
         let mut failing_since = None;
         loop {
-            let (end, _operations) = self.pursue(&Goal::Idle).await;
+            let (end, _operations) = self.pursue(&Goal::IdleOrArrival).await;
             end?;
 
             match unless_stopped(&self.stop, self.controller.evaluate()).await? {
