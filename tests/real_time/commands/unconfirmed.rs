@@ -115,6 +115,7 @@ fn scale_removes_it_only_after_a_confirmation() {
     let (site, clock) = with_failing_clone();
     clock.skip(SKIPPED_TIME);
     site.run("scale 3 --dry-run", 0).says("web002");
+    site.run("up --dry-run", 0).says("web002 will be deleted first");
     site.run("scale 3", 3);
     site.run("scale 3 --yes --read-only", 3);
     assert!(site.api.is_unchanged());

@@ -7,7 +7,7 @@ use super::recover::is_outdated;
 use crate::control::scaling::plan::with_lock;
 use crate::control::scaling::{Change, Plan, PlanOptions};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{ClusterSpec, Member, Observation, short_list};
+use crate::model::cluster::{ClusterSpec, Health, Member, Observation, short_list};
 use crate::model::policy::{Policy, Refusal};
 
 const CONFIRMED: PlanOptions<'static> = PlanOptions { own: None, force: true };
@@ -68,7 +68,8 @@ impl<'a> Retry<'a> {
 
         let is_scaling = matches!(change, Change::Up(_) | Change::Down(_));
         if comes_first || (is_scaling && !observation.is_only_stuck()) {
-            let clones = self.deleted_among(observation.next_to_recover(), Wish::Change);
+            let mut clones = self.deleted_among(observation.next_to_recover(), Wish::Change);
+            clones.retain(|clone| plan.existing().iter().all(|it| it.droplet != clone.droplet.id));
             let requests = self.announce(&clones, "first", &mut plan)?;
             plan.requests.splice(..0, requests);
         }
@@ -107,6 +108,9 @@ impl<'a> Retry<'a> {
             if clone.is_draining() {
                 return wish == Wish::Count || !is_outdated(clone, observation);
             }
+            if observation.is_handed_over(clone) {
+                return clone.health == Health::Unhealthy && observation.mass_failure().is_none();
+            }
             observation.is_stuck_addition(clone) && observation.is_deletion_stuck()
         });
         clones
@@ -123,7 +127,8 @@ impl<'a> Retry<'a> {
             return Ok(Vec::new());
         }
         let names = short_list(clones, |clone| clone.droplet.name.clone());
-        plan.warnings.push(format!("{names} will be deleted {when}, to finish an earlier removal"));
+        plan.warnings
+            .push(format!("{names} will be deleted {when}, to finish an earlier operation"));
 
         let intake = self.observation.require_intake(self.spec)?;
         Ok(with_lock(clones.iter().flat_map(|it| marked_removal_requests(it.droplet.id, intake))))
