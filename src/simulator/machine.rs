@@ -16,6 +16,9 @@ const MAX_QUEUE_S: f64 = 1.0;
 const IDLE_VCPUS: f64 = 0.02;
 /// The number of processes that one second of queued work adds to the load.
 const PROCESSES_PER_QUEUED_S: f64 = 2.0;
+/// How steeply the successes of a collapsing application fall. With a quarter more requests than it
+/// can serve, 87% fail.
+const COLLAPSE_EXPONENT: i32 = 8;
 const MIB: f64 = 1_048_576.0;
 const GIB: f64 = 1_073_741_824.0;
 
@@ -160,7 +163,10 @@ impl Machine {
         let failures_per_second = dropped_requests / seconds + intake.timeouts_per_second;
         self.application.update_health(seconds, failures_per_second > 0.0, self.conditions.rest_s);
 
-        let handled = requests_per_second - failures_per_second.min(requests_per_second);
+        let mut handled = requests_per_second - failures_per_second.min(requests_per_second);
+        if self.conditions.can_collapse && handled > 0.0 {
+            handled *= (handled / requests_per_second).powi(COLLAPSE_EXPONENT);
+        }
         let responses = handled * (1.0 - self.conditions.failing_share);
         let busy_share = (working_vcpus / self.vcpus).max(intake.all_busy_share);
         let p95_s = self.p95_s(busy_share) + intake.wait_s + self.conditions.delay_s;

@@ -104,6 +104,8 @@ pub enum TroubleKind {
         #[serde(deserialize_with = "required::deserialize")]
         rest: Duration,
     },
+    /// An overloaded droplet goes on working for visitors who have left, so few requests succeed.
+    Collapse {},
     /// Clients repeat a failed request up to this many times.
     Retries { times: u16 },
     /// A visit has this many requests, but ends at the first one that fails.
@@ -131,6 +133,7 @@ pub struct Conditions {
     pub workers: Option<Workers>,
     /// How long overload makes it fail the health check, if it does so at all.
     pub rest_s: Option<f64>,
+    pub can_collapse: bool,
 }
 
 impl Default for Conditions {
@@ -148,6 +151,7 @@ impl Default for Conditions {
             is_down: false,
             workers: None,
             rest_s: None,
+            can_collapse: false,
         }
     }
 }
@@ -213,6 +217,7 @@ impl Conditions {
                     self.failing_share = self.failing_share.max(2.0 * failing * rng.f64());
                 }
             }
+            TroubleKind::Collapse {} => self.can_collapse = true,
             TroubleKind::Crash {} => self.is_down = true,
             TroubleKind::Flapping { up, period } => {
                 let periods = subject.now_s / period.as_secs_f64().max(1.0);
@@ -351,6 +356,7 @@ impl Trouble {
             | TroubleKind::Sticky {}
             | TroubleKind::Crash {}
             | TroubleKind::Exit {}
+            | TroubleKind::Collapse {}
             | TroubleKind::QueuedCheck { .. } => Ok(()),
         }
     }

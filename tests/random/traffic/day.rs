@@ -75,6 +75,8 @@ pub enum Kind {
     Workers(Workers),
     /// Overloaded droplets fail the health check, rest and return.
     QueuedCheck,
+    /// Overloaded droplets work for visitors who have left.
+    Collapse,
     /// Clients repeat a failed request up to this many times.
     Retries(u16),
     /// A visit has this many requests, but ends at the first one that fails.
@@ -159,6 +161,7 @@ impl Kind {
                 )
             }
             Self::QueuedCheck => "kind = 'queued_check'\nrest = '25s'".to_owned(),
+            Self::Collapse => "kind = 'collapse'".to_owned(),
             Self::Retries(times) => format!("kind = 'retries'\ntimes = {times}"),
             Self::GiveUp(clicks) => format!("kind = 'give_up'\nclicks = {clicks}"),
             Self::Bots(rate) => format!("kind = 'bots'\nrate = {rate:?}\nwork = 0.01"),

@@ -148,6 +148,11 @@ impl Stage {
 
     /// Like [`Self::run_service`], but keeps what a receiver of `cannot_scale` gets.
     pub async fn run_with_receiver(&self) {
+        self.run_and_notify(|event| event == "cannot_scale").await;
+    }
+
+    /// Keeps the wanted notifications as `event: message`.
+    async fn run_and_notify(&self, is_wanted: fn(&str) -> bool) {
         let handle =
             start(self.cloud.clone(), Setup::new(vec![self.setup.clone()], self.nonces.clone()));
         let mut feed = NotificationFeed::default();
@@ -155,8 +160,9 @@ impl Stage {
             sleep(MINUTE).await;
             let now = Timestamp::from_second(EPOCH_S).unwrap() + MINUTE * minute;
             for body in feed.update(&handle.state.borrow().clusters[0], now) {
-                if body["event"] == "cannot_scale" {
-                    let text = body["message"].to_string();
+                let event = body["event"].as_str().unwrap();
+                if is_wanted(event) {
+                    let text = format!("{event}: {}", body["message"]);
                     self.statements.lock().unwrap().push(Statement {
                         minute,
                         level: Level::Error,
@@ -191,6 +197,11 @@ pub fn run(day: &Day) -> Outcome {
         Driver::Service => run_with(day, Stage::run_service),
         Driver::Timer => run_with(day, Stage::run_timer),
     }
+}
+
+/// Runs a day with the service. The statements are its notifications.
+pub fn run_with_notifications(day: &Day) -> Outcome {
+    run_with(day, async |stage| stage.run_and_notify(|_| true).await)
 }
 
 /// Runs a day with the service. All cases also run it from a timer.
