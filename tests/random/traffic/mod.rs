@@ -5,12 +5,13 @@
 //! not end. `random` draws days from a seed for `checker`, which knows the simulator's truth.
 //! `shared` has bottlenecks that all droplets share. `rivals` has other rules, and `score` compares
 //! them on the random days. `outputs` looks at a day as a person would: `agreement` compares the
-//! outputs with each other, and `capacity` with the truth.
+//! outputs with each other, and `capacity` with the truth. `collapse` has outages that last.
 
 mod agreement;
 mod bad;
 mod capacity;
 mod checker;
+mod collapse;
 pub mod day;
 mod false_alarms;
 mod full;

@@ -156,7 +156,8 @@ impl<'a> Addition<'a> {
             if fall >= (possible_fall * LEAST_EFFECT).max(ERROR_NOISE) {
                 return Effect::FewerErrors;
             }
-            if was_slow && fall.abs() > ERROR_NOISE {
+            // Visitors who give up keep the share of errors the same, however many are served.
+            if was_slow {
                 return Effect::Better;
             }
         }
