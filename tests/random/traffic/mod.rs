@@ -5,7 +5,8 @@
 //! not end. `random` draws days from a seed for `checker`, which knows the simulator's truth.
 //! `shared` has bottlenecks that all droplets share. `rivals` has other rules, and `score` compares
 //! them on the random days. `outputs` looks at a day as a person would: `agreement` compares the
-//! outputs with each other, and `capacity` with the truth. `collapse` has outages that last.
+//! outputs with each other, and `capacity` with the truth. `collapse` has outages that last, and
+//! `quiet` has sites with so few requests that chance shapes their metrics.
 
 mod agreement;
 mod bad;
@@ -17,6 +18,7 @@ mod false_alarms;
 mod full;
 mod outputs;
 pub mod overload;
+mod quiet;
 mod random;
 mod rivals;
 pub mod run;

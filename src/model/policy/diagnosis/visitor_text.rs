@@ -194,6 +194,9 @@ impl Diagnosis {
     }
 
     pub(super) fn describe_small_steps(&self) -> String {
+        if self.visitors.is_briefly_slow {
+            return "the last responses were slow, which may be chance".to_owned();
+        }
         if self.visitors.has_recent_trouble {
             return "visitors have suffered recently, so droplets leave a few at a time".to_owned();
         }

@@ -254,7 +254,7 @@ fn a_failed_removal_is_not_repeated_even_if_a_stall_has_followed_it() {
 #[test]
 fn a_trouble_that_goes_on_at_a_good_load_teaches_nothing() {
     let slow = |story: Story, samples| story.with_samples(samples, 170.0, 0.0, 2000.0);
-    let story = slow(slow(known_good(), 1).scales_to(4), 5);
+    let story = slow(slow(known_good(), 3).scales_to(4), 5);
     let story = story.scaled_to(5, RecordedReason::trial_for_visitors());
     assert_eq!(slow(story, 1).fine(8, 170.0).limit(), None);
 }
@@ -346,4 +346,13 @@ fn an_old_limit_is_only_probed_off_peak() {
 fn a_short_stall_right_after_a_removal_teaches_nothing() {
     let story = Story::new(4).fine(30, 160.0).scales_to(3).stalled(1, 160.0, 0.4);
     assert_eq!(story.scales_to(4).fine(12, 160.0).limit(), None);
+}
+
+#[test]
+fn slowness_needs_three_samples_in_a_row_and_then_counts_from_the_first() {
+    let slow = |story: Story, samples| story.overloaded(samples, 100.0, 0.0);
+    let twice = slow(Story::new(4).fine(30, 100.0).scales_to(3), 2);
+    assert!(!twice.diagnosis().has_harm() && twice.desired() == 3);
+    assert!(!slow(twice.clone().fine(1, 100.0), 2).diagnosis().has_harm());
+    assert_eq!(slow(twice, 1).cause(), "responses have been slow since the last removal");
 }

@@ -66,6 +66,8 @@ pub struct Visitors {
     pub fewest_after_removal: Option<usize>,
     /// Whether removals are smaller because of a trouble that has ended.
     pub has_recent_trouble: bool,
+    /// Whether removals wait because the newest sample is slow, which is no trouble yet.
+    pub is_briefly_slow: bool,
     /// The most requests per second for each droplet that were served without trouble.
     pub known_good_load: Option<f64>,
     /// Whether there are clearly more now.
@@ -143,6 +145,7 @@ impl Visitors {
         }
         visitors.fewest_after_removal = removal::fewest_droplets(known_good, &timeline);
         visitors.has_recent_trouble = removal::has_recent_trouble(&timeline);
+        visitors.is_briefly_slow = timeline.newest().is_some_and(|step| step.is_briefly_slow);
         visitors.has_disproved_limit = limit::is_stored_one_disproved(&timeline);
         visitors.limit = learned.map(|learned| Limit::new(learned, &timeline));
         visitors
@@ -151,8 +154,9 @@ impl Visitors {
     /// Keeps what the capacity needs to know of the past.
     fn remember(&mut self, timeline: &Timeline<'_>) {
         let steps = &timeline.steps;
-        let good_steps =
-            steps.iter().filter(|step| !step.is_in_trouble && is_mostly_served(&step.responses));
+        let good_steps = steps.iter().filter(|step| {
+            !step.is_in_trouble && !step.is_briefly_slow && is_mostly_served(&step.responses)
+        });
         self.highest_good_rate = good_steps.map(|step| step.rate).reduce(f64::max);
 
         let is_current =

@@ -22,6 +22,11 @@ const RECENT_TROUBLE: Duration = Duration::from_secs(2 * 3600);
 pub(super) fn fewest_droplets(known_good: Option<f64>, timeline: &Timeline<'_>) -> Option<usize> {
     let newest = timeline.newest()?;
     let present = timeline.present_droplets();
+    // The next samples tell whether a trouble has begun.
+    if newest.is_briefly_slow {
+        return Some(present);
+    }
+
     let mut most_load = known_good? * MAX_STEP;
     let is_seen = is_last_removal_seen(timeline);
     if has_recent_trouble(timeline) {

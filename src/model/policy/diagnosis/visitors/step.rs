@@ -30,6 +30,7 @@ const KNOWN_GOOD_RANK: usize = 3;
 pub(super) const MAX_GOOD_ERROR_SHARE: f64 = 0.2;
 
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent marks")]
 pub(super) struct TrafficStep {
     pub at: Timestamp,
     pub responses: Responses,
@@ -46,6 +47,8 @@ pub(super) struct TrafficStep {
     /// A good step between two bad ones is a part of their trouble.
     pub is_in_trouble: bool,
     pub is_in_burst: bool,
+    /// It is slow, but chance may explain that. It neither shows a trouble nor proves a load.
+    pub is_briefly_slow: bool,
 }
 
 impl TrafficStep {
@@ -77,6 +80,7 @@ impl TrafficStep {
     pub fn good_load(&self) -> Option<f64> {
         if self.is_in_trouble
             || self.is_in_burst
+            || self.is_briefly_slow
             || self.is_in_release
             || !is_mostly_served(&self.responses)
         {
@@ -126,6 +130,7 @@ pub(super) fn read(evidence: Evidence<'_>) -> Vec<TrafficStep> {
             symptom: None,
             is_in_trouble: false,
             is_in_burst: false,
+            is_briefly_slow: false,
         });
     }
     fill_in_most_serving(&mut steps, observation);

@@ -27,6 +27,10 @@ pub(super) const MILD_ERROR_SHARE: f64 = 0.05;
 const SLOW_FACTOR: f64 = 3.0;
 const SLOW_MARGIN_MS: f64 = 500.0;
 
+/// On a quiet site, a few slow pages make the 95th percentile jump by chance. So slowness has to last
+/// for this many steps in a row, and then counts from the first.
+const SLOW_STEPS: usize = 3;
+
 const MIN_USUAL_STEPS: usize = 3;
 const MAX_USUAL_STEPS: usize = RESPONSE_STEPS as usize / 2;
 
@@ -203,6 +207,11 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
             bursts.mark(&mut steps[index..], usual);
         }
 
+        let follows_bad_step = steps[..index].last().is_some_and(|it| it.symptom.is_some());
+        if !follows_bad_step && let Some(usual) = calm.usual {
+            steps[index].is_briefly_slow = is_briefly_slow(&steps[index..], usual, target_ms);
+        }
+
         let symptom = find_symptom(&steps[index], calm.usual, target_ms);
         steps[index].symptom = symptom;
 
@@ -231,6 +240,14 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
     troubles
 }
 
+/// Returns true if these steps begin with slow ones that have neither lasted nor led to worse.
+fn is_briefly_slow(steps: &[TrafficStep], usual: Usual, target_ms: Option<f64>) -> bool {
+    let slow_steps =
+        steps.iter().take(SLOW_STEPS).take_while(|step| usual.is_slow(&step.responses)).count();
+    let is_worse = |step: &TrafficStep| usual.has_errors(&step.responses) || step.misses(target_ms);
+    (1..SLOW_STEPS).contains(&slow_steps) && !steps.iter().take(slow_steps + 1).any(is_worse)
+}
+
 fn find_symptom(
     step: &TrafficStep,
     usual: Option<Usual>,
@@ -239,7 +256,8 @@ fn find_symptom(
     if !step.is_in_burst && usual.is_some_and(|usual| usual.has_errors(&step.responses)) {
         return Some(Symptom::Errors);
     }
-    if step.misses(target_ms) || usual.is_some_and(|usual| usual.is_slow(&step.responses)) {
+    let is_slow = usual.is_some_and(|usual| usual.is_slow(&step.responses));
+    if step.misses(target_ms) || (is_slow && !step.is_briefly_slow) {
         return Some(Symptom::SlowResponses);
     }
     None
