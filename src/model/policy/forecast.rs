@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::Policy;
-use super::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
+use super::levels::{BUSY_PERCENT, CROWDED_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT};
 use super::target::round_up;
 use crate::model::cluster::{
     Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed, format_duration, median,
@@ -67,6 +67,9 @@ const PEAK_ALLOWANCE: f64 = 1.5;
 const NOISE: f64 = 0.05;
 /// Requests explain up to this multiple of their usual work.
 const REQUEST_ALLOWANCE: f64 = 1.05;
+
+/// Fewer requests per second cannot be told from the other work of a droplet's processors.
+const LEAST_RATE: f64 = 1.0;
 
 /// The smallest rise over the previous hour's mean that can count as a spike.
 const MIN_SPIKE_RISE: f64 = 0.2;
@@ -140,7 +143,7 @@ pub(crate) fn capped_cpu_targets() -> RangeInclusive<f64> {
 }
 
 /// Forecasts what a metric with a target will need, given the number of droplets that serve or soon
-/// will. `None` if the requests are unknown.
+/// will. `None` if the requests are unknown, or too few to explain the work.
 pub fn forecast(
     observation: &Observation,
     metric: Metric,
@@ -228,11 +231,26 @@ impl WorkSample {
         self.metric == Metric::Cpu && self.mean.value >= NEARLY_FULL_PERCENT
     }
 
+    fn processor_percent(&self) -> Option<f64> {
+        match self.metric {
+            Metric::Cpu => Some(self.mean.value),
+            Metric::Load => Some(self.mean.value * 100.0),
+            _ => None,
+        }
+    }
+
     /// Returns how much work a request per second was, if this sample can tell.
     fn work_per_request(&self, target: f64) -> Option<f64> {
-        let rate = self.rate?;
+        let mut rate = self.rate?;
         if self.is_saturated() || rate <= 0.0 {
             return None;
+        }
+
+        // If a few requests were charged with all usage, a crawler would seem to need many droplets.
+        match self.processor_percent() {
+            Some(percent) if percent < IDLE_PERCENT => rate = rate.max(LEAST_RATE * self.serving),
+            Some(_) if rate < LEAST_RATE => return None,
+            _ => {}
         }
         Some(self.mean.value * self.serving / planned_limit(self.metric, target) / rate)
     }
@@ -240,7 +258,9 @@ impl WorkSample {
     /// Returns the work that a crowded CPU hides, as a share of the measured work. At 100%, half as
     /// much again is assumed. It starts above what is planned for, or noise would add droplets.
     fn hidden_share(&self) -> f64 {
-        if self.metric != Metric::Cpu {
+        // With hardly any requests, a job fills the CPU, and nothing waits behind it.
+        let has_few_requests = matches!(self.rate, Some(rate) if rate < LEAST_RATE);
+        if self.metric != Metric::Cpu || has_few_requests {
             return 0.0;
         }
         0.5 * (self.mean.value - CROWDED_PERCENT).max(0.0) / (100.0 - CROWDED_PERCENT)
@@ -513,7 +533,8 @@ impl PastRequests {
             && rate_now > self.hourly_mean(level.step) * (1.0 + MIN_SPIKE_RISE);
         let trust = if is_spike { 0.0 } else { (cases.len() as f64 / ENOUGH_MOMENTS).min(1.0) };
 
-        let added_work = rise(&mut cases, covered) * spread(level.value);
+        // A job does not grow with the traffic.
+        let added_work = rise(&mut cases, covered) * spread(level.value - level.unexplained);
         Expectation { work: level.value + added_work, trust }
     }
 

@@ -2,6 +2,9 @@
 //! they are busy, overloaded or full takes its level from here, so that one word means one number.
 //! A value that only tunes one rule, such as the usage that it aims for, stays with that rule.
 
+/// Below this, the usage is mostly not that of the requests.
+pub(crate) const IDLE_PERCENT: f64 = 15.0;
+
 /// The most that the forecast plans for. From here on, requests start to wait for each other.
 pub(crate) const BUSY_PERCENT: f64 = 80.0;
 

@@ -1,7 +1,10 @@
 //! One droplet with a few requests, which needs neither clones nor its owner.
 
+use tokio::time::sleep;
+
 use super::day::{Day, Kind, Trouble};
 use super::run::run_with_notifications;
+use crate::differences::site::{FORECAST, MINUTE, Site};
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
@@ -12,4 +15,37 @@ fn slow_pages_in_a_rising_morning_add_no_clone() {
     }
     let outcome = run_with_notifications(&day);
     assert!(outcome.counts() == [1] && outcome.statements.is_empty(), "{outcome}");
+}
+
+/// Returns a site with 0.05 requests a second, and with this rate from minute 16 to 26 of each hour.
+fn with_hourly_visit(rate: u32, differences: &str) -> Site {
+    let requests = |minute| if (16..26).contains(&minute) { rate * 60 } else { 3 };
+    let rows: Vec<String> = (0..60).map(|minute| requests(minute).to_string()).collect();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, rows.join("\n")).unwrap();
+    let path = file.path().display();
+    Site::new(
+        &format!("cluster.clones = 0\nworkload.trace.file = '{path}'\n{differences}"),
+        FORECAST,
+    )
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_forecast_multiplies_neither_idle_work_nor_a_backup_by_a_crawler() {
+    let backup = "workload.troubles = [{ kind = 'backup', droplet = 'web-base', from = '4m', until = '34m' }]";
+    for (differences, most) in [("", 1), (backup, 2)] {
+        let site = with_hourly_visit(10, differences);
+        assert_eq!(site.serve(sleep(MINUTE * 50)).await, [""; 0]);
+        assert!(site.scalings().iter().all(|it| it.to <= most), "{:?}", site.scalings());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_forecast_of_an_idle_site_still_expects_its_usual_rush() {
+    let site = with_hourly_visit(150, "");
+    sleep(MINUTE * 14).await;
+    let evaluation = site.controller().evaluate().await.unwrap();
+    let need = evaluation.decision.rules[0].need.unwrap();
+    assert!((2..=5).contains(&need.droplets), "{need:?}");
 }

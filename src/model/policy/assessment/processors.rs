@@ -9,10 +9,9 @@ use super::cpu_line::{CpuLine, CpuPoint};
 use super::traffic::rate_at;
 use crate::model::cluster::{DropletId, LoadSample, Member, Metric, elapsed, last, quantile};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
-use crate::model::policy::levels::{FULL_PERCENT, NEARLY_FULL_PERCENT};
+use crate::model::policy::levels::{FULL_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT};
 
-/// Below these, the usage is mostly not that of the requests.
-const LEAST_PERCENT: f64 = 15.0;
+/// Below this, the usage is mostly not that of the requests.
 const LEAST_LOAD: f64 = 1.0;
 
 /// This many samples stand for the present, and fewer give no estimate.
@@ -114,7 +113,7 @@ pub(super) fn is_settled(member: &Member, at: Timestamp, evidence: Evidence<'_>)
 
 /// Returns the line of a usual droplet, unless the droplets have been too idle to tell.
 fn usual_line(usages: &[Usage]) -> Option<CpuLine> {
-    let is_telling = |point: &CpuPoint| point.percent >= LEAST_PERCENT && point.load >= LEAST_LOAD;
+    let is_telling = |point: &CpuPoint| point.percent >= IDLE_PERCENT && point.load >= LEAST_LOAD;
     let points: Vec<CpuPoint> = usages.iter().map(|usage| usage.usual).collect();
     if points.len() < RECENT_SAMPLES {
         return None;
