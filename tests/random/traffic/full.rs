@@ -2,7 +2,7 @@
 //! `init` and at most ten droplets.
 
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
-use super::run::{outcomes, run};
+use super::run::{Scaling, outcomes, run};
 use crate::sample::sample;
 
 fn day(droplets: u32, cpu_percent: f64, minutes: u32) -> Day {
@@ -202,4 +202,18 @@ fn after_a_week_a_limit_is_probed_once() {
     let unchanged = run(&week(0.5));
     assert!(unchanged.counts() == [8, 7, 8] && unchanged.failing_minutes() <= 6, "{unchanged}");
     assert!(unchanged.minutes.iter().all(|minute| minute.failed_share < 0.12), "{unchanged}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_probe_waits_for_the_night_and_ends_a_false_limit() {
+    let week = with_limit_of_age(7 * 24 * 60, 1.0);
+    let outcome = run(&Day { rate: 600.0, droplets: 15, night: 0.6, minutes: 17 * 60, ..week });
+    let is_test = |scaling: &&Scaling| scaling.reason.to_string().contains("a test of");
+    let tests: Vec<&Scaling> = outcome.scalings.iter().filter(is_test).collect();
+    assert!(!tests.is_empty() && outcome.failing_minutes() == 0, "{outcome}");
+    assert!(tests.iter().all(|it| it.minute > 8 * 60 && it.to + 1 == it.from), "{outcome}");
+
+    // The limit would keep nine droplets.
+    assert!(outcome.minutes.last().unwrap().droplets <= 6, "{outcome}");
 }

@@ -44,7 +44,7 @@ pub enum RecordedReason {
 }
 
 /// The fixed words of this version and of earlier ones, and what they mean.
-const WORDS: [(&str, &str); 18] = [
+const WORDS: [(&str, &str); 19] = [
     ("manual", "requested by hand"),
     ("release", "a new version was released"),
     ("calm", "all metrics are beyond their scale-down thresholds"),
@@ -61,6 +61,7 @@ const WORDS: [(&str, &str); 18] = [
     ("addition-taken-back", "errors rose when the last droplets joined"),
     ("trial-for-visitors", "visitors suffered, so more droplets were tried"),
     ("learned-limit", "the requests came close to the learned limit"),
+    ("test-of-the-limit", "a test of whether the learned limit still holds"),
     ("did-not-help", "the last clone did not help"),
     ("other", "unknown reason"),
 ];
@@ -138,6 +139,11 @@ impl RecordedReason {
     /// The reason for the removal of a clone that was only tried.
     pub(crate) fn did_not_help() -> Self {
         Self::word("did-not-help")
+    }
+
+    /// The reason for a removal that probes the learned limit.
+    pub(crate) fn probe() -> Self {
+        Self::word("test-of-the-limit")
     }
 
     /// A reason in one of the known words.

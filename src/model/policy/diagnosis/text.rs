@@ -166,6 +166,9 @@ impl Diagnosis {
             if let Some(hold) = self.deciding_hold(decision) {
                 explanation.cause = hold.describe(self.at);
                 explanation.keeps = Some(decision.current);
+            } else if let Some(cause) = self.describe_probe(decision) {
+                explanation.cause = cause;
+                explanation.recorded = RecordedReason::probe();
             }
             return explanation;
         };

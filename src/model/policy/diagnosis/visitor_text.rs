@@ -72,6 +72,9 @@ impl Diagnosis {
     pub(super) fn report_overload(&self) -> Option<Report> {
         let harm = self.visitors.harm.as_ref()?;
         let evidence = match harm.symptom {
+            _ if self.visitors.has_probe_failed => {
+                "visitors suffer, which ends the test of the learned limit".to_owned()
+            }
             _ if !self.visitors.overload?.is_taken_back => self.describe_harm(harm),
             Symptom::Errors => "requests have failed since the last removal".to_owned(),
             Symptom::SlowResponses => "responses have been slow since the last removal".to_owned(),
@@ -162,8 +165,9 @@ impl Diagnosis {
         }
 
         let margin = (1.0 - limit.planned_load() / limit.learned.load) * 100.0;
-        let action = if limit.is_probed {
-            "lets the load exceed that by 10% off-peak, to see if it still holds".to_owned()
+        let action = if limit.probe.is_some() {
+            "lets the load exceed that by up to 10% in these quiet hours, to test if it still holds"
+                .to_owned()
         } else if limit.learned.is_confirmed() {
             format!("adds droplets to stay {margin:.0}% below that")
         } else {
@@ -184,6 +188,17 @@ impl Diagnosis {
             effect: format!("Autoscaling {action}."),
             advice,
         }
+    }
+
+    /// Returns the reason for a removal that only a probe allows.
+    pub(super) fn describe_probe(&self, decision: &Decision) -> Option<String> {
+        let limit = self.binding_limit().filter(|limit| limit.probe.is_some())?;
+        let is_removal = decision.desired < decision.current && decision.reason.can_be_low_load();
+        if !is_removal || decision.desired >= limit.planned_droplets(decision.current) {
+            return None;
+        }
+        let full = format_load(limit.learned.load);
+        Some(format!("a test of whether droplets are still full at {full} requests a second"))
     }
 
     /// Returns true if a target for requests stays below a limit, which is then no news.

@@ -343,6 +343,20 @@ fn an_old_limit_is_only_probed_off_peak() {
 }
 
 #[test]
+fn a_probe_takes_one_droplet_at_a_time_and_ends_with_one_slow_sample() {
+    let mut limit = after_one_overload().limit().unwrap();
+    limit.at -= std::time::Duration::from_secs(8 * 86_400);
+    let story = Story::new(10).with_stored(&limit).fine(60, 424.0);
+    assert_eq!(story.cause(), "a test of whether droplets are still full at 50 requests a second");
+
+    let story = story.scales_to(9).fine(2, 424.0);
+    assert_eq!(story.desired(), 9);
+    let story = story.fine(1, 424.0).scales_to(8);
+    assert_eq!(story.clone().overloaded(1, 424.0, 0.0).desired(), 10);
+    assert_eq!(story.fine(4, 424.0).limit(), None);
+}
+
+#[test]
 fn a_short_stall_right_after_a_removal_teaches_nothing() {
     let story = Story::new(4).fine(30, 160.0).scales_to(3).stalled(1, 160.0, 0.4);
     assert_eq!(story.scales_to(4).fine(12, 160.0).limit(), None);

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use super::lesson::{Lesson, load_of_failed_removal};
+use super::probe::{self, PROBED_SHARE, Probe};
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::{Evidence, MEMORY, Timeline};
 use crate::model::cluster::{Certainty, LearnedLimit, Metric, Observation, elapsed, quantile};
@@ -18,7 +19,7 @@ const LIFETIME: Duration = Duration::from_secs(25 * 3600);
 /// Droplets are planned for the first share of the limit, and added from the second. The two differ
 /// so that the count comes to rest.
 pub(super) const PLANNED_SHARE: f64 = 0.85;
-const ADDING_SHARE: f64 = 0.92;
+pub(super) const ADDING_SHARE: f64 = 0.92;
 
 /// Two troubles are similar if their limits differ by at most this factor.
 const SIMILAR: f64 = 1.25;
@@ -27,10 +28,7 @@ const SIMILAR: f64 = 1.25;
 const ERASING_STEPS: usize = 3;
 
 /// A limit is renewed by this time, and probed once it is this old.
-const WEEK: Duration = Duration::from_secs(7 * 86_400);
-
-/// A probe lets the load go to this multiple of the limit.
-const PROBED_SHARE: f64 = 1.1;
+pub(super) const WEEK: Duration = Duration::from_secs(7 * 86_400);
 
 /// A learned limit, and what it means for the present requests.
 #[derive(Debug, Clone)]
@@ -38,8 +36,10 @@ pub struct Limit {
     pub learned: LearnedLimit,
     /// The requests per second that droplets are planned for. `None` if they are unknown.
     rate: Option<f64>,
-    /// Whether the load may exceed it a little, to find out if it still holds.
-    pub is_probed: bool,
+    /// Set while the load may exceed it a little, to find out if it still holds.
+    pub probe: Option<Probe>,
+    /// Whether a probe has removed a droplet, which even an unconfirmed limit brings back.
+    follows_probe: bool,
     /// The CPU usage that is expected at the limit.
     pub cpu_percent: Option<f64>,
 }
@@ -48,7 +48,8 @@ impl Limit {
     pub(super) fn new(learned: LearnedLimit, timeline: &Timeline<'_>) -> Self {
         let cpu_percent = cpu_per_request(timeline).map(|percent| percent * learned.load);
         Self {
-            is_probed: is_probe_due(&learned, timeline),
+            probe: Probe::find(&learned, timeline),
+            follows_probe: probe::has_removed_before(timeline.evidence.observation.at, timeline),
             learned,
             rate: recent_rate(timeline),
             cpu_percent,
@@ -74,7 +75,8 @@ impl Limit {
         Self {
             learned: LearnedLimit { certainty: Certainty::Confirmed, ..learned.clone() },
             rate: rates.reduce(f64::max).map(|rate| rate.min(most_rate)),
-            is_probed: false,
+            probe: None,
+            follows_probe: false,
             cpu_percent: None,
         }
     }
@@ -90,21 +92,25 @@ impl Limit {
         self.learned.load * PLANNED_SHARE
     }
 
-    /// Unknown requests are not few, so they keep all droplets.
     pub fn droplets_to_keep(&self, current: usize) -> usize {
-        let Some(rate) = self.rate else { return current };
-        let share = if self.is_probed { PROBED_SHARE } else { PLANNED_SHARE };
-        round_up(rate / (self.learned.load * share))
+        let planned = self.planned_droplets(current);
+        self.probe.map_or(planned, |probe| probe.fewest_droplets.min(planned))
+    }
+
+    /// Returns the droplets to keep without a probe. Unknown requests are not few, so they keep all.
+    pub fn planned_droplets(&self, current: usize) -> usize {
+        self.rate.map_or(current, |rate| round_up(rate / self.planned_load()))
     }
 
     /// Returns the droplets that the requests need, if they are about to reach a confirmed limit.
     pub fn droplets_to_reach(&self, current: usize) -> Option<usize> {
         let rate = self.rate?;
         let limit_rate = self.learned.load * current as f64;
-        let is_near = rate > limit_rate * if self.is_probed { PROBED_SHARE } else { ADDING_SHARE };
+        let share = if self.probe.is_some() { PROBED_SHARE } else { ADDING_SHARE };
+        let is_near = rate > limit_rate * share;
         // Visitors who are fine far above the limit are about to disprove it.
         let is_far_above = rate > limit_rate * CLEARLY_MORE;
-        let adds = self.learned.is_confirmed() && is_near && !is_far_above;
+        let adds = (self.learned.is_confirmed() || self.follows_probe) && is_near && !is_far_above;
         adds.then(|| round_up(rate / self.planned_load()))
     }
 
@@ -113,28 +119,16 @@ impl Limit {
     }
 }
 
-/// Returns the highest rate within `scale_down_after`. The rates of a trouble are left out, because
-/// retries raise them.
-fn recent_rate(timeline: &Timeline<'_>) -> Option<f64> {
-    let newest = timeline.newest()?;
-    let patience = timeline.evidence.policy.stabilization_down;
-    let recent = timeline.steps.iter().rev().take_while(|it| elapsed(it.at, newest.at) <= patience);
-    recent.filter(|step| !step.is_in_trouble).map(|step| step.rate).reduce(f64::max)
+/// Returns the highest rate within `scale_down_after`.
+pub(super) fn recent_rate(timeline: &Timeline<'_>) -> Option<f64> {
+    highest_rate(timeline.evidence.policy.stabilization_down, timeline)
 }
 
-/// Returns true off-peak, once a limit is a week old or a release may have changed it. Good samples
-/// then erase it. The first bad one ends the probe, and teaches the limit again.
-fn is_probe_due(limit: &LearnedLimit, timeline: &Timeline<'_>) -> bool {
-    let Evidence { observation, policy, .. } = timeline.evidence;
-    let is_old = elapsed(limit.at, observation.at) >= policy.paced(WEEK);
-    let is_outdated =
-        observation.release_record().is_some_and(|it| it.at > limit.at && !it.has_failed());
-    if !(is_old || is_outdated) || !timeline.troubles.is_empty() || observation.releasing.is_some()
-    {
-        return false;
-    }
-    let low_rate = quantile(timeline.steps.iter().map(|step| step.rate), 25);
-    recent_rate(timeline).zip(low_rate).is_some_and(|(rate, low)| rate <= low * CLEARLY_MORE)
+/// Leaves out the rates of a trouble, because retries raise them.
+pub(super) fn highest_rate(period: Duration, timeline: &Timeline<'_>) -> Option<f64> {
+    let newest = timeline.newest()?;
+    let recent = timeline.steps.iter().rev().take_while(|it| elapsed(it.at, newest.at) <= period);
+    recent.filter(|step| !step.is_in_trouble).map(|step| step.rate).reduce(f64::max)
 }
 
 /// Extends a limit in its last day if it has been keeping droplets. Only its tag knows it by then.

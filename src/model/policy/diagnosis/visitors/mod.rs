@@ -4,8 +4,8 @@
 //! `step` joins the responses with the number of droplets, and `trouble` finds the times in which
 //! visitors suffered for more than a `burst`. `effect` judges what added droplets did. The rules build
 //! on those: `overload` returns to a load that was fine, `trial` tries a clone, `bottleneck` takes a
-//! harmful one back, `lesson` learns where the application is full, `limit` stays below that, and
-//! `removal` keeps each removal near what is known. `stall` only chooses words.
+//! harmful one back, `lesson` learns where the application is full, `limit` stays below that,
+//! `probe` tests it, and `removal` keeps each removal near what is known. `stall` only chooses words.
 
 mod bottleneck;
 mod burst;
@@ -13,6 +13,7 @@ mod effect;
 mod lesson;
 mod limit;
 mod overload;
+mod probe;
 mod removal;
 mod stall;
 mod step;
@@ -44,6 +45,8 @@ const MEMORY: Duration = Duration::from_secs(6 * 3600);
 /// help holds the next one back for this long.
 const HOUR: Duration = Duration::from_secs(3600);
 
+const DAY: Duration = Duration::from_secs(86_400);
+
 /// Additions stop at this multiple of the droplets before a bad spell, unless more requests succeed.
 /// Retries and bots could otherwise raise the requests, and so the bill, without limit.
 const MAX_GROWTH: f64 = 4.0;
@@ -60,6 +63,8 @@ pub struct Visitors {
     pub plateau: Option<Plateau>,
     pub backfire: Option<Backfire>,
     pub limit: Option<Limit>,
+    /// Whether the present trouble began while the limit was probed.
+    pub has_probe_failed: bool,
     /// Whether good samples have exceeded the limit that the tag has.
     pub has_disproved_limit: bool,
     /// The fewest droplets that one removal may leave.
@@ -126,6 +131,8 @@ impl Visitors {
         if let Some(trouble) = trouble {
             visitors.plateau = Plateau::find(trouble, &timeline);
             visitors.backfire = Backfire::find(trouble, &timeline);
+            visitors.has_probe_failed =
+                learned.as_ref().is_some_and(|it| probe::may_have_caused(trouble, it, &timeline));
         }
         visitors.remember(&timeline);
         if !has_targets {

@@ -313,7 +313,9 @@ fn find_removal(steps: &[TrafficStep], evidence: Evidence<'_>) -> Option<Removal
 pub(super) fn is_removal_for_load(record: &ScalingRecord) -> bool {
     let is_for_load = match &record.reason {
         RecordedReason::Target(..) | RecordedReason::Threshold(..) => true,
-        word @ RecordedReason::Word(_) => *word == RecordedReason::word("forecast"),
+        word @ RecordedReason::Word(_) => {
+            *word == RecordedReason::word("forecast") || *word == RecordedReason::probe()
+        }
     };
     record.to < record.from && is_for_load
 }
