@@ -217,3 +217,9 @@ fn a_probe_waits_for_the_night_and_ends_a_false_limit() {
     // The limit would keep nine droplets.
     assert!(outcome.minutes.last().unwrap().droplets <= 6, "{outcome}");
 }
+
+#[test]
+fn a_limit_says_what_it_costs() {
+    let outcome = run(&Day { minutes: 4, ..with_limit_of_age(60, 1.0) });
+    assert!(outcome.says("keeps 3 more droplets than your targets need"), "{outcome}");
+}

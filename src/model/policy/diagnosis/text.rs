@@ -276,7 +276,7 @@ impl Diagnosis {
             Basis::Bottleneck => self.report_bottleneck(),
             Basis::Overload => self.report_overload(),
             Basis::VisitorTrial => self.report_visitor_trial(),
-            Basis::Limit => Some(self.report_limit(self.visitors.limit.as_ref()?)),
+            Basis::Limit => Some(self.report_limit(self.visitors.limit.as_ref()?, decision)),
             Basis::OnlyDroplet => Some(report_only_droplet(self.only_droplet.as_ref()?)),
             Basis::Outage => Some(self.report_outage(self.outage?)),
             Basis::Trial(index) => Some(self.report_metric_trial(self.metric_trials.get(index)?)),

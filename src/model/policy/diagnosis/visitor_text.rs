@@ -1,10 +1,11 @@
 //! The words for what the visitors have experienced. They give the evidence, so that an operator
 //! can check it against the charts.
 
+use super::adjust::needed_now;
 use super::text::{Report, Topic};
 use super::visitors::{Backfire, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial};
 use super::{Cause, Diagnosis};
-use crate::model::cluster::Metric;
+use crate::model::cluster::{Metric, plural};
 use crate::model::policy::explain::first_fitting;
 use crate::model::policy::forecast::planned_limit;
 use crate::model::policy::{Decision, ForecastMode, Policy};
@@ -155,7 +156,7 @@ impl Diagnosis {
         })
     }
 
-    pub(super) fn report_limit(&self, limit: &Limit) -> Report {
+    pub(super) fn report_limit(&self, limit: &Limit, decision: &Decision) -> Report {
         let mut evidence = format!(
             "your application seems full at {} requests a second per droplet",
             format_load(limit.learned.load)
@@ -173,10 +174,12 @@ impl Diagnosis {
         } else {
             format!("only removes a droplet if the others stay {margin:.0}% below that")
         };
-        let target = format_load(limit.planned_load() / self.requests_allowance);
-        let mut advice = format!("set `target.requests = {target}` to make that permanent");
-        if self.requests_allowance > 1.0 {
-            advice += " (it is lower because the forecast exceeds a target by up to half)";
+        let mut effect = format!("Autoscaling {action}");
+        if let extra @ 1.. = self.droplets_kept_by(limit, decision) {
+            effect = format!(
+                "{effect}. The limit keeps {} than your targets need",
+                plural(extra, "more droplet")
+            );
         }
 
         Report {
@@ -185,9 +188,32 @@ impl Diagnosis {
             topic: Topic::Limit,
             needs_attention: false,
             evidence,
-            effect: format!("Autoscaling {action}."),
-            advice,
+            effect: format!("{effect}."),
+            advice: self.advise_on_limit(limit),
         }
+    }
+
+    /// Returns how many droplets are only there for a limit.
+    fn droplets_kept_by(&self, limit: &Limit, decision: &Decision) -> usize {
+        let current = decision.current;
+        let needed = needed_now(&decision.rules, current).unwrap_or(current).max(self.min_droplets);
+        limit.droplets_to_keep(current).min(current).saturating_sub(needed)
+    }
+
+    /// One trouble may have taught a false limit, which a target would keep for ever.
+    fn advise_on_limit(&self, limit: &Limit) -> String {
+        let forget = "if the limit is wrong, run `dropscale limits --forget`";
+        if !limit.learned.is_confirmed() {
+            return forget.to_owned();
+        }
+
+        let target = format_load(limit.planned_load() / self.requests_allowance);
+        let mut advice =
+            format!("{forget}. To make it permanent, set `target.requests = {target}`");
+        if self.requests_allowance > 1.0 {
+            advice += " (which is lower because the forecast exceeds a target by up to half)";
+        }
+        advice
     }
 
     /// Returns the reason for a removal that only a probe allows.

@@ -169,7 +169,9 @@ fn one_overload_teaches_a_limit_that_only_keeps_droplets() {
     assert!(
         story.says("your application seems full at 50 requests a second per droplet, at 50% CPU")
     );
-    assert!(story.says("set `target.requests = 42`"));
+    assert!(story.says("`dropscale limits --forget`") && !story.says("target.requests"));
+    let effect = story.diagnosis().report(&story.decision()).unwrap().effect;
+    assert!(effect.ends_with("keeps 1 more droplet than your targets need."), "{effect}");
 
     assert_eq!(story.clone().fine(1, 245.0).desired(), 5);
     assert_eq!(story.fine(8, 160.0).desired(), 4);
@@ -177,7 +179,9 @@ fn one_overload_teaches_a_limit_that_only_keeps_droplets() {
 
 #[test]
 fn the_advice_allows_for_the_forecast() {
-    let mut story = after_one_overload();
+    let mut story =
+        after_one_overload().overloaded(1, 270.0, 20.0 / 270.0).scales_to(7).fine(6, 270.0);
+    assert!(story.says("set `target.requests = 42`"));
     story.policy.forecast = ForecastMode::Full;
     assert!(story.says("set `target.requests = 28`"));
 }
