@@ -2,6 +2,8 @@
 
 use dropscale::simulator::{Traffic, World};
 
+use super::day::{Day, Kind, Trouble, Workers};
+use super::run::{outcomes, run_with_notifications};
 use crate::differences::site::{FORECAST, Site};
 
 /// Visitors want 210 requests a second and each droplet serves 40, but those who wait leave.
@@ -23,4 +25,38 @@ async fn more_successes_are_help_although_the_share_of_errors_stays() {
     site.world.with(|world| world.measure_traffic(impatient_traffic));
     site.run_timer(13).await;
     assert!((6..=8).contains(&site.count()), "{:?}", site.scalings());
+}
+
+/// One droplet takes 20 requests a second, and its 14 rise by this factor.
+fn surge(factor: f64, minutes: u32) -> Day {
+    Day { max: 30, ..Day::new(1, 16.0, minutes) }
+        .with(Trouble::always(Kind::Workers(Workers::full_at(0.2))))
+        .with(Trouble::always(Kind::Collapse))
+        .with_step(4, 14.0 * (factor - 1.0))
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn after_half_an_hour_of_timeouts_the_ceiling_doubles() {
+    for (driver, outcome) in outcomes(&surge(10.0, 55)) {
+        assert_eq!(outcome.minutes[30].droplets, 4, "{driver:?}\n{outcome}");
+        assert!(outcome.minutes[42..50].iter().all(|it| !it.is_failing()), "{driver:?}\n{outcome}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_collapse_keeps_eight_times_the_droplets_for_a_day() {
+    let outcome = run_with_notifications(&surge(30.0, 26 * 60));
+    assert!(outcome.minutes[45..24 * 60].iter().all(|it| it.droplets == 8), "{outcome}");
+    assert!(outcome.minutes.last().unwrap().droplets < 8, "{outcome}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_site_on_which_bots_always_fail_scales_down() {
+    let day = Day { history_minutes: 13 * 60, ..Day::new(4, 20.0, 30) };
+    for (driver, outcome) in outcomes(&day.with(Trouble::always(Kind::Bots(300.0)))) {
+        assert!(outcome.minutes[29].droplets <= 2, "{driver:?}\n{outcome}");
+    }
 }

@@ -5,10 +5,12 @@
 //! visitors suffered for more than a `burst`. `effect` judges what added droplets did. The rules build
 //! on those: `overload` returns to a load that was fine, `trial` tries a clone, `bottleneck` takes a
 //! harmful one back, `lesson` learns where the application is full, `limit` stays below that,
-//! `probe` tests it, and `removal` keeps each removal near what is known. `stall` only chooses words.
+//! `probe` tests it, and `removal` keeps each removal near what is known. `collapse` extends the
+//! ceiling and the hold while most requests fail, and `stall` only chooses words.
 
 mod bottleneck;
 mod burst;
+mod collapse;
 mod effect;
 mod lesson;
 mod limit;
@@ -45,11 +47,15 @@ const MEMORY: Duration = Duration::from_secs(6 * 3600);
 /// help holds the next one back for this long.
 const HOUR: Duration = Duration::from_secs(3600);
 
+/// How long a collapse holds back removals.
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// Additions stop at this multiple of the droplets before a bad spell, unless more requests succeed.
 /// Retries and bots could otherwise raise the requests, and so the bill, without limit.
 const MAX_GROWTH: f64 = 4.0;
+
+/// The same once everything has timed out for long. A surge may need that many before any succeeds.
+const MAX_GROWTH_AFTER_TIMEOUTS: f64 = 8.0;
 
 /// What the rules conclude from the responses.
 #[derive(Debug, Clone, Default)]
@@ -201,7 +207,9 @@ impl RecentTrouble {
         let last_bad = &timeline.steps[trouble.last];
         let load = last_bad.rate / timeline.present_droplets().max(1) as f64;
         let is_load_known = known_good.is_none_or(|good| load <= good * CLEARLY_MORE);
-        let hold_end = timeline.steps[trouble.first].at + policy.paced(MEMORY);
+        let longest_hold =
+            if collapse::is_collapse(timeline.steps_of(trouble)) { DAY } else { MEMORY };
+        let hold_end = trouble.started_at + policy.paced(longest_hold);
         Self {
             symptom: trouble.symptom,
             error_share: last_bad.error_share(),
@@ -365,6 +373,9 @@ impl<'a> Timeline<'a> {
             if rise > CLEARLY_MORE {
                 most *= rise;
             }
+        }
+        if self.spell().iter().any(|trouble| collapse::has_timed_out(trouble, self)) {
+            most = most.max(droplets * MAX_GROWTH_AFTER_TIMEOUTS);
         }
         round_up(most)
     }

@@ -1,8 +1,11 @@
 //! Finds the times in which visitors suffered: errors or response times far above the usual ones, or
 //! a missed target.
 
+use jiff::Timestamp;
+
 use super::burst::Bursts;
-use super::step::{TrafficStep, telling_p95_ms, whole_droplets};
+use super::collapse;
+use super::step::{MAX_GOOD_ERROR_SHARE, TrafficStep, telling_p95_ms, whole_droplets};
 use super::{Evidence, MEMORY, RESPONSE_STEPS};
 use crate::model::cluster::{
     FEW_ERRORS, Metric, RecordedReason, Responses, ScalingRecord, elapsed, last, quantile,
@@ -51,6 +54,8 @@ pub(super) struct Trouble {
     /// The indexes of its first and its last bad step.
     pub first: usize,
     pub last: usize,
+    /// For a collapse, this can be before the oldest step.
+    pub started_at: Timestamp,
     /// That of the last bad step.
     pub symptom: Symptom,
     pub usual: Option<Usual>,
@@ -166,8 +171,14 @@ impl Calm {
         let period = responses.at.as_second().div_euclid(period_s.cast_signed());
         if period != self.period || self.responses.len() <= USUAL_REFRESH_STEPS as usize {
             self.period = period;
-            self.usual = Usual::of(last(&self.responses, MAX_USUAL_STEPS), 50);
+            self.usual = Usual::of(last(&self.responses, MAX_USUAL_STEPS), 50).or(self.usual);
         }
+    }
+
+    /// Stands in for good steps that are no longer read, with the most errors that they may have had.
+    fn before_collapse() -> Self {
+        let usual = Usual { error_share: MAX_GOOD_ERROR_SHARE, errors: 0.0, p95_ms: None };
+        Self { usual: Some(usual), ..Self::default() }
     }
 
     /// Takes a trouble for the new normal.
@@ -185,13 +196,17 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
     let target_ms = policy.targets.get(&Metric::ResponseTime).copied();
 
     let mut troubles: Vec<Trouble> = Vec::new();
-    let mut calm = Calm::default();
+    let earlier_start = collapse::earlier_start(steps, evidence);
+    let mut calm = if earlier_start.is_some() { Calm::before_collapse() } else { Calm::default() };
     let mut bursts = Bursts::default();
     for index in 0..steps.len() {
         let at = steps[index].at;
         if let Some(open) = troubles.last_mut().filter(|trouble| !trouble.is_over) {
             let is_too_long = |step: &TrafficStep| elapsed(steps[open.first].at, step.at) > longest;
-            if is_too_long(&steps[index]) && !is_too_long(&steps[index - 1]) {
+            if is_too_long(&steps[index])
+                && !is_too_long(&steps[index - 1])
+                && !collapse::is_collapse(&steps[open.first..index])
+            {
                 calm = Calm::of_lasting(&steps[open.first..index]);
             }
             open.is_over = elapsed(steps[open.last].at, at) > max_gap;
@@ -232,6 +247,13 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
         }
     }
 
+    if let Some(record) = earlier_start
+        && let Some(oldest) = troubles.first_mut()
+        && record.at < oldest.started_at
+    {
+        oldest.started_at = record.at;
+        oldest.droplets_before = Some(record.from.max(1) as f64);
+    }
     for trouble in &troubles {
         for step in &mut steps[trouble.first..=trouble.last] {
             step.is_in_trouble = true;
@@ -286,7 +308,16 @@ fn begin(
     };
 
     let droplets_before = serving.map(|it| it.min(most)).filter(|droplets| *droplets >= 1.0);
-    Trouble { first, last: first, symptom, usual, is_over: false, droplets_before, removal }
+    Trouble {
+        first,
+        last: first,
+        started_at: steps[first].at,
+        symptom,
+        usual,
+        is_over: false,
+        droplets_before,
+        removal,
+    }
 }
 
 fn is_recent_removal(
