@@ -34,7 +34,7 @@ pub use decide::decide;
 pub(crate) use decide::decide_after;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use diagnosis::{
-    CLEARLY_MORE, Cause, Diagnosis, Evidence, Past, RESPONSE_STEPS, Report, Topic,
+    CLEARLY_MORE, Cause, Diagnosis, Evidence, LostTraffic, Past, RESPONSE_STEPS, Report, Topic,
     cap_load_averages, diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
 pub(crate) use estimate::{LoadEstimate, LoadLevel, droplets_as_planned};

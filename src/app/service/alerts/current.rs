@@ -32,6 +32,7 @@ pub(super) struct Known<'a> {
     /// The number of the last release, or 0 if there was none.
     pub release: Option<u32>,
     pub settings: &'a SharedSettings,
+    pub evaluation: Option<&'a Evaluation>,
     pub metrics_outage: Option<&'a Problem>,
     pub has_unread_lasted: bool,
 }
@@ -86,9 +87,9 @@ impl CurrentAlerts {
     }
 
     fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList, known: Known<'_>) {
-        if let Some(evaluation) = cluster.evaluation(known.settings) {
-            self.add_diagnosis(&evaluation);
-            self.add_lost_traffic(&evaluation);
+        if let Some(evaluation) = known.evaluation {
+            self.add_diagnosis(evaluation);
+            self.add_errored_balancer(evaluation);
         }
         for finding in problems.findings() {
             if is_mistake(finding) {
@@ -178,11 +179,9 @@ impl CurrentAlerts {
         }
     }
 
-    fn add_lost_traffic(&mut self, evaluation: &Evaluation) {
+    fn add_errored_balancer(&mut self, evaluation: &Evaluation) {
         if let Some(notice) = Notice::errored_balancer(&evaluation.observation) {
             self.add(AlertEvent::TrafficLost, None, notice.text());
-        } else if let Some(report) = evaluation.diagnosis.report_lost_traffic() {
-            self.add(AlertEvent::TrafficLost, None, Notice::from(report).text());
         }
     }
 

@@ -2,6 +2,7 @@
 //! goes at most once an hour.
 
 mod current;
+mod outage;
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
+use self::outage::Fall;
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::hook::SharedSettings;
@@ -143,6 +145,8 @@ pub struct Alerts {
     unread_since: Option<Timestamp>,
     /// Whether an error of the load balancer is behind the current `traffic_lost`.
     has_balancer_failed: bool,
+    /// The fall of the requests that `traffic_lost` is about.
+    fall: Option<Fall>,
 }
 
 impl Alerts {
@@ -208,7 +212,9 @@ impl Alerts {
         self.follow_balancer(current::is_balancer_errored(cluster));
 
         let has_unread_lasted = self.follow_unread_metrics(now);
+        let evaluation = cluster.evaluation(&self.settings);
         let known = Known {
+            evaluation: evaluation.as_ref(),
             release: self.known_release,
             settings: &self.settings,
             metrics_outage: self.metrics_outage.as_ref(),
@@ -220,6 +226,11 @@ impl Alerts {
         self.reopen_for_new_mistake(current_mistakes);
         for (key, alert) in current {
             self.mark_seen(key, alert, now);
+        }
+        if cluster.connection == ConnectionState::Live
+            && let Some(evaluation) = &evaluation
+        {
+            self.follow_lost_traffic(evaluation, now);
         }
         if cluster.connection == ConnectionState::Live
             && let Some(observation) = &cluster.observation

@@ -33,6 +33,7 @@ pub(super) use health_trial::HealthTrial;
 use jiff::Timestamp;
 use metric_trial::MetricTrial;
 use only_droplet::OnlyDroplet;
+pub(crate) use outage::LostTraffic;
 use outage::Outage;
 pub(super) use retry::{FIRST_WAIT, TrialStep};
 use serde::Serialize;
@@ -100,6 +101,7 @@ pub(crate) struct Diagnosis {
     /// For each metric that only varies by noise.
     steady: BTreeMap<Metric, Steady>,
     outage: Option<Outage>,
+    pub lost_traffic: Option<LostTraffic>,
     errored_balancer: Option<LoadBalancer>,
     pub(super) health_trial: Option<HealthTrial>,
     metric_trials: Vec<MetricTrial>,
@@ -151,6 +153,7 @@ pub(crate) fn diagnose(
     }
     // Overload explains failing checks better than a broken check does.
     let health_trial = if visitors.show_overload() { None } else { HealthTrial::find(evidence) };
+    let outage = Outage::find(evidence);
     Diagnosis {
         at: observation.at,
         min_droplets: policy.min,
@@ -165,7 +168,8 @@ pub(crate) fn diagnose(
         visitors,
         spread,
         steady,
-        outage: Outage::find(evidence),
+        outage,
+        lost_traffic: outage.and_then(|outage| LostTraffic::find(outage, evidence)),
         errored_balancer: observation.errored_balancer().cloned(),
         health_trial,
         metric_trials: MetricTrial::find_all(evidence),

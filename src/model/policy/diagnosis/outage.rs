@@ -1,12 +1,13 @@
 //! Notices traffic that has vanished. After an outage, everyone returns at once, and a forecast
-//! that plans for little reserve must not have removed the droplets.
+//! that plans for little reserve must not have removed the droplets. That hold is cheap, so one sample
+//! starts it. Waking a person takes more evidence, which is [`LostTraffic`].
 
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::Evidence;
-use crate::model::cluster::{Responses, Sample, Series, elapsed, quantile};
+use crate::model::cluster::{Observation, Responses, Sample, Series, elapsed, quantile};
 use crate::model::policy::forecast::{MIN_OCCURRENCES, Moment, moments};
 use crate::model::policy::{ForecastMode, Policy};
 
@@ -22,14 +23,23 @@ const USUAL_SHARE: f64 = 0.5;
 /// Fewer requests per second come and go by chance.
 const LEAST_RATE: f64 = 1.0;
 
+/// A fall is reported once this many samples in a row are low or absent.
+const LOW_STEPS: u32 = 3;
+
+/// Traffic that returns has at least this multiple of what was left.
+const RETURN_FACTOR: f64 = 2.0;
+
 #[derive(Debug, Clone, Copy)]
 pub struct Outage {
+    /// The time of the newest sample that shows the fall.
+    at: Timestamp,
     /// The requests per second in the hour before, and after the fall.
     pub rate_before: f64,
     pub rate: f64,
     pub hold_ends_at: Timestamp,
-    /// Whether the requests have risen clearly since then.
-    pub has_ended: bool,
+    /// Whether the samples have stopped. DigitalOcean has none without requests, but the metric may
+    /// also be missing.
+    pub is_silent: bool,
 }
 
 impl Outage {
@@ -37,6 +47,10 @@ impl Outage {
         let Evidence { observation, policy, .. } = evidence;
         if policy.forecast != ForecastMode::Full {
             return None;
+        }
+
+        if let Some(outage) = Self::of_silence(evidence) {
+            return Some(outage);
         }
 
         let requests = &*observation.requests;
@@ -47,6 +61,25 @@ impl Outage {
         })
     }
 
+    fn of_silence(evidence: Evidence<'_>) -> Option<Self> {
+        let Evidence { observation, spec, policy, .. } = evidence;
+        let requests = &*observation.requests;
+        let last_at = requests.last()?.at;
+        let is_recent = |at| elapsed(at, observation.at) <= spec.timing.longest_sample_delay();
+        if is_recent(last_at) || is_recent(observation.responses.as_ref()?.last()?.at) {
+            return None;
+        }
+
+        let at = last_at.checked_add(policy.metrics_step).ok()?;
+        if elapsed(at, observation.at) >= HOUR
+            || usual_rate_of_next_hour(requests, at, policy).is_some_and(|rate| rate < LEAST_RATE)
+        {
+            return None;
+        }
+        let outage = Self::at(Sample { at, value: 0.0 }, requests, policy)?;
+        Some(Self { is_silent: true, ..outage })
+    }
+
     fn at(sample: Sample, requests: &Series, policy: &Policy) -> Option<Self> {
         let share = share_of_hour_before(requests, sample);
         if share >= FALLEN_SHARE || hourly_mean(requests, sample.at) < LEAST_RATE {
@@ -54,8 +87,10 @@ impl Outage {
         }
 
         let earlier = earlier_samples(requests, sample.at, policy);
-        let as_deep =
-            earlier.iter().filter(|(_, then)| share_of_hour_before(requests, *then) <= share);
+        let as_deep = earlier.iter().filter(|(_, then)| {
+            share_of_hour_before(requests, *then) <= share
+                && hourly_mean(requests, then.at) >= LEAST_RATE
+        });
         let is_rare = as_deep.count() < MIN_OCCURRENCES;
         let is_usual_level =
             usual_rate(&earlier).is_some_and(|it| sample.value >= it * USUAL_SHARE);
@@ -63,11 +98,67 @@ impl Outage {
             return None;
         }
         Some(Self {
+            at: sample.at,
             rate_before: hourly_mean(requests, sample.at),
             rate: sample.value,
             hold_ends_at: sample.at.checked_add(HOUR).ok()?,
-            has_ended: requests.last()?.value >= hourly_mean(requests, sample.at) * USUAL_SHARE,
+            is_silent: false,
         })
+    }
+}
+
+/// An outage that has lasted, at a time that usually has visitors. It is only found for about an hour,
+/// so whoever reports it keeps it to see its end.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LostTraffic {
+    pub(super) outage: Outage,
+    /// The requests per second that the hour of the fall usually has.
+    usual_rate: f64,
+}
+
+impl LostTraffic {
+    pub(super) fn find(outage: Outage, evidence: Evidence<'_>) -> Option<Self> {
+        let Evidence { observation, policy, .. } = evidence;
+        let requests = &*observation.requests;
+        let is_high = |sample: &&Sample| sample.value >= outage.rate_before * FALLEN_SHARE;
+        let last_high = requests.samples().iter().rfind(is_high)?;
+        let low_for = elapsed(last_high.at, requests.last()?.at);
+        if !outage.is_silent && low_for < policy.metrics_step * LOW_STEPS {
+            return None;
+        }
+
+        let usual_rate = usual_rate_of_next_hour(requests, outage.at, policy)
+            .or_else(|| usual_rate(&earlier_samples(requests, outage.at, policy)))
+            .unwrap_or(outage.rate_before);
+        if usual_rate < LEAST_RATE || outage.rate >= usual_rate * USUAL_SHARE {
+            return None;
+        }
+        Some(Self { outage, usual_rate })
+    }
+
+    pub fn is_silent(&self) -> bool {
+        self.outage.is_silent
+    }
+
+    /// Returns true if what an earlier fall had left has fallen too.
+    pub fn is_further_fall(&self, earlier: &Self) -> bool {
+        let left = earlier.outage.rate;
+        let is_deeper = left >= LEAST_RATE && self.outage.rate < left * FALLEN_SHARE;
+        is_deeper || elapsed(earlier.outage.at, self.outage.at) > HOUR
+    }
+
+    /// Returns true if the newest sample has a good part of the traffic that its time of day should
+    /// have. A night, in which little is usual, must not pass for that.
+    pub fn has_returned(&self, observation: &Observation, policy: &Policy) -> bool {
+        let Outage { at, rate_before, rate, .. } = self.outage;
+        let Some(newest) = observation.requests.after(at).last() else { return false };
+        let usual_now = usual_rate_of_next_hour(&observation.requests, newest.at, policy);
+
+        // The day may have been quieter than most, such as a Sunday.
+        let share_of_usual = (rate_before / self.usual_rate).min(1.0);
+        let expected = usual_now.unwrap_or(self.usual_rate) * share_of_usual;
+        newest.value >= expected.max(LEAST_RATE) * USUAL_SHARE
+            && newest.value >= rate * RETURN_FACTOR
     }
 }
 
@@ -107,4 +198,21 @@ fn usual_rate(earlier: &[(Moment, Sample)]) -> Option<f64> {
     let same_time = earlier.iter().filter(|(moment, _)| moment.is_same_time_of_day);
     quantile(same_time.map(|(_, sample)| sample.value), 50)
         .or_else(|| earlier.iter().map(|(_, sample)| sample.value).reduce(f64::min))
+}
+
+/// Returns the median of the hour after this time on earlier days, if there are any.
+fn usual_rate_of_next_hour(requests: &Series, at: Timestamp, policy: &Policy) -> Option<f64> {
+    let step_s = policy.metrics_step.as_secs().cast_signed().max(1);
+    let known_since = requests.samples().first()?.at;
+
+    let mut rates = Vec::new();
+    for moment in moments(at, step_s, policy) {
+        let start = at.checked_sub(SignedDuration::from_secs(moment.steps_back * step_s)).ok()?;
+        if moment.is_same_time_of_day && start >= known_since {
+            let hour = requests.after(start).iter().take_while(|it| elapsed(start, it.at) <= HOUR);
+            // An hour without requests has no samples.
+            rates.push(quantile(hour.map(|sample| sample.value), 50).unwrap_or(0.0));
+        }
+    }
+    quantile(rates, 50)
 }

@@ -9,7 +9,7 @@ use super::adjust::{Adjustment, Basis, needed_now};
 use super::health_trial::HealthTrial;
 use super::metric_trial::MetricTrial;
 use super::only_droplet::OnlyDroplet;
-use super::outage::Outage;
+use super::outage::{LostTraffic, Outage};
 use super::spread::{Burden, Busiest, Spread, Uneven};
 use super::visitor_text::compare_with_limit;
 use super::visitors::VisitorTrial;
@@ -297,23 +297,25 @@ impl Diagnosis {
         })
     }
 
-    /// Tells a suspected outage while it lasts, whether or not it keeps any droplets.
-    pub fn report_lost_traffic(&self) -> Option<Report> {
-        let outage = self.outage.filter(|outage| !outage.has_ended)?;
-        Some(self.report_outage(outage))
+    /// Describes a suspected outage, whether or not it keeps any droplets.
+    pub fn report_lost_traffic(&self, lost: &LostTraffic) -> Report {
+        self.report_outage(lost.outage)
     }
 
     fn report_outage(&self, outage: Outage) -> Report {
+        let before = Metric::Requests.format(outage.rate_before);
+        let fall = if outage.is_silent {
+            format!("requests fell from {before} to none, unless only the metric is missing")
+        } else {
+            let now = Metric::Requests.format(outage.rate);
+            format!("requests fell from {before} to {now}, far below the usual")
+        };
         Report {
             cause: Cause::Shared,
             droplet: None,
             topic: Topic::Load,
             needs_attention: false,
-            evidence: format!(
-                "this may be an outage: requests fell from {} to {}, far below the usual",
-                Metric::Requests.format(outage.rate_before),
-                Metric::Requests.format(outage.rate)
-            ),
+            evidence: format!("this may be an outage: {fall}"),
             effect: format!(
                 "Everyone may return at once, so autoscaling removes nothing for {}.",
                 self.time_until(outage.hold_ends_at)
