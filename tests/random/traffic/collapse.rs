@@ -50,6 +50,17 @@ fn a_collapse_keeps_eight_times_the_droplets_for_a_day() {
     let outcome = run_with_notifications(&surge(30.0, 26 * 60));
     assert!(outcome.minutes[45..24 * 60].iter().all(|it| it.droplets == 8), "{outcome}");
     assert!(outcome.minutes.last().unwrap().droplets < 8, "{outcome}");
+    assert!(outcome.says("cannot_scale") && !outcome.says("recovered"), "{outcome}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_collapse_that_ends_after_many_hours_is_resolved() {
+    let end = 13 * 60;
+    let outcome = run_with_notifications(&surge(30.0, end + 60).with_step(end, -14.0 * 29.0));
+    let recoveries = outcome.statements.iter().filter(|it| it.text.starts_with("recovered"));
+    assert!(recoveries.map(|it| it.minute > end).eq([true, true]), "{outcome}");
+    assert!(outcome.minutes.last().unwrap().droplets <= 2, "{outcome}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! `init` and at most ten droplets.
 
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
-use super::run::{Scaling, outcomes, run};
+use super::run::{Scaling, outcomes, run, run_with_notifications};
 use crate::sample::sample;
 
 fn day(droplets: u32, cpu_percent: f64, minutes: u32) -> Day {
@@ -222,4 +222,12 @@ fn a_probe_waits_for_the_night_and_ends_a_false_limit() {
 fn a_limit_says_what_it_costs() {
     let outcome = run(&Day { minutes: 4, ..with_limit_of_age(60, 1.0) });
     assert!(outcome.says("keeps 3 more droplets than your targets need"), "{outcome}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn errors_that_a_probe_has_caused_say_so() {
+    let week = Day { rate: 324.0, droplets: 8, minutes: 25, ..with_limit_of_age(7 * 24 * 60, 1.0) };
+    let outcome = run_with_notifications(&week.with(limit_since(2, 0.3)));
+    assert!(outcome.says("began during a test of the learned limit"), "{outcome}");
 }

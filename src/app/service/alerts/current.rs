@@ -19,6 +19,9 @@ use crate::model::release::{remark_on_share, remark_on_times};
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
 
+const AFTER_PROBE: &str =
+    "The errors began during a test of the learned limit, which autoscaling has ended";
+
 #[derive(Default)]
 pub(super) struct CurrentAlert {
     pub text: String,
@@ -155,6 +158,12 @@ impl CurrentAlerts {
         reports.retain(|report| report.needs_attention);
 
         let errors = findings.iter().find(|it| matches!(it.kind, FindingKind::ServerErrors { .. }));
+        if let Some(errors) = errors
+            && diagnosis.has_probe_failed()
+        {
+            let text = format!("{}. {AFTER_PROBE}", errors.lasting_text());
+            self.add(AlertEvent::ServerErrors, None, text);
+        }
         if let Some(errors) = errors
             && let Some(report) = reports.iter().find(|report| report.topic == Topic::Load)
         {

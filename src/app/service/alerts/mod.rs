@@ -147,6 +147,8 @@ pub struct Alerts {
     has_balancer_failed: bool,
     /// The fall of the requests that `traffic_lost` is about.
     fall: Option<Fall>,
+    /// The start of the trouble in which most requests fail.
+    collapsed_since: Option<Timestamp>,
 }
 
 impl Alerts {
@@ -231,6 +233,7 @@ impl Alerts {
             && let Some(evaluation) = &evaluation
         {
             self.follow_lost_traffic(evaluation, now);
+            self.follow_collapse(&evaluation.diagnosis, now);
         }
         if cluster.connection == ConnectionState::Live
             && let Some(observation) = &cluster.observation

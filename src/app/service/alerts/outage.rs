@@ -1,17 +1,25 @@
 //! Outages can outlast the evidence that started their alert. Such an alert stays open until visitors
 //! are served again. After a day it expires without `recovered`, because the new state may be meant.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 
 use super::current::CurrentAlert;
-use super::{AlertKey, Alerts, DAY};
+use super::{AlertKey, Alerts, CANNOT_SCALE, DAY};
 use crate::config::AlertEvent;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::elapsed;
 use crate::model::findings::Notice;
-use crate::model::policy::LostTraffic;
+use crate::model::policy::{Diagnosis, LostTraffic};
 
 const TRAFFIC_LOST: AlertKey = AlertKey::of(AlertEvent::TrafficLost);
+
+/// These end whenever autoscaling tries something else or gives up, which resolves nothing.
+const ALERTS_OF_COLLAPSE: [AlertKey; 2] = [CANNOT_SCALE, AlertKey::of(AlertEvent::AtMaximum)];
+
+/// No trouble becomes usual sooner. A shorter one has really ended, on a site where bots always fail.
+const USUAL_AFTER: Duration = Duration::from_secs(6 * 3600);
 
 #[derive(Clone, Copy)]
 pub(super) struct Fall {
@@ -20,6 +28,24 @@ pub(super) struct Fall {
 }
 
 impl Alerts {
+    pub(super) fn follow_collapse(&mut self, diagnosis: &Diagnosis, now: Timestamp) {
+        let earlier_start = self.collapsed_since.take();
+        if !diagnosis.do_most_requests_fail() {
+            return;
+        }
+
+        self.collapsed_since = diagnosis.troubled_since();
+        let was_long = earlier_start.is_some_and(|start| elapsed(start, now) >= USUAL_AFTER);
+        for key in ALERTS_OF_COLLAPSE {
+            let Some(alert) = self.known.get_mut(&key) else { continue };
+            if alert.is_open && self.collapsed_since.is_some() {
+                alert.last_seen = now;
+            } else if alert.is_open && was_long {
+                alert.owes_recovery = false;
+            }
+        }
+    }
+
     pub(super) fn follow_lost_traffic(&mut self, evaluation: &Evaluation, now: Timestamp) {
         let Evaluation { observation, policy, .. } = evaluation;
         self.notice_fall(evaluation, now);

@@ -205,6 +205,19 @@ impl Diagnosis {
         self.visitors.harm.is_some()
     }
 
+    pub fn troubled_since(&self) -> Option<Timestamp> {
+        self.visitors.harm.as_ref().map(|harm| harm.started_at)
+    }
+
+    pub fn do_most_requests_fail(&self) -> bool {
+        self.visitors.do_most_fail
+    }
+
+    /// Returns true if the present trouble began during a test of the learned limit.
+    pub fn has_probe_failed(&self) -> bool {
+        self.visitors.has_probe_failed
+    }
+
     pub fn learned_limit(&self) -> Option<&LearnedLimit> {
         self.visitors.limit.as_ref().map(|limit| &limit.learned)
     }

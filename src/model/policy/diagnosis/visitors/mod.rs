@@ -37,7 +37,8 @@ use trouble::{MAX_GAP_STEPS, Trouble};
 pub(crate) use trouble::{fails_more_than_on_good_days, is_far_slower};
 
 use super::Evidence;
-use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed};
+use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed, last};
+use crate::model::policy::LASTING_SAMPLES;
 use crate::model::policy::target::round_up;
 
 /// How long a trouble holds back removals, and the time before it that tells what is usual.
@@ -69,6 +70,8 @@ pub struct Visitors {
     pub plateau: Option<Plateau>,
     pub backfire: Option<Backfire>,
     pub limit: Option<Limit>,
+    /// Whether most requests of the last samples have failed, even if that is usual.
+    pub do_most_fail: bool,
     /// Whether the present trouble began while the limit was probed.
     pub has_probe_failed: bool,
     /// Whether good samples have exceeded the limit that the tag has.
@@ -95,6 +98,7 @@ pub struct Visitors {
 /// A trouble that goes on, or has only just ended.
 #[derive(Debug, Clone)]
 pub struct RecentTrouble {
+    pub started_at: Timestamp,
     /// What the last bad sample showed.
     pub symptom: Symptom,
     pub error_share: f64,
@@ -140,6 +144,7 @@ impl Visitors {
             visitors.has_probe_failed =
                 learned.as_ref().is_some_and(|it| probe::may_have_caused(trouble, it, &timeline));
         }
+        visitors.do_most_fail = collapse::have_most_failed(last(&timeline.steps, LASTING_SAMPLES));
         visitors.remember(&timeline);
         if !has_targets {
             return visitors;
@@ -211,6 +216,7 @@ impl RecentTrouble {
             if collapse::is_collapse(timeline.steps_of(trouble)) { DAY } else { MEMORY };
         let hold_end = trouble.started_at + policy.paced(longest_hold);
         Self {
+            started_at: trouble.started_at,
             symptom: trouble.symptom,
             error_share: last_bad.error_share(),
             p95_ms: last_bad.responses.p95_ms,
