@@ -195,12 +195,15 @@ fn a_true_limit_outlasts_its_first_day() {
 #[ignore = "slow: .ci/run runs it"]
 fn after_a_week_a_limit_is_probed_once() {
     let week =
-        |true_share| Day { rate: 324.0, droplets: 8, ..with_limit_of_age(7 * 24 * 60, true_share) };
+        |true_share| Day { rate: 318.0, droplets: 8, ..with_limit_of_age(7 * 24 * 60, true_share) };
     let outgrown = run(&week(1.0));
     assert!(outgrown.minutes[89].droplets <= 5 && outgrown.failing_minutes() == 0, "{outgrown}");
 
     let unchanged = run(&week(0.5));
-    assert!(unchanged.counts() == [8, 7, 8] && unchanged.failing_minutes() <= 6, "{unchanged}");
+    assert!(unchanged.counts().starts_with(&[8, 7, 6]), "{unchanged}");
+    assert!(unchanged.minutes[40..].iter().all(|minute| minute.droplets >= 7), "{unchanged}");
+    assert!(unchanged.scalings[2].reason.to_string().contains("visitors suffered"), "{unchanged}");
+    assert!(unchanged.failing_minutes() <= 6, "{unchanged}");
     assert!(unchanged.minutes.iter().all(|minute| minute.failed_share < 0.12), "{unchanged}");
 }
 

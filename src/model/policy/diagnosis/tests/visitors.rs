@@ -356,7 +356,9 @@ fn a_probe_takes_one_droplet_at_a_time_and_ends_with_one_slow_sample() {
     let story = story.scales_to(9).fine(2, 424.0);
     assert_eq!(story.desired(), 9);
     let story = story.fine(1, 424.0).scales_to(8);
-    assert_eq!(story.clone().overloaded(1, 424.0, 0.0).desired(), 10);
+    let slow = story.clone().overloaded(1, 424.0, 0.0);
+    assert_eq!(slow.cause(), "visitors suffer, which ends the test of the learned limit");
+    assert!(slow.scales_to(10).fine(6, 424.0).limit().unwrap().at > limit.at);
     assert_eq!(story.fine(4, 424.0).limit(), None);
 }
 

@@ -49,7 +49,10 @@ impl Limit {
         let cpu_percent = cpu_per_request(timeline).map(|percent| percent * learned.load);
         Self {
             probe: Probe::find(&learned, timeline),
-            follows_probe: probe::has_removed_before(timeline.evidence.observation.at, timeline),
+            follows_probe: probe::has_removed_before(
+                timeline.evidence.observation.at,
+                timeline.evidence,
+            ),
             learned,
             rate: recent_rate(timeline),
             cpu_percent,

@@ -82,8 +82,8 @@ fn quiet_rate(timeline: &Timeline<'_>) -> Option<f64> {
 }
 
 /// Returns true if the last change before this time was a recent removal for a probe.
-pub(super) fn has_removed_before(at: Timestamp, timeline: &Timeline<'_>) -> bool {
-    let Evidence { policy, past, .. } = timeline.evidence;
+pub(super) fn has_removed_before(at: Timestamp, evidence: Evidence<'_>) -> bool {
+    let Evidence { policy, past, .. } = evidence;
     past.records.iter().rfind(|record| record.at < at).is_some_and(|record| {
         record.reason == RecordedReason::probe() && elapsed(record.at, at) < policy.paced(MEMORY)
     })
@@ -97,5 +97,5 @@ pub(super) fn may_have_caused(
 ) -> bool {
     let first = &timeline.steps[trouble.first];
     let load = trouble.droplets_at_start().map(|droplets| first.rate / droplets);
-    has_removed_before(first.at, timeline) && load > Some(limit.load * PLANNED_SHARE)
+    has_removed_before(first.at, timeline.evidence) && load > Some(limit.load * PLANNED_SHARE)
 }

@@ -4,9 +4,8 @@
 use jiff::Timestamp;
 
 use super::burst::Bursts;
-use super::collapse;
 use super::step::{MAX_GOOD_ERROR_SHARE, TrafficStep, telling_p95_ms, whole_droplets};
-use super::{Evidence, MEMORY, RESPONSE_STEPS};
+use super::{Evidence, MEMORY, RESPONSE_STEPS, collapse, probe};
 use crate::model::cluster::{
     FEW_ERRORS, Metric, RecordedReason, Responses, ScalingRecord, elapsed, last, quantile,
 };
@@ -224,7 +223,9 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
 
         let follows_bad_step = steps[..index].last().is_some_and(|it| it.symptom.is_some());
         if !follows_bad_step && let Some(usual) = calm.usual {
-            steps[index].is_briefly_slow = is_briefly_slow(&steps[index..], usual, target_ms);
+            // A probe has to teach its limit again, or it would be repeated every night.
+            steps[index].is_briefly_slow = is_briefly_slow(&steps[index..], usual, target_ms)
+                && !probe::has_removed_before(at, evidence);
         }
 
         let symptom = find_symptom(&steps[index], calm.usual, target_ms);
