@@ -75,7 +75,7 @@ async fn a_short_dip_or_a_crawler_that_leaves_sends_nothing() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn the_loss_of_all_traffic_is_reported_and_keeps_the_droplets() {
-    let site = with_rates(165.0, &[(1, 0.0), (57, 165.0)]);
+    let site = with_rates(165.0, &[(1, 0.0), (51, 165.0)]);
     let sent = site.serve(sleep(MINUTE * 70)).await;
     assert_eq!(events(&sent), ["traffic_lost", "recovered"]);
     assert!(sent[0].contains("unless only the metric is missing"), "{sent:?}");

@@ -49,35 +49,41 @@ impl Outage {
             return None;
         }
 
-        if let Some(outage) = Self::of_silence(evidence) {
-            return Some(outage);
-        }
-
         let requests = &*observation.requests;
         let last_hour = requests.after(observation.at.checked_sub(HOUR).ok()?);
-        last_hour.iter().rev().find_map(|sample| {
-            Self::at(*sample, requests, policy)
-                .filter(|_| !have_visitors_stayed(sample.at, evidence))
-        })
+        let mut next_at = observation.at;
+        for sample in last_hour.iter().rev() {
+            if let Some(outage) = Self::of_silence(sample.at, next_at, evidence) {
+                return Some(outage);
+            }
+            if let Some(outage) = Self::at(*sample, requests, policy)
+                && !have_visitors_stayed(sample.at, evidence)
+            {
+                return Some(outage);
+            }
+            next_at = sample.at;
+        }
+        None
     }
 
-    fn of_silence(evidence: Evidence<'_>) -> Option<Self> {
+    /// Judges the time from one sample until the next, or until now.
+    fn of_silence(last_at: Timestamp, end: Timestamp, evidence: Evidence<'_>) -> Option<Self> {
         let Evidence { observation, spec, policy, .. } = evidence;
-        let requests = &*observation.requests;
-        let last_at = requests.last()?.at;
-        let is_recent = |at| elapsed(at, observation.at) <= spec.timing.longest_sample_delay();
-        if is_recent(last_at) || is_recent(observation.responses.as_ref()?.last()?.at) {
+        if elapsed(last_at, end) <= spec.timing.longest_sample_delay() {
             return None;
         }
 
+        let requests = &*observation.requests;
         let at = last_at.checked_add(policy.metrics_step).ok()?;
-        if elapsed(at, observation.at) >= HOUR
+        let has_responses =
+            observation.responses.as_ref()?.iter().any(|it| at < it.at && it.at < end);
+        if has_responses
             || usual_rate_of_next_hour(requests, at, policy).is_some_and(|rate| rate < LEAST_RATE)
         {
             return None;
         }
         let outage = Self::at(Sample { at, value: 0.0 }, requests, policy)?;
-        Some(Self { is_silent: true, ..outage })
+        Some(Self { is_silent: true, hold_ends_at: last_at.checked_add(HOUR).ok()?, ..outage })
     }
 
     fn at(sample: Sample, requests: &Series, policy: &Policy) -> Option<Self> {
@@ -122,8 +128,9 @@ impl LostTraffic {
         let requests = &*observation.requests;
         let is_high = |sample: &&Sample| sample.value >= outage.rate_before * FALLEN_SHARE;
         let last_high = requests.samples().iter().rfind(is_high)?;
-        let low_for = elapsed(last_high.at, requests.last()?.at);
-        if !outage.is_silent && low_for < policy.metrics_step * LOW_STEPS {
+        let newest_at = requests.last()?.at;
+        let is_still_silent = newest_at < outage.at;
+        if !is_still_silent && elapsed(last_high.at, newest_at) < policy.metrics_step * LOW_STEPS {
             return None;
         }
 
