@@ -181,7 +181,7 @@ fn a_learned_limit_moves_the_marks_and_warns_of_a_removal() {
 #[test]
 fn slowness_without_a_target_shows_but_is_no_problem() {
     let end =
-        end_without_scaling(&Day::new(4, 50.0, 8).with(Trouble::since(Kind::ThirdParty(4000), 2)));
+        end_without_scaling(&Day::new(4, 50.0, 10).with(Trouble::since(Kind::ThirdParty(4000), 2)));
 
     let why = end.screen("w");
     why.expect("! slow responses");
@@ -195,7 +195,7 @@ fn slowness_without_a_target_shows_but_is_no_problem() {
 
 #[test]
 fn the_loss_of_a_droplet_is_not_just_tight_while_visitors_suffer() {
-    let day = Day { stored_limit: Some((26.0, 1)), ..Day::new(5, 22.0, 8) };
+    let day = Day { stored_limit: Some((26.0, 1)), ..Day::new(5, 22.0, 10) };
     end_without_scaling(&day).screen("w").expect("tight");
 
     let day = day.with(Trouble::since(Kind::ThirdParty(4000), 2));
