@@ -140,8 +140,8 @@ impl Counts {
             let unanswered = usual.as_ref().map_or(0.0, |usual| self.count_missing(&step, usual));
             // The health checks can arrive later than the responses.
             let new_share = new_shares.samples().iter().rfind(|share| share.at <= at);
-            let missing = harmless
-                .weigh(Shortfall { answers: step, unanswered }, new_share.map(|it| it.value));
+            let new_share = new_share.map_or(0.0, |share| share.value);
+            let missing = harmless.weigh(Shortfall { answers: step, unanswered, new_share });
             step.all += missing;
             step.server_errors += missing;
             if step.all > 0.0 {

@@ -20,6 +20,8 @@ const MOST_LOST_PER_UNANSWERED: f64 = 4.0;
 const MATCH: f64 = 0.15;
 /// A version is suspected of hanging on some pages from this part of its share on.
 const LEAST_PART_OF_SHARE: f64 = 1.0 / 6.0;
+/// A crawler does not grow by this factor just when the new droplets' share does.
+const TELLING_GROWTH: f64 = 1.5;
 /// Once a shortfall has done harm in this many steps, higher traffic no longer excuses it.
 const PROVING_STEPS: usize = 2;
 
@@ -27,6 +29,14 @@ const PROVING_STEPS: usize = 2;
 pub struct Shortfall {
     pub answers: Responses,
     pub unanswered: f64,
+    /// The share of the traffic that the droplets of a release had.
+    pub new_share: f64,
+}
+
+impl Shortfall {
+    fn share(&self) -> f64 {
+        self.unanswered / (self.answers.all + self.unanswered).max(1.0)
+    }
 }
 
 /// The earlier steps in which no visitor seemed to lack an answer. A crawler soon becomes a part of
@@ -40,8 +50,12 @@ pub struct HarmlessSteps {
 
 impl HarmlessSteps {
     /// Returns how many unanswered requests of the next step count as errors.
-    pub fn weigh(&mut self, step: Shortfall, new_share: Option<f64>) -> f64 {
-        if step.unanswered > 0.0 && (step.answers.all <= 0.0 || self.is_slower(&step.answers)) {
+    pub fn weigh(&mut self, step: Shortfall) -> f64 {
+        if step.unanswered > 0.0
+            && (step.answers.all <= 0.0
+                || self.is_slower(&step.answers)
+                || self.has_grown_with_batch(&step))
+        {
             self.harmful_steps += 1;
             return step.unanswered;
         }
@@ -52,7 +66,7 @@ impl HarmlessSteps {
             self.harmful_steps = 0;
         } else if self.harmful_steps >= PROVING_STEPS
             || self.has_lost_answers(&step.answers, share)
-            || new_share.is_some_and(|new| self.may_be_of_version(&step.answers, share, new))
+            || self.may_be_of_version(&step.answers, share, step.new_share)
         {
             self.harmful_steps += 1;
             return additional;
@@ -70,6 +84,16 @@ impl HarmlessSteps {
         let level = self.level(|step| step.answers.all);
         let are_answers_steady = (answers.all - level).abs() < level * share / 2.0;
         (new_share * LEAST_PART_OF_SHARE..new_share).contains(&share) && !are_answers_steady
+    }
+
+    /// Returns true if requests that were excused beside the canary have multiplied with a batch.
+    fn has_grown_with_batch(&self, step: &Shortfall) -> bool {
+        let earlier_new_share = self.level(|it| it.new_share);
+        let earlier_share = self.level(Shortfall::share);
+        earlier_new_share > 0.0
+            && earlier_share > 0.0
+            && step.new_share >= earlier_new_share * TELLING_GROWTH
+            && step.share() >= earlier_share * TELLING_GROWTH
     }
 
     fn level(&self, count: fn(&Shortfall) -> f64) -> f64 {
@@ -106,7 +130,7 @@ mod tests {
         let mut weigh = |(answers, unanswered): (u16, u16), ms| {
             let answers =
                 Responses { all: answers.into(), p95_ms: Some(ms), ..Responses::default() };
-            harmless.weigh(Shortfall { answers, unanswered: unanswered.into() }, None)
+            harmless.weigh(Shortfall { answers, unanswered: unanswered.into(), new_share: 0.0 })
         };
         for answers in [1000, 1020, 1000, 980, 1000] {
             weigh((answers, 0), 100.0);
@@ -126,6 +150,20 @@ mod tests {
         assert_eq!(errors(&steps, 100.0), "300 300 420 420 420 300");
         let crawler_afterwards = [(700, 300), (700, 300), (1000, 0), (1000, 100)];
         assert_eq!(errors(&crawler_afterwards, 100.0), "300 300 0 0");
+    }
+
+    #[test]
+    fn what_was_excused_beside_the_canary_counts_if_it_grows_with_a_batch() {
+        for (with_batch, is_harmful) in [(75.0, true), (33.0, false)] {
+            let mut harmless = HarmlessSteps::default();
+            let answers = Responses { all: 1000.0, ..Responses::default() };
+            let mut counts = |unanswered, new_share| {
+                harmless.weigh(Shortfall { answers, unanswered, new_share }) > 0.0
+            };
+            assert!((0..5).all(|_| !counts(0.0, 0.0)));
+            assert!((0..4).all(|_| !counts(30.0, 0.2)));
+            assert_eq!(counts(with_batch, 0.5), is_harmful);
+        }
     }
 
     #[test]
