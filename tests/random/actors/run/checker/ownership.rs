@@ -124,7 +124,9 @@ impl Checker {
                 is_base || is_clone || self.touched.contains_key(&id)
             }
             _ if tag == UNPREPARED_TAG => was.tags.contains(tag) && is.is_pending(),
-            _ if tag.starts_with("dropscale-preparing:") => {
+            _ if tag.starts_with("dropscale-preparing:")
+                || tag.starts_with("dropscale-unconfirmed:") =>
+            {
                 was.tags.contains(tag)
                     || (is.is_pending() && (is_clone || self.touched.contains_key(&id)))
             }
