@@ -222,7 +222,11 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
         }
 
         let follows_bad_step = steps[..index].last().is_some_and(|it| it.symptom.is_some());
-        if !follows_bad_step && let Some(usual) = calm.usual {
+        // A release teaches no limit, and would blame its version before any droplet was added.
+        if !follows_bad_step
+            && !steps[index].is_in_release
+            && let Some(usual) = calm.usual
+        {
             // A probe has to teach its limit again, or it would be repeated every night.
             steps[index].is_briefly_slow = is_briefly_slow(&steps[index..], usual, target_ms)
                 && !probe::has_removed_before(at, evidence);
