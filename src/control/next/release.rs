@@ -5,6 +5,7 @@ use super::finish::recovery;
 use super::{BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{Change, ConfirmedRelease, Operation};
 use crate::model::cluster::{Observation, Verdict};
+use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{
     Deployment, NextStep, PacedStep, ReleaseStart, Rollout, StepAction, next_paced_step,
 };
@@ -16,6 +17,12 @@ pub(super) fn start(confirmed: &ConfirmedRelease, situation: Situation<'_>) -> N
             situation.wait_for_lock().unwrap_or(Next::Do(operation.into()))
         }
         Ok(_) => Next::Done,
+        // The clone that is being added may be the one that the release lacks.
+        Err(refusal @ Refusal::NotReleased(NotReleased::Blocked { .. }))
+            if situation.observation.is_trying_clone() =>
+        {
+            situation.wait_for_lock().unwrap_or_else(|| Next::Blocked(refusal.into()))
+        }
         Err(refusal) => Next::Blocked(refusal.into()),
     }
 }
