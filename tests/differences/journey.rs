@@ -17,10 +17,12 @@ struct Row {
     problem: Option<&'static str>,
     /// What a release says if it cannot go on.
     blockage: Option<&'static str>,
+    /// The most droplets after a rise that needs five.
+    most_droplets: usize,
 }
 
 const fn harmless(difference: &'static str) -> Row {
-    Row { difference, problem: None, blockage: None }
+    Row { difference, problem: None, blockage: None, most_droplets: 6 }
 }
 
 const fn named(difference: &'static str, problem: &'static str) -> Row {
@@ -28,6 +30,11 @@ const fn named(difference: &'static str, problem: &'static str) -> Row {
 }
 
 impl Row {
+    /// The two new clones look like dead ones for long enough to get substitutes.
+    const fn with_substitutes(self) -> Self {
+        Self { most_droplets: 7, ..self }
+    }
+
     const fn blocking(self, blockage: &'static str) -> Self {
         Self { blockage: Some(blockage), ..self }
     }
@@ -48,7 +55,7 @@ const ROWS: &[Row] = &[
     harmless("reports.clients_leave_after = '2s'"),
     harmless("load_balancer.tag = 'web'\nload_balancer.follows_tag_after = '3m'").blocking("timing.attach"),
     harmless("reports.new_is_down_for = '6m'").blocking("timing.health"),
-    harmless("load_balancer.healthy_after = '6m'").blocking("timing.health"),
+    harmless("load_balancer.healthy_after = '6m'").with_substitutes().blocking("timing.health"),
     named("reports.health = 'missing'", "no samples").blocking("health of no droplet"),
     named("reports.health = 'other_labels'", "name no droplet").blocking("health of no droplet"),
     named("reports.health = 'always_zero'", "although requests succeed").blocking("health of no droplet"),
@@ -78,7 +85,7 @@ async fn travel(row: Row) -> Vec<String> {
         }
     }
 
-    let notifications = site.serve(follow_traffic(&site, &mut faults)).await;
+    let notifications = site.serve(follow_traffic(&site, row, &mut faults)).await;
     if row.problem.is_none() && notifications.iter().any(|it| !it.contains("server errors")) {
         faults.push(format!("{notifications:?}"));
     }
@@ -87,11 +94,11 @@ async fn travel(row: Row) -> Vec<String> {
     faults
 }
 
-async fn follow_traffic(site: &Site, faults: &mut Vec<String>) {
+async fn follow_traffic(site: &Site, row: Row, faults: &mut Vec<String>) {
     site.pass(10, 1.0).await;
 
     let rise = site.pass(22, 1.6).await;
-    if !rise.is_sorted() || !(4..=6).contains(&site.count()) {
+    if !rise.is_sorted() || !(4..=row.most_droplets).contains(&site.count()) {
         faults.push(format!("rise: {rise:?}"));
     }
 
