@@ -114,7 +114,7 @@ impl Outage {
 }
 
 /// An outage that has lasted, at a time that usually has visitors. It is only found for about an hour,
-/// so whoever reports it keeps it to see its end.
+/// so the alert keeps a copy to detect its end.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LostTraffic {
     pub(super) outage: Outage,

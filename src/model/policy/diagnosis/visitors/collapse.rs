@@ -9,7 +9,7 @@ use crate::model::cluster::{RecordedReason, ScalingRecord, elapsed, last};
 
 const HALF_HOUR_STEPS: usize = 15;
 
-/// Above the first share of errors a site has collapsed, and from the second on it serves nobody.
+/// A site has collapsed above the first share of errors, and is as good as down at the second.
 const COLLAPSED_SHARE: f64 = 0.5;
 const TOTAL_SHARE: f64 = 0.9;
 
