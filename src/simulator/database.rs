@@ -1,6 +1,10 @@
 //! A database that all droplets share, so that more of them can be useless or even harmful.
 
+use super::machine::COLLAPSE_EXPONENT;
 use super::trouble::Conditions;
+
+/// In this share of the samples, a database that has collapsed serves as much as it can.
+const RESPITE_SHARE: f64 = 0.15;
 
 /// What is left of the database's limits, while the droplets take their shares one after another.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -25,8 +29,14 @@ pub struct Connections {
 
 impl Database {
     /// Connects the next droplet, and fails the requests that the database has no room for.
-    pub fn serve(&mut self, conditions: &mut Conditions, total_requests_per_second: f64) {
+    pub fn serve(
+        &mut self,
+        conditions: &mut Conditions,
+        total_requests_per_second: f64,
+        sample_seed: u64,
+    ) {
         let mut served_share = 1.0;
+        let mut timely_share = 1.0;
         if let Some(Connections { each, free }) = &mut self.connections {
             let granted = (*each).min(*free);
             *free -= granted;
@@ -35,11 +45,19 @@ impl Database {
         if let Some(throughput) = self.throughput
             && total_requests_per_second > throughput.requests_per_second
         {
-            served_share *= throughput.requests_per_second / total_requests_per_second;
+            let possible_share = throughput.requests_per_second / total_requests_per_second;
+            served_share *= possible_share;
             conditions.delay_s += throughput.timeout_s;
+
+            let has_respite = fastrand::Rng::with_seed(sample_seed).f64() < RESPITE_SHARE;
+            if conditions.can_collapse && throughput.timeout_s > 0.0 && !has_respite {
+                timely_share = possible_share.powi(COLLAPSE_EXPONENT);
+                conditions.waits_for_database = true;
+            }
         }
 
-        conditions.failing_share += (1.0 - conditions.failing_share) * (1.0 - served_share);
+        conditions.failing_share +=
+            (1.0 - conditions.failing_share) * (1.0 - served_share * timely_share);
         conditions.work_factor *= served_share;
     }
 }

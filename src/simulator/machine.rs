@@ -18,7 +18,9 @@ const IDLE_VCPUS: f64 = 0.02;
 const PROCESSES_PER_QUEUED_S: f64 = 2.0;
 /// How steeply the successes of a collapsing application fall. With a quarter more requests than it
 /// can serve, 87% fail.
-const COLLAPSE_EXPONENT: i32 = 8;
+pub(super) const COLLAPSE_EXPONENT: i32 = 8;
+/// The share of a full memory that is still available.
+const LAST_MEMORY_SHARE: f64 = 0.02;
 const MIB: f64 = 1_048_576.0;
 const GIB: f64 = 1_073_741_824.0;
 
@@ -161,7 +163,9 @@ impl Machine {
 
         let dropped_requests = dropped / CPU_SECONDS / self.variation / slowness.max(0.01);
         let failures_per_second = dropped_requests / seconds + intake.timeouts_per_second;
-        self.application.update_health(seconds, failures_per_second > 0.0, self.conditions.rest_s);
+        let is_stuck = self.conditions.waits_for_database && requests_per_second > 0.0;
+        let drops_requests = failures_per_second > 0.0 || is_stuck;
+        self.application.update_health(seconds, drops_requests, self.conditions.rest_s);
 
         let mut handled = requests_per_second - failures_per_second.min(requests_per_second);
         if self.conditions.can_collapse && handled > 0.0 {
@@ -204,9 +208,19 @@ impl Machine {
     fn update_cpu(&mut self, seconds: f64) {
         let busy = self.busy_vcpus * seconds;
         let idle = (self.vcpus * seconds - busy).max(0.0);
+        let stolen = (self.conditions.stolen_share * self.vcpus * seconds).min(busy);
+        let own = busy - stolen;
         // In the order of `CPU_MODES`.
-        let parts =
-            [idle * 0.99, idle * 0.01, 0.0, 0.0, busy * 0.03, busy * 0.02, busy * 0.2, busy * 0.75];
+        let parts = [
+            idle * 0.99,
+            idle * 0.01,
+            0.0,
+            0.0,
+            own * 0.03,
+            own * 0.02 + stolen,
+            own * 0.2,
+            own * 0.75,
+        ];
         for (mode, part) in self.metrics.cpu_s.iter_mut().zip(parts) {
             *mode += part;
         }
@@ -217,7 +231,11 @@ impl Machine {
         let utilisation = self.busy_vcpus / self.vcpus;
         let queue = self.queue / self.vcpus;
         let total = self.metrics.memory_total;
-        let available = total * (1.0 - (0.26 + 0.22 * utilisation.min(1.0) + 0.1 * queue.min(1.0)));
+        let mut available =
+            total * (1.0 - (0.26 + 0.22 * utilisation.min(1.0) + 0.1 * queue.min(1.0)));
+        if self.conditions.is_memory_full {
+            available = total * LAST_MEMORY_SHARE;
+        }
 
         let keep = (-seconds / 3600.0).exp();
         let cached = self.metrics.memory_cached * keep + available * 0.8 * (1.0 - keep);

@@ -10,6 +10,7 @@
 
 mod application;
 mod balancer;
+mod chance;
 mod clients;
 mod clock;
 mod cloud;

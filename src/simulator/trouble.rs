@@ -7,6 +7,7 @@ use jiff::fmt::serde::unsigned_duration::{optional, required};
 use serde::Deserialize;
 
 use super::application::Workers;
+use super::chance::SlowPages;
 use super::clients::Habits;
 use super::database::{Connections, Database, Throughput};
 
@@ -16,6 +17,9 @@ const STICKY_WEIGHT: f64 = 0.01;
 /// Rests differ by up to this share. Otherwise droplets would fail in step, and every sample could
 /// show the same moment of their cycle.
 const REST_VARIATION: f64 = 0.4;
+
+/// A quick error takes this share of the CPU time of a page.
+const ERROR_WORK: f64 = 0.3;
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 pub struct Trouble {
@@ -104,8 +108,21 @@ pub enum TroubleKind {
         #[serde(deserialize_with = "required::deserialize")]
         rest: Duration,
     },
-    /// An overloaded droplet goes on working for visitors who have left, so few requests succeed.
+    /// Overloaded droplets and databases go on working for visitors who have left, so few requests
+    /// succeed.
     Collapse {},
+    /// Droplets that are created after its start fail every request, but pass their health check.
+    OutdatedSnapshot {},
+    /// The host takes this share of the processors, which the metrics show as `steal`.
+    Steal { cpu: f64 },
+    /// The memory is full, and this share of the requests fails.
+    FullMemory { failing: f64 },
+    /// This share of the pages takes `time`. Samples then count whole requests, which come by chance.
+    SlowPages {
+        share: f64,
+        #[serde(deserialize_with = "required::deserialize")]
+        time: Duration,
+    },
     /// Clients repeat a failed request up to this many times.
     Retries { times: u16 },
     /// A visit has this many requests, but ends at the first one that fails.
@@ -117,8 +134,12 @@ pub enum TroubleKind {
 
 /// The effect of all troubles on one droplet.
 #[derive(Debug, Clone, Copy, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent troubles")]
 pub struct Conditions {
     pub job_share: f64,
+    /// The part of `job_share` that the host takes.
+    pub stolen_share: f64,
+    pub is_memory_full: bool,
     pub warm_up_share: f64,
     pub has_backup: bool,
     /// Factors for the CPU time of a request: the lasting one, and that of the moment.
@@ -134,12 +155,16 @@ pub struct Conditions {
     /// How long overload makes it fail the health check, if it does so at all.
     pub rest_s: Option<f64>,
     pub can_collapse: bool,
+    /// Whether requests time out in front of a database that has collapsed.
+    pub waits_for_database: bool,
 }
 
 impl Default for Conditions {
     fn default() -> Self {
         Self {
             job_share: 0.0,
+            stolen_share: 0.0,
+            is_memory_full: false,
             warm_up_share: 0.0,
             has_backup: false,
             slowness: 1.0,
@@ -152,6 +177,7 @@ impl Default for Conditions {
             workers: None,
             rest_s: None,
             can_collapse: false,
+            waits_for_database: false,
         }
     }
 }
@@ -218,6 +244,21 @@ impl Conditions {
                 }
             }
             TroubleKind::Collapse {} => self.can_collapse = true,
+            TroubleKind::OutdatedSnapshot {} => {
+                if subject.is_newer_than(trouble) {
+                    self.failing_share = 1.0;
+                    self.work_factor *= ERROR_WORK;
+                }
+            }
+            TroubleKind::Steal { cpu } => {
+                self.job_share += cpu;
+                self.stolen_share += cpu;
+            }
+            TroubleKind::FullMemory { failing } => {
+                self.is_memory_full = true;
+                self.failing_share = self.failing_share.max(failing);
+                self.work_factor *= 1.0 - failing;
+            }
             TroubleKind::Crash {} => self.is_down = true,
             TroubleKind::Flapping { up, period } => {
                 let periods = subject.now_s / period.as_secs_f64().max(1.0);
@@ -238,6 +279,7 @@ impl Conditions {
                 self.rest_s = Some(rest.as_secs_f64() * (1.0 + REST_VARIATION * subject.chance()));
             }
             TroubleKind::Retries { .. }
+            | TroubleKind::SlowPages { .. }
             | TroubleKind::GiveUp { .. }
             | TroubleKind::Bots { .. }
             | TroubleKind::Throughput { .. }
@@ -261,6 +303,14 @@ pub fn habits_at(now_s: f64, troubles: &[Trouble]) -> Habits {
         }
     }
     habits
+}
+
+/// Returns the site's slow pages, this many seconds after the start of the scenario.
+pub fn slow_pages_at(now_s: f64, troubles: &[Trouble]) -> Option<SlowPages> {
+    troubles.iter().filter(|trouble| trouble.is_active(now_s)).find_map(|it| match it.kind {
+        TroubleKind::SlowPages { share, time } => Some(SlowPages { share, time }),
+        _ => None,
+    })
 }
 
 /// Returns the limits of the shared database, this many seconds after the start of the scenario.
@@ -309,6 +359,7 @@ impl Trouble {
         let is_shared = matches!(
             self.kind,
             TroubleKind::Retries { .. }
+                | TroubleKind::SlowPages { .. }
                 | TroubleKind::GiveUp { .. }
                 | TroubleKind::Bots { .. }
                 | TroubleKind::Throughput { .. }
@@ -323,12 +374,15 @@ impl Trouble {
         }
 
         match self.kind {
-            TroubleKind::Job { cpu } | TroubleKind::WarmUp { cpu, .. } => {
-                check_range("cpu", cpu, 0.0, 1.0)
-            }
+            TroubleKind::Job { cpu }
+            | TroubleKind::Steal { cpu }
+            | TroubleKind::WarmUp { cpu, .. } => check_range("cpu", cpu, 0.0, 1.0),
             TroubleKind::Slow { factor } => check_range("factor", factor, 0.0, 100.0),
             TroubleKind::Flapping { up, .. } => check_range("up", up, 0.0, 1.0),
-            TroubleKind::Noise { share } => check_range("share", share, 0.0, 1.0),
+            TroubleKind::FullMemory { failing } => check_range("failing", failing, 0.0, 1.0),
+            TroubleKind::Noise { share } | TroubleKind::SlowPages { share, .. } => {
+                check_range("share", share, 0.0, 1.0)
+            }
             TroubleKind::Hang { programs } => check_range("programs", programs, 0.0, 100_000.0),
             TroubleKind::Database { failing, work, .. } => {
                 check_range("failing", failing, 0.0, 1.0)?;
@@ -356,6 +410,7 @@ impl Trouble {
             | TroubleKind::Sticky {}
             | TroubleKind::Crash {}
             | TroubleKind::Exit {}
+            | TroubleKind::OutdatedSnapshot {}
             | TroubleKind::Collapse {}
             | TroubleKind::QueuedCheck { .. } => Ok(()),
         }

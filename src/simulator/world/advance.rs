@@ -7,7 +7,9 @@ use super::{Image, World, ms};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::{Droplet, State};
 use crate::simulator::telemetry::{BalancerSample, DropletSample};
-use crate::simulator::trouble::{Conditions, Subject, Trouble, database_at, habits_at};
+use crate::simulator::trouble::{
+    Conditions, Subject, Trouble, database_at, habits_at, slow_pages_at,
+};
 
 /// Load averages would not be smooth with larger steps.
 const MAX_STEP_MS: i64 = 15_000;
@@ -103,7 +105,7 @@ impl World {
         let mut troubles: Vec<&Trouble> =
             self.scenario.workload.troubles.iter().chain(&stall).collect();
         troubles.retain(|it| it.while_serving.as_ref().is_none_or(|name| self.is_served(name)));
-        let sample_seed = self.seed ^ self.next_sample_ms.cast_unsigned().rotate_left(24);
+        let sample_seed = self.sample_seed(self.next_sample_ms);
 
         // A droplet with a load of its own runs another application.
         for droplet in self.droplets.values_mut().filter(|it| it.machine.own_vcpus.is_none()) {
@@ -117,7 +119,24 @@ impl World {
                 sample_seed,
             };
             droplet.machine.conditions = Conditions::of(subject, troubles.iter().copied());
+            if droplet.answers_errors {
+                droplet.machine.conditions.failing_share = 1.0;
+            }
         }
+    }
+
+    fn sample_seed(&self, at_ms: i64) -> u64 {
+        self.seed ^ at_ms.cast_unsigned().rotate_left(24)
+    }
+
+    /// Returns what a sample shows of the traffic. On a site with slow pages, that is left to chance.
+    pub(super) fn sample_traffic(&self, traffic: Traffic, at_ms: i64) -> Traffic {
+        let since_start = (at_ms - self.scenario_start_ms) as f64 / 1000.0;
+        let Some(pages) = slow_pages_at(since_start, &self.scenario.workload.troubles) else {
+            return traffic;
+        };
+        let mut rng = fastrand::Rng::with_seed(self.sample_seed(at_ms));
+        pages.draw(traffic, self.scenario.metrics.step, &mut rng)
     }
 
     fn is_served(&self, snapshot: &str) -> bool {
@@ -158,12 +177,13 @@ impl World {
         let weights: f64 = of_serving.map(|droplet| droplet.machine.conditions.weight).sum();
 
         let mut database = database_at(since_start, &self.scenario.workload.troubles);
+        let sample_seed = self.sample_seed(self.next_sample_ms);
         let mut responses = Vec::with_capacity(serving.len());
         for droplet in self.droplets.values_mut().filter(|droplet| droplet.is_on()) {
             let is_serving = serving.contains(&droplet.id);
             let share = total * droplet.machine.conditions.weight / weights;
             if droplet.machine.own_vcpus.is_none() {
-                database.serve(&mut droplet.machine.conditions, of_visitors);
+                database.serve(&mut droplet.machine.conditions, of_visitors, sample_seed);
             }
             droplet.machine.advance(seconds, if is_serving { share } else { 0.0 });
             if is_serving && !droplet.answers_errors {
@@ -211,7 +231,8 @@ impl World {
         let measured = self.read_meter();
         // Only the cluster's load balancer, which is the last one, has traffic.
         if let Some(balancer) = self.balancers.last() {
-            let traffic = measured.unwrap_or(balancer.traffic);
+            let traffic =
+                measured.unwrap_or_else(|| self.sample_traffic(balancer.traffic, self.now_ms));
             let reports = &self.scenario.load_balancer.reports;
             let sample = BalancerSample {
                 traffic,

@@ -231,8 +231,9 @@ impl World {
             self.first_members.iter().filter(|(_, created_at_ms)| created_at_ms / 1000 <= time);
         let ids = existing.map(|(id, _)| *id).chain(FIRST_DELETED_ID..).take(count);
 
+        let traffic = Traffic::new(self.requests_per_second(time), responses);
         BalancerSample {
-            traffic: Traffic::new(self.requests_per_second(time), responses),
+            traffic: self.sample_traffic(traffic, time * 1000),
             answers_failures: true,
             health: ids.map(|id| (id, 100.0)).collect(),
         }
