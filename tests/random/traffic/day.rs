@@ -77,6 +77,20 @@ pub enum Kind {
     QueuedCheck,
     /// Overloaded droplets work for visitors who have left.
     Collapse,
+    /// Every request fails at once, but the health check passes.
+    Broken,
+    /// The same on the droplets that are created after its start.
+    OutdatedSnapshot,
+    /// Nearly all requests wait for a lock until they fail.
+    LockedDatabase,
+    /// The application fails its health check every few minutes.
+    Flapping,
+    /// The host takes this share of the processors.
+    Steal(f64),
+    /// This share of the requests fails for lack of memory.
+    FullMemory(f64),
+    /// This share of the pages takes over a second, and samples count whole requests.
+    SlowPages(f64),
     /// Clients repeat a failed request up to this many times.
     Retries(u16),
     /// A visit has this many requests, but ends at the first one that fails.
@@ -116,6 +130,11 @@ impl Kind {
             Self::Sticky
                 | Self::Crash
                 | Self::Exit
+                | Self::Broken
+                | Self::OutdatedSnapshot
+                | Self::LockedDatabase
+                | Self::Flapping
+                | Self::FullMemory(_)
                 | Self::FailingDatabase(_)
                 | Self::SlowDatabase
                 | Self::Throughput { .. }
@@ -162,6 +181,17 @@ impl Kind {
             }
             Self::QueuedCheck => "kind = 'queued_check'\nrest = '25s'".to_owned(),
             Self::Collapse => "kind = 'collapse'".to_owned(),
+            Self::Broken => "kind = 'database'\nfailing = 1.0\nwork = 0.3".to_owned(),
+            Self::OutdatedSnapshot => "kind = 'outdated_snapshot'".to_owned(),
+            Self::LockedDatabase => {
+                "kind = 'database'\nfailing = 0.97\nwork = 0.05\ndelay = '30s'".to_owned()
+            }
+            Self::Flapping => "kind = 'flapping'\nup = 0.6\nperiod = '170s'".to_owned(),
+            Self::Steal(cpu) => format!("kind = 'steal'\ncpu = {cpu:?}"),
+            Self::FullMemory(share) => format!("kind = 'full_memory'\nfailing = {share:?}"),
+            Self::SlowPages(share) => {
+                format!("kind = 'slow_pages'\nshare = {share:?}\ntime = '1200ms'")
+            }
             Self::Retries(times) => format!("kind = 'retries'\ntimes = {times}"),
             Self::GiveUp(clicks) => format!("kind = 'give_up'\nclicks = {clicks}"),
             Self::Bots(rate) => format!("kind = 'bots'\nrate = {rate:?}\nwork = 0.01"),

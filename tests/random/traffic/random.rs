@@ -17,6 +17,9 @@ const CALM_MINUTES: u32 = 135;
 /// From this seed on, half of the days share a bottleneck. Tests name the days of earlier seeds.
 const FIRST_SHARING_SEED: u64 = 2000;
 
+/// From this seed on, half of the days have servers that collapse under overload.
+pub const FIRST_COLLAPSING_SEED: u64 = 6000;
+
 const RULES: [Rule; 7] = [
     Rule::Forecast,
     Rule::Cpu,
@@ -27,11 +30,37 @@ const RULES: [Rule; 7] = [
     Rule::DefaultThresholds,
 ];
 
-fn between(rng: &mut Rng, range: Range<f64>) -> f64 {
+pub fn between(rng: &mut Rng, range: Range<f64>) -> f64 {
     range.start + rng.f64() * (range.end - range.start)
 }
 
 pub fn draw(seed: u64) -> Day {
+    let day = draw_with_robust_servers(seed);
+    if seed >= FIRST_COLLAPSING_SEED && seed % 4 < 2 {
+        return day.with(Trouble::always(Kind::Collapse)).with(Trouble::always(Kind::QueuedCheck));
+    }
+    day
+}
+
+/// Returns 24 hours of a site that one droplet serves with ease. It has slow pages, and at night a
+/// crawler and a backup.
+pub fn draw_quiet(seed: u64) -> Day {
+    let rng = &mut Rng::with_seed(seed);
+    let rate = between(rng, 0.5..5.0);
+    let night = between(rng, 0.8..0.98);
+    let day = Day { seed, rate, night, max: 5, past_hours: 72, ..Day::new(1, 0.0, 24 * 60) };
+
+    let crawler_start = rng.u32(600..840);
+    let crawler_rate = between(rng, 3.0..15.0);
+    let backup_start = rng.u32(720..960);
+    let backup = Trouble::between(Kind::Backup, backup_start, backup_start + rng.u32(10..50));
+    day.with(Trouble::always(Kind::SlowPages(between(rng, 0.01..0.045))))
+        .with(backup.on("web-base"))
+        .with_step(crawler_start, crawler_rate)
+        .with_step(crawler_start + rng.u32(15..90), -crawler_rate)
+}
+
+fn draw_with_robust_servers(seed: u64) -> Day {
     let rng = &mut Rng::with_seed(seed);
     let rule = rng.choice(RULES).unwrap();
     let driver = if seed.is_multiple_of(2) { Driver::Service } else { Driver::Timer };

@@ -65,6 +65,8 @@ pub struct Outcome {
     pub minutes: Vec<Minute>,
     pub scalings: Vec<Scaling>,
     pub statements: Vec<Statement>,
+    /// The events that the service has notified of.
+    pub notifications: Vec<String>,
     pub violations: Vec<Violation>,
     pub requests: f64,
     pub failed_requests: f64,
@@ -121,6 +123,7 @@ pub struct Stage {
     pub setup: ClusterSetup,
     pub nonces: Nonces,
     statements: Mutex<Vec<Statement>>,
+    notifications: Mutex<Vec<String>>,
 }
 
 impl Stage {
@@ -132,9 +135,21 @@ impl Stage {
     async fn run_service(&self) {
         let mut handle =
             start(self.cloud.clone(), Setup::new(vec![self.setup.clone()], self.nonces.clone()));
+        let mut feed = NotificationFeed::default();
+        let mut fed_at = None;
         while handle.state.changed().await.is_ok() {
-            let events = Arc::clone(&handle.state.borrow().clusters[0].events);
-            let statements = events.iter().filter_map(|event| match &event.kind {
+            let cluster = handle.state.borrow().clusters[0].clone();
+            if let Some(observation) = &cluster.observation
+                && fed_at != Some(observation.at)
+            {
+                fed_at = Some(observation.at);
+                for body in feed.update(&cluster, observation.at) {
+                    let event = body["event"].as_str().unwrap().to_owned();
+                    self.notifications.lock().unwrap().push(event);
+                }
+            }
+
+            let statements = cluster.events.iter().filter_map(|event| match &event.kind {
                 EventKind::Finding { level, text, .. } => Some(Statement {
                     minute: minute_of(event.at),
                     level: *level,
@@ -232,6 +247,7 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
             setup: day.setup(),
             nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
             statements: Mutex::default(),
+            notifications: Mutex::default(),
         };
         let monitor = world.with(|world| Monitor::install(world, &stage.setup));
 
@@ -245,6 +261,7 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
             minutes,
             scalings: scalings(world),
             statements,
+            notifications: stage.notifications.lock().unwrap().clone(),
             violations: monitor.lock().unwrap().finish(world),
             requests: world.totals().requests,
             failed_requests: world.totals().failed_requests,
