@@ -24,7 +24,7 @@ fn main() {
         ("confirmation", "d"),
     ] {
         let state = Fixture::new(1000).findings().build();
-        let mut app = App::new(Arc::new(state), fixtures::options());
+        let mut app = App::showing(Arc::new(state), fixtures::options());
         for key in keys.chars() {
             app.handle_event(&Event::Key(KeyCode::Char(key).into()));
         }
@@ -42,7 +42,7 @@ fn main() {
 /// Returns the mean time of a press of `d` in the open dialog, with its frame.
 fn measure_press(droplets: usize) -> Duration {
     let state = Fixture::new(droplets).max(1000).build();
-    let mut app = App::new(Arc::new(state), fixtures::options());
+    let mut app = App::showing(Arc::new(state), fixtures::options());
     let press = Event::Key(KeyCode::Char('d').into());
     app.handle_event(&press);
     measure(|frame| {

@@ -75,7 +75,7 @@ fn browse(events: i64) -> io::Result<[Duration; 2]> {
     recording.read(folder.path(), RecordingKey::new(API, "web", None), [0, i64::MAX])?;
     let replay = Arc::new(Playback::new(&recording, &state.clusters[0].history, ""));
     let incidents = Arc::new(find_incidents(&recording, &replay, &state.clusters[0].policy, now));
-    let mut app = App::new(state, fixtures::options());
+    let mut app = App::showing(state, fixtures::options());
     app.set_past(RecordedPast { replay, incidents, ..RecordedPast::default() });
     let mut press = |key| {
         app.handle_event(&Event::Key(KeyCode::Char(key).into()));

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use dropscale::cluster::Nonce;
 use dropscale::config::parse_str;
-use dropscale::hook::{ClusterSettings, SharedSettings};
+use dropscale::control::worker::{self, ClusterSetup, Setup};
+use dropscale::hook::{ClusterSettings, Processes, SharedSettings};
 use dropscale::recording::{Recorder, RecordingLimits, record_live, record_state};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
-use dropscale::worker::{self, ClusterSetup, Setup};
 use jiff::Timestamp;
 
 /// About ten droplets, with two waves a day.
@@ -45,12 +45,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
         Arc::new(|| Nonce::new(fastrand::u64(..))),
     );
     let cloud = Arc::new(SimulatedCloud::new(world.clone(), clock.clone()));
-    let handle = worker::start(cloud, Setup { range: Duration::ZERO, ..setup });
+    let handle = worker::start(
+        cloud,
+        Arc::new(Processes),
+        SharedSettings::none(),
+        Setup { range: Duration::ZERO, ..setup },
+    );
     let recorder =
         Arc::new(Recorder::new(folder.path(), "api", "bench", RecordingLimits::new(7, 200)));
     let recording = ClusterSettings { records: true, ..ClusterSettings::default() };
     let settings = SharedSettings::new([("web".to_owned(), recording)]);
-    tokio::spawn(record_state(Arc::clone(&recorder), settings.clone(), handle.state.clone()));
+    tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
     record_live(Arc::clone(&recorder), handle.state.clone(), Arc::new(world), clock, settings);
     for day in 1..=7 {
         for _ in 0..24 * 60 {

@@ -1,17 +1,19 @@
 //! The interface with the commands of 0.2.0. It cannot reboot or pause.
 
+use std::cell::OnceCell;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::thread;
 
 use crossterm::event::Event;
 use tokio::sync::{mpsc, watch};
 
-use super::worker::{Command, convert};
+pub use super::worker::cluster_flag;
+use super::worker::{AppState, ClusterState, Command, convert, convert_states};
 use crate::app::commands::line::palette;
 use crate::config::keymap::KeyContext;
 use crate::config::keymap::released::KeyAction;
-use crate::control::worker::AppState;
-use crate::io::hook::SharedSettings;
+use crate::control::worker as program;
 use crate::model::cluster::Droplet;
 use crate::tui::task::Task as New;
 use crate::tui::{
@@ -59,10 +61,67 @@ impl Task {
     }
 }
 
+/// The state on the screen in its released form, once [`App::context`] has needed it.
+#[derive(Default)]
+pub(crate) struct ReleasedState(OnceCell<ShownState>);
+
+struct ShownState {
+    state: AppState,
+    /// The configured clusters, and then the watched groups.
+    clusters: Vec<ClusterState>,
+}
+
+impl ShownState {
+    fn describing(state: &program::AppState) -> Self {
+        let watched = state.account.iter().flat_map(|account| &account.watched);
+        let clusters = state.clusters.iter().chain(watched).cloned().map(ClusterState::describing);
+        Self { state: AppState::describing(state.clone()), clusters: clusters.collect() }
+    }
+}
+
+/// What a page sees, with the released states.
+#[derive(Clone, Copy)]
+pub struct ReleasedContext<'a> {
+    pub state: &'a AppState,
+    pub cluster: &'a ClusterState,
+    rest: Context<'a>,
+}
+
+impl<'a> Deref for ReleasedContext<'a> {
+    type Target = Context<'a>;
+
+    fn deref(&self) -> &Context<'a> {
+        &self.rest
+    }
+}
+
 impl App {
     /// Opens the overview, or the list of clusters.
+    #[expect(clippy::needless_pass_by_value, reason = "released")]
     pub fn new(state: Arc<AppState>, options: Options) -> Self {
+        Self::showing(Arc::new(state.to_assessed()), options)
+    }
+
+    #[doc(hidden)]
+    pub fn showing(state: Arc<program::AppState>, options: Options) -> Self {
         Self::open(state, options, palette::parse)
+    }
+
+    /// Shows the latest state, unless the display is paused. Returns true if the screen may change.
+    #[expect(clippy::needless_pass_by_value, reason = "released")]
+    pub fn set_state(&mut self, state: Arc<AppState>) -> bool {
+        self.show_state(Arc::new(state.to_assessed()))
+    }
+
+    /// Returns what the current page sees.
+    pub fn context(&self) -> ReleasedContext<'_> {
+        let rest = self.page_context();
+        let shown = self.released.0.get_or_init(|| ShownState::describing(rest.state));
+        ReleasedContext {
+            state: &shown.state,
+            cluster: &shown.clusters[rest.settings.cluster],
+            rest,
+        }
     }
 
     /// Handles input. Returns what the event loop has to do.
@@ -103,10 +162,12 @@ pub fn run(
     let (sender, received) = mpsc::channel(1);
     let runtime =
         tokio::runtime::Builder::new_current_thread().build().map_err(TuiError::Terminal)?;
-    let pass = move || runtime.block_on(convert(received, commands, Command::describing));
+    let (state, conversion) = convert_states(state, AppState::to_assessed);
+    let passing = convert(received, commands, Command::describing);
+    let pass = move || runtime.block_on(futures::future::join(passing, conversion));
     thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
     let (_, reviews) = watch::channel(Arc::default());
     let (_, config) = watch::channel(None);
-    let settings = TerminalSettings { options, appearance: None, clusters: SharedSettings::none() };
+    let settings = TerminalSettings { options, appearance: None };
     show(state, reviews, config, sender, settings, None, palette::parse).map(|closed| closed.exit)
 }

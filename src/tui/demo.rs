@@ -49,7 +49,7 @@ impl App {
             KeyAction::CrashDroplet | KeyAction::BreakDroplet | KeyAction::Runaway => {
                 self.disturb_droplet(action, droplet)
             }
-            KeyAction::Release { works } => release(&self.context(), works),
+            KeyAction::Release { works } => release(&self.page_context(), works),
             _ => Vec::new(),
         }
     }
@@ -74,7 +74,7 @@ impl App {
     fn toggle_database(&mut self) -> Vec<Effect> {
         self.demo.is_database_stalled = !self.demo.is_database_stalled;
         let text = if self.demo.is_database_stalled {
-            let key = self.context().first_key(KeyContext::Page, KeyAction::StallDatabase);
+            let key = self.page_context().first_key(KeyContext::Page, KeyAction::StallDatabase);
             format!("The database stalls. Press {key} again to end it")
         } else {
             "The database works again".to_owned()
@@ -83,7 +83,7 @@ impl App {
     }
 
     fn disturb_droplet(&mut self, action: KeyAction, selected: Option<DropletId>) -> Vec<Effect> {
-        let selected = selected.and_then(|id| self.context().current_droplet(id));
+        let selected = selected.and_then(|id| self.page_context().current_droplet(id));
         let Some(droplet) = selected.filter(|droplet| droplet.status != DropletStatus::Off) else {
             return vec![Effect::info("Select a running droplet first")];
         };
@@ -92,7 +92,7 @@ impl App {
 
         match action {
             KeyAction::BreakDroplet => {
-                let key = self.context().first_key(KeyContext::Page, KeyAction::Logs);
+                let key = self.page_context().first_key(KeyContext::Page, KeyAction::Logs);
                 let text = format!("{name} is failing. Press {key} for the logs");
                 send_with_toast(DemoCommand::BreakDroplet(id), text)
             }

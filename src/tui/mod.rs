@@ -55,10 +55,11 @@ pub(crate) use theme::appearance::{Appearance, ThemeChoice};
 pub use theme::{Colors, Theme, ThemeError};
 pub(crate) use view::Context;
 
+use crate::compat::tui::ReleasedState;
+#[doc(hidden)]
+pub use crate::compat::tui::cluster_flag;
 pub use crate::compat::tui::{Task, run};
 pub use crate::config::keymap::Keymap;
-#[doc(hidden)]
-pub use crate::control::worker::cluster_flag;
 #[doc(hidden)]
 pub use crate::io::multiplexer::OuterTerminal;
 #[doc(hidden)]

@@ -15,7 +15,6 @@ use super::command::{CommandParser, adapt_advice};
 use super::export::Records;
 use super::feeds::replay_feed::RecordedPast;
 use super::live::Live;
-use super::status::assessed::Assessments;
 use super::tab::Tab;
 pub use super::task::Task;
 use super::widgets::highlight_commands;
@@ -25,7 +24,6 @@ use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext, released};
 use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, cluster_flag};
-use crate::io::hook::SharedSettings;
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
 use crate::model::findings::{Level, Notice, ProblemList};
@@ -162,9 +160,7 @@ pub struct Context<'a> {
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
     pub(crate) parse_command: CommandParser,
-    pub(crate) assessments: &'a Assessments,
     pub(crate) reviews: &'a Reviews,
-    pub(crate) cluster_settings: &'a SharedSettings,
     /// The last scale-down that was confirmed here, by the index of the cluster.
     pub(crate) own_removals: &'a BTreeMap<usize, Nonce>,
     /// The configuration as it was last read. The demo has none.
@@ -184,14 +180,7 @@ impl<'a> Context<'a> {
     }
 
     pub(crate) fn problems(&self) -> ProblemList {
-        let cluster = self.cluster;
-        let mut notices = Vec::new();
-        if let Some(assessed) = self.assessed()
-            && let Some(evaluation) = &assessed.evaluation
-        {
-            notices = evaluation.listed_notices(&cluster.spec, cluster.auto);
-        }
-        ProblemList::new(&cluster.findings, self.certificate_problems(), notices)
+        self.cluster.problems(self.certificate_problems())
     }
 
     fn certificate_problems(&self) -> &'a [Notice] {

@@ -118,7 +118,7 @@ impl Visit {
     }
 
     fn show_latest(&mut self) {
-        self.screen.app.set_state(Arc::clone(&self.worker.state.borrow_and_update()));
+        self.screen.app.show_state(Arc::clone(&self.worker.state.borrow_and_update()));
         self.screen.draw();
         self.run(Vec::new());
     }

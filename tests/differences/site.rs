@@ -144,7 +144,7 @@ impl Site {
     /// Runs the service until `story` has ended. Returns its notifications, as `event: message`.
     pub async fn serve(&self, story: impl Future<Output = ()>) -> Vec<String> {
         let handle = self.start(true);
-        let mut feed = NotificationFeed::of(&handle);
+        let mut feed = NotificationFeed::default();
         let sent = Mutex::new(Vec::new());
         let notify = async {
             loop {

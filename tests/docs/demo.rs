@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use dropscale::cluster::{ClusterSpec, Metric, Nonce};
 use dropscale::config::parse_str;
+use dropscale::control::worker::{ClusterSetup, Setup, start};
+use dropscale::hook::{Processes, SharedSettings};
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 use dropscale::tui::{App, Options, fixtures};
-use dropscale::worker::{ClusterSetup, Setup, start};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
@@ -39,7 +40,12 @@ async fn record() -> Vec<(Screens, (f64, usize))> {
     };
     let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
     let cloud = Arc::new(SimulatedCloud::new(world, clock.clone()));
-    let worker = start(cloud, Setup { is_demo: true, range: RANGE, ..setup });
+    let worker = start(
+        cloud,
+        Arc::new(Processes),
+        SharedSettings::none(),
+        Setup { is_demo: true, range: RANGE, ..setup },
+    );
     let Ok(mut terminal) = Terminal::new(TestBackend::new(100, 32));
     let mut frames = Vec::new();
     for _ in 0..FRAMES {
@@ -50,7 +56,8 @@ async fn record() -> Vec<(Screens, (f64, usize))> {
             * count as f64;
         let screens = BACKGROUNDS.each_ref().map(|page| {
             let options = Options { clock: clock.clone(), range: RANGE, ..page.options() };
-            let Ok(_) = terminal.draw(|frame| App::new(Arc::clone(&state), options).draw(frame));
+            let Ok(_) =
+                terminal.draw(|frame| App::showing(Arc::clone(&state), options).draw(frame));
             terminal.backend().buffer().clone()
         });
         frames.push((screens, (requests, count)));

@@ -50,7 +50,7 @@ fn draw(
     options: Options,
 ) -> Buffer {
     let state = Arc::new(fixture.build());
-    let mut app = App::new(Arc::clone(&state), options);
+    let mut app = App::showing(Arc::clone(&state), options);
     if let Some(key) = key {
         app.handle_event(&Event::Key(KeyCode::Char(key).into()));
     }

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use dropscale::NotificationFeed;
 use dropscale::cluster::Nonce;
+use dropscale::control::worker::{ClusterSetup, Setup, start};
+use dropscale::hook::{Processes, SharedSettings};
 use dropscale::scaling::{Change, Selection};
 use dropscale::simulator::{ApiError, LastingFault, World};
-use dropscale::worker::{ClusterSetup, Setup, start};
 use tokio::time::sleep;
 
 use super::driver::{MINUTE, OLD, cluster};
@@ -89,7 +90,12 @@ async fn no_notification_says_rolled_back_while_the_version_serves() {
 
     let cluster =
         ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
-    let service = start(bench.cloud(3), Setup::new(vec![cluster], Arc::new(|| Nonce::new(99))));
+    let service = start(
+        bench.cloud(3),
+        Arc::new(Processes),
+        SharedSettings::none(),
+        Setup::new(vec![cluster], Arc::new(|| Nonce::new(99))),
+    );
     sleep(Duration::from_secs(5)).await;
     let state = Arc::clone(&service.state.borrow());
     let sent = NotificationFeed::default().update(&state.clusters[0], bench.look().await.at);

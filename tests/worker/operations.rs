@@ -212,10 +212,10 @@ async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops
     let operation =
         scaling::Operation::requested(scaling::Change::Reboot(base, RebootMethod::Graceful));
     handle.commands.send(worker::Command::Run { cluster: 0, operation }).await.unwrap();
-    handle.state.wait_for(|state| is_running(&state.clusters[0])).await.unwrap();
+    handle.state.wait_for(|state| state.clusters[0].is_operating()).await.unwrap();
     handle.stop(Duration::from_secs(5)).await;
     let is_dropped = |event: &EventKind| matches!(event, EventKind::OperationDropped(kind) if kind.key == "reboot");
-    assert_eq!(count(&handle.state.borrow().clusters[0], is_dropped), 1);
+    assert_eq!(count_in(&handle.state.borrow().clusters[0], is_dropped), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -235,7 +235,7 @@ async fn a_confirmed_pause_survives_a_reload() {
 
     let cluster = handle.state.borrow().clusters[0].clone();
     assert_eq!(cluster.observation.as_ref().unwrap().pauses.len(), 1);
-    assert_eq!(count(&cluster, |event| matches!(event, EventKind::OperationEnded { .. })), 1);
+    assert_eq!(count_in(&cluster, |event| matches!(event, EventKind::OperationEnded { .. })), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -257,5 +257,9 @@ async fn a_pause_and_limits_are_written_although_the_stop_follows_at_once() {
     handle.stop(Duration::from_secs(5)).await;
 
     let is_done = |event: &EventKind| matches!(event, EventKind::OperationEnded { outcome, .. } if outcome.is_done());
-    assert_eq!(count(&handle.state.borrow().clusters[0], is_done), 2);
+    assert_eq!(count_in(&handle.state.borrow().clusters[0], is_done), 2);
+}
+
+fn count_in(cluster: &worker::ClusterState, is_counted: impl Fn(&EventKind) -> bool) -> usize {
+    cluster.events.iter().filter(|event| is_counted(&event.kind)).count()
 }

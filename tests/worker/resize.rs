@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use dropscale::cluster::{DropletId, TemporaryLimits};
 use dropscale::control::scaling::{Change, Operation, OperationKind, Resize, Selection};
-use dropscale::control::worker::{ClusterState, Command, EventKind, Handle, Setup, start};
+use dropscale::control::worker::{Command, EventKind, Handle, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::simulator::{SharedWorld, SimulatedCloud};
+use dropscale::worker::ClusterState;
 use tokio::time::sleep;
 
 use super::{cluster, count, nonces, serving, started, world};
@@ -44,7 +45,7 @@ impl Machine {
     }
 
     fn state(&self) -> ClusterState {
-        self.0.state.borrow().clusters[0].clone()
+        ClusterState::describing(self.0.state.borrow().clusters[0].clone())
     }
 
     fn dropped(&self) -> usize {

@@ -10,7 +10,6 @@ use crate::app::program::console::Style;
 use crate::app::program::json::{self, StatusValues};
 use crate::control::doctor::check_capacity;
 use crate::control::worker::{AppState, Evaluation};
-use crate::io::hook::SharedSettings;
 
 #[derive(Debug)]
 pub struct CommandOutputs {
@@ -26,11 +25,11 @@ impl CommandOutputs {
     /// Describes the first cluster, once it has been read.
     pub fn of(state: &AppState) -> Option<Self> {
         let cluster = state.clusters.first()?;
-        let evaluation = cluster.evaluation(&SharedSettings::none())?;
-        let Evaluation { observation, findings, policy, .. } = &evaluation;
-        let assessment = evaluation.assess(&cluster.spec);
+        let evaluation = cluster.evaluation.as_ref()?;
+        let Evaluation { observation, findings, policy, .. } = evaluation;
+        let assessment = &evaluation.assessment;
         let values = StatusValues {
-            evaluation: &evaluation,
+            evaluation,
             history: &cluster.history.droplets,
             spec: &cluster.spec,
             policy,

@@ -21,7 +21,7 @@ use crate::model::cluster::{
     Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
 };
 use crate::model::findings::findings;
-use crate::model::policy::{Evidence, Past, Policy, ScalingAction, decide};
+use crate::model::policy::{Assessment, Evidence, Past, Policy, ScalingAction, decide};
 
 const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
                       'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
@@ -104,7 +104,9 @@ impl Scene {
         };
         let diagnosis = evidence.diagnose();
         let evaluation = Evaluation {
-            history: Arc::default(),
+            assessment: Arc::new(Assessment::new(&diagnosis, evidence)),
+            ignores_errors: false,
+            ruler: Arc::default(),
             diagnosis: Arc::new(diagnosis),
             policy: Arc::clone(self.policy()),
             decision: Arc::new(decide(&self.observation, self.spec(), self.policy())),

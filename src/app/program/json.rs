@@ -133,7 +133,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
         "pauseRemaining": observation.pause().map_or(0, seconds_left),
         "decision": **decision,
         "diagnosis": evaluation.diagnosis.cause(decision),
-        "capacity": evaluation.assess(spec).capacity.and_then(capacity),
+        "capacity": evaluation.assessment.capacity.and_then(capacity),
         "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
         "findings": values.problems().to_json(|text| command_flags.complete(text)),
         "release": release,

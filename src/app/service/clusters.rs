@@ -179,7 +179,6 @@ impl<'a> Clusters<'a> {
                 Arc::clone(config),
                 states,
                 reviews.clone(),
-                handle.settings.clone(),
                 self.console,
             ));
         }
@@ -218,11 +217,7 @@ impl<'a> Clusters<'a> {
     /// Returns `None` if recording is off.
     fn start_recording(&self, config: &Config, handle: &Handle) -> Option<RecentAnomalies> {
         let recorder = self.session.recorder.as_ref()?;
-        tokio::spawn(record_state(
-            Arc::clone(recorder),
-            handle.settings.clone(),
-            handle.state.clone(),
-        ));
+        tokio::spawn(record_state(Arc::clone(recorder), handle.state.clone()));
 
         let source = Arc::new(config.ssh.clone());
         let clock = Arc::new(self.session.client.clock().clone());

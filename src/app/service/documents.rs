@@ -15,7 +15,6 @@ use crate::config::Config;
 use crate::control::worker::{
     AppState, ClusterState, ConnectionState, Evaluation, EventKind, Reviews,
 };
-use crate::io::hook::SharedSettings;
 use crate::model::findings::Notice;
 
 pub const NOT_READ: &str = "the cluster was not read yet. Try again in a few seconds";
@@ -26,7 +25,6 @@ pub async fn print(
     config: Arc<Config>,
     mut states: watch::Receiver<Arc<AppState>>,
     reviews: watch::Receiver<Reviews>,
-    settings: SharedSettings,
     console: Console,
 ) {
     let mut printed_refresh = None;
@@ -40,10 +38,7 @@ pub async fn print(
         let connection = states.borrow().clusters[0].connection.clone();
         let result = match connection {
             ConnectionState::Failing { error, .. } => Err(error),
-            _ => {
-                auto(&config, &mut states, &certificate_problems(&config, &reviews), &settings)
-                    .await
-            }
+            _ => auto(&config, &mut states, &certificate_problems(&config, &reviews)).await,
         };
         let mut document = result.unwrap_or_else(|error| json!({ "error": error }));
         document["cluster"] = config.cluster().spec.name.as_str().into();
@@ -69,15 +64,10 @@ fn refreshed_at(cluster: &ClusterState) -> Option<Timestamp> {
 }
 
 /// Returns the document of `status` for the last evaluation.
-pub fn status(
-    config: &Config,
-    state: &AppState,
-    certificates: &[Notice],
-    settings: &SharedSettings,
-) -> Result<Value, String> {
+pub fn status(config: &Config, state: &AppState, certificates: &[Notice]) -> Result<Value, String> {
     let cluster = &state.clusters[0];
     Ok(json::status(StatusValues {
-        evaluation: &evaluation(cluster, settings)?,
+        evaluation: evaluation(cluster)?,
         history: &cluster.history.droplets,
         spec: &cluster.spec,
         policy: &config.cluster().policy,
@@ -94,11 +84,10 @@ pub async fn auto(
     config: &Config,
     states: &mut watch::Receiver<Arc<AppState>>,
     certificates: &[Notice],
-    settings: &SharedSettings,
 ) -> Result<Value, String> {
     let state = Arc::clone(&states.borrow());
-    let document = status(config, &state, certificates, settings)?;
-    let evaluation = evaluation(&state.clusters[0], settings)?;
+    let document = status(config, &state, certificates)?;
+    let evaluation = evaluation(&state.clusters[0])?;
 
     let result = if is_scaling(&state.clusters[0]) {
         let ended =
@@ -106,15 +95,15 @@ pub async fn auto(
         let operation = ended.clusters[0].operation.as_deref().ok_or(STOPPED)?;
         AutoResult::Operation(Box::new(operation.clone()))
     } else if let Some(refusal) = state.refusal() {
-        AutoResult::plan(&evaluation, &config.cluster().spec, refusal)
+        AutoResult::plan(evaluation, &config.cluster().spec, refusal)
     } else {
         AutoResult::NoChange
     };
     Ok(result.document(&document, evaluation.decision.action))
 }
 
-fn evaluation(cluster: &ClusterState, settings: &SharedSettings) -> Result<Evaluation, String> {
-    cluster.evaluation(settings).ok_or_else(|| NOT_READ.to_owned())
+fn evaluation(cluster: &ClusterState) -> Result<&Evaluation, String> {
+    cluster.evaluation.as_ref().ok_or_else(|| NOT_READ.to_owned())
 }
 
 /// Returns true from the start of an operation until its end. `is_operating` is only true after its

@@ -101,25 +101,14 @@ impl Function {
             "info" => self.info(cluster).await,
             "status" => {
                 let state = self.current_state(cluster)?;
-                documents::status(
-                    &cluster.config,
-                    &state,
-                    &cluster.certificate_problems(),
-                    &cluster.handle.settings,
-                )
+                documents::status(&cluster.config, &state, &cluster.certificate_problems())
             }
             "auto" => {
                 // The service scales by itself, so this only reports its last evaluation, which has
                 // to be current.
                 self.current_state(cluster)?;
                 let mut states = cluster.handle.state.clone();
-                documents::auto(
-                    &cluster.config,
-                    &mut states,
-                    &cluster.certificate_problems(),
-                    &cluster.handle.settings,
-                )
-                .await
+                documents::auto(&cluster.config, &mut states, &cluster.certificate_problems()).await
             }
             "up" => Ok(scale(cluster, Kind::Up).await),
             _ => Ok(scale(cluster, Kind::Down).await),

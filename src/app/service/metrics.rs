@@ -9,7 +9,6 @@ use super::clusters::Running;
 use crate::control::scaling::OperationKind;
 use crate::control::worker::{AppState, ClusterState, ConnectionState};
 use crate::io::cloud::Usage;
-use crate::io::hook::SharedSettings;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::findings::Notice;
 use crate::model::policy::{Capacity, Refusal};
@@ -165,7 +164,6 @@ const CAPACITY: Family<Capacity> = family(
 struct CurrentCluster<'a> {
     state: &'a ClusterState,
     certificates: Vec<Notice>,
-    settings: SharedSettings,
 }
 
 fn operations(cluster: &ClusterState) -> Vec<LabelledValue> {
@@ -239,8 +237,7 @@ pub fn page(clusters: &[Arc<Running>], now: Timestamp) -> String {
     for (running, &cluster) in clusters.iter().zip(&all) {
         if running.is_current(cluster, now) {
             let certificates = running.certificate_problems();
-            let settings = running.handle.settings.clone();
-            current.push(CurrentCluster { state: cluster, certificates, settings });
+            current.push(CurrentCluster { state: cluster, certificates });
         }
     }
     render(states.first().map(|state| &state.usage), &all, &current)
@@ -262,16 +259,16 @@ fn render(usage: Option<&Usage>, all: &[&ClusterState], current: &[CurrentCluste
     }
 
     let mut problems = Vec::new();
-    for CurrentCluster { state, certificates, settings } in current {
-        let count = state.problems(certificates, settings).count();
+    for CurrentCluster { state, certificates } in current {
+        let count = state.problems(certificates).count();
         problems.extend(label_with_cluster((PROBLEMS.samples)(&count), state));
     }
     write_family(&mut page, &PROBLEMS, &problems);
 
     let mut capacities = Vec::new();
-    for CurrentCluster { state, settings, .. } in current {
-        if let Some(evaluation) = state.evaluation(settings)
-            && let Some(capacity) = &evaluation.assess(&state.spec).capacity
+    for CurrentCluster { state, .. } in current {
+        if let Some(evaluation) = &state.evaluation
+            && let Some(capacity) = &evaluation.assessment.capacity
         {
             capacities.extend(label_with_cluster((CAPACITY.samples)(capacity), state));
         }
@@ -335,7 +332,7 @@ mod tests {
     use crate::tui::fixtures::Fixture;
 
     fn current(state: &ClusterState) -> CurrentCluster<'_> {
-        CurrentCluster { state, certificates: Vec::new(), settings: SharedSettings::none() }
+        CurrentCluster { state, certificates: Vec::new() }
     }
 
     #[test]
@@ -358,13 +355,10 @@ mod tests {
         Arc::make_mut(&mut cluster.policy).scale_up.insert(Metric::Requests, 50.0);
         let observation = Arc::make_mut(cluster.observation.as_mut().unwrap());
         observation.load_balancer.as_mut().unwrap().forwards_http = false;
+        cluster.assess();
         let certificate = Notice::about_certificate(Level::Warning, String::new(), "");
 
-        let current = CurrentCluster {
-            state: &cluster,
-            certificates: vec![certificate],
-            settings: SharedSettings::none(),
-        };
+        let current = CurrentCluster { state: &cluster, certificates: vec![certificate] };
         let page = render(None, &[&cluster], &[current]);
         assert!(page.contains("\ndropscale_problems{cluster=\"web\"} 4\n"), "{page}");
     }

@@ -217,8 +217,6 @@ impl<'a> Service<'a> {
         let cluster = &state.clusters[0];
         let alerts = self.alerts.entry(running.name().to_owned()).or_default();
         alerts.set_certificates(running.certificate_problems());
-        alerts.set_settings(running.handle.settings.clone());
-        alerts.set_metrics_outage(running.handle.metrics_outages.of(cluster));
 
         for mut notification in alerts.update(cluster, self.clusters.now()) {
             // The control loop logs the other problems, but knows nothing of certificates.

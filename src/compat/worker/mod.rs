@@ -4,27 +4,20 @@
 mod controller;
 mod evaluation;
 mod start;
+mod state;
 
 pub use controller::Controller;
 pub use evaluation::Evaluation;
 pub(super) use start::convert;
 pub use start::{Command, Handle, start};
+pub(super) use state::convert_states;
+pub use state::{AppState, ClusterState, cluster_flag};
 
-use super::scaling::{Change, Plan};
 #[doc(hidden)]
 pub use crate::control::worker::{AccountSetup, AccountState};
 pub use crate::control::worker::{
-    AppState, ClusterSetup, ClusterState, ConnectionState, DemoCommand, DetailSeries,
-    DropletDetail, Event, EventKind, FileSystem, Outage, PastMetrics, Quantity, ReleaseEnd,
-    ReleaseError, Retry, Setup, cluster_flag,
+    ClusterSetup, ConnectionState, DemoCommand, DetailSeries, DropletDetail, Event, EventKind,
+    FileSystem, Outage, PastMetrics, Quantity, ReleaseEnd, ReleaseError, Retry, Setup,
 };
 #[doc(hidden)]
 pub use crate::control::{next::allows_next, worker::PastMetrics as History};
-use crate::model::policy::Refusal;
-
-impl ClusterState {
-    /// Plans a change that a person may request now.
-    pub fn plan(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
-        Some(self.plan_change(&change.clone().into())?.map(|plan| Plan::describing(plan, change)))
-    }
-}

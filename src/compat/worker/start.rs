@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
+use super::{AppState, convert_states};
 use crate::compat::scaling::Operation;
-use crate::control::worker::{
-    self as program, AppState, ClusterSetup, Command as New, DemoCommand, Setup,
-};
+use crate::control::worker::{self as program, ClusterSetup, Command as New, DemoCommand, Setup};
 use crate::io::cloud::Cloud;
 use crate::model::cluster::DropletId;
 
@@ -132,6 +131,11 @@ impl Handle {
     /// lock.
     pub async fn stop(&self, longest: Duration) {
         self.control_loop.stop(longest).await;
+
+        // The last state still has to be converted.
+        let has_ended = self.control_loop.state.has_changed().is_err();
+        let mut state = self.state.clone();
+        while has_ended && state.changed().await.is_ok() {}
     }
 }
 
@@ -142,7 +146,10 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
     let control_loop = program::start(cloud, hooks, settings, setup);
     let (commands, received) = mpsc::channel(control_loop.commands.max_capacity());
     tokio::spawn(convert(received, control_loop.commands.clone(), New::from));
-    Handle { state: control_loop.state.clone(), commands, control_loop }
+    let describe = |state: &program::AppState| AppState::describing(state.clone());
+    let (state, conversion) = convert_states(control_loop.state.clone(), describe);
+    tokio::spawn(conversion);
+    Handle { state, commands, control_loop }
 }
 
 /// Passes commands on until either side has ended.

@@ -4,7 +4,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::control::worker::ClusterState;
-use crate::io::hook::SharedSettings;
 use crate::io::live::Anomaly;
 use crate::model::findings::FindingKind;
 use crate::model::policy::{Cause, Decision, Diagnosis, Refusal};
@@ -68,7 +67,7 @@ impl Symptom {
 
 /// Returns the symptoms of the last refresh. Failed health checks are left to the lanes, which
 /// older recordings have, too.
-pub(super) fn sightings(cluster: &ClusterState, settings: &SharedSettings) -> Vec<Sighting> {
+pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     let mut sightings = Vec::new();
     for finding in cluster.findings.iter() {
         let symptom = match finding.kind {
@@ -81,8 +80,7 @@ pub(super) fn sightings(cluster: &ClusterState, settings: &SharedSettings) -> Ve
     }
 
     let Some(decision) = &cluster.decision else { return sightings };
-    sightings
-        .extend(cluster.diagnosis(settings).and_then(|diagnosis| diagnosed(&diagnosis, decision)));
+    sightings.extend(cluster.evaluation.as_ref().and_then(|it| diagnosed(&it.diagnosis, decision)));
     for refusal in &decision.blocked_by {
         let symptom = match refusal {
             Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },

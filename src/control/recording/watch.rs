@@ -15,7 +15,6 @@ use super::writer::Entries;
 use super::{symptom, traffic};
 use crate::control::scaling::Outcome;
 use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
-use crate::io::hook::SharedSettings;
 use crate::model::cluster::{
     DropletId, Health, Member, Metric, Observation, Problem, Series, Stage, elapsed,
 };
@@ -30,19 +29,12 @@ const MIN_POLL_INTERVAL_S: i64 = 30;
 type ValuesBySecond = BTreeMap<i64, BTreeMap<String, f64>>;
 
 /// Records all clusters until the control loop ends.
-pub async fn record_state(
-    recorder: Arc<Recorder>,
-    settings: SharedSettings,
-    mut states: watch::Receiver<Arc<AppState>>,
-) {
+pub async fn record_state(recorder: Arc<Recorder>, mut states: watch::Receiver<Arc<AppState>>) {
     let mut clusters: Vec<StateRecorder> = Vec::new();
     while states.changed().await.is_ok() {
         // The control loop cannot publish while the state is borrowed.
         let state = Arc::clone(&states.borrow_and_update());
-        clusters.resize_with(state.clusters.len(), || StateRecorder {
-            settings: settings.clone(),
-            ..StateRecorder::default()
-        });
+        clusters.resize_with(state.clusters.len(), StateRecorder::default);
         for (known, cluster) in clusters.iter_mut().zip(&state.clusters) {
             known.record(cluster, &recorder);
         }
@@ -52,7 +44,6 @@ pub async fn record_state(
 /// What is recorded of one cluster already.
 #[derive(Default)]
 pub struct StateRecorder {
-    settings: SharedSettings,
     refresh: Option<RecordedRefresh>,
     history: Arc<PastMetrics>,
     /// The first and the last recorded sample of each series. A longer range of the charts adds
@@ -164,7 +155,7 @@ impl StateRecorder {
             at,
             until: at + REFRESH_INTERVAL_S + grace_s,
             droplets,
-            symptoms: Some(symptom::sightings(cluster, &self.settings)),
+            symptoms: Some(symptom::sightings(cluster)),
             unchecked,
             removing: Some(removing),
         }

@@ -11,11 +11,9 @@ use super::drains::Drains;
 use super::learned_limit::LimitWriter;
 use super::operation::OperationRunner;
 use super::presence::{Autoscaling, announce};
-use super::state::PastMetrics;
 use super::upgrade::{Upgrade, adopt_former_clones};
-use super::{overdue, upkeep};
+use super::{Evaluation, upkeep};
 use crate::control::journal::{Journal, JournalWriter};
-use crate::control::next::{Goal, Situation};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
 use crate::control::scaling::{
     Nonces, ReversibleRemovals, WaitingResize, delete_each_tag, expired_tags,
@@ -24,92 +22,14 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
-use crate::model::findings::{Finding, Notice, ProblemList, findings, other_limits};
+use crate::model::findings::{findings, other_limits};
 use crate::model::policy::{
-    Assessment, Decision, Diagnosis, Evidence, Explanation, ForecastMode, Past, Policy, Reason,
-    Refusal, ScalingAction, ScalingMode, decide_after,
+    Assessment, Decision, Diagnosis, Evidence, ForecastMode, Past, Policy, Reason, Refusal,
+    ScalingAction, ScalingMode, decide_after,
 };
 
 /// How often the whole account is searched for unused tags.
 const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// A cluster at one moment, and what to do about it.
-#[derive(Debug, Clone)]
-pub(crate) struct Evaluation {
-    pub observation: Arc<Observation>,
-    pub diagnosis: Arc<Diagnosis>,
-    /// At least the CPU usage of each droplet, for [`Self::assess`].
-    pub history: Arc<PastMetrics>,
-    pub decision: Arc<Decision>,
-    pub findings: Arc<Vec<Finding>>,
-    /// The policy with the limits that apply now.
-    pub policy: Arc<Policy>,
-}
-
-impl Evaluation {
-    pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
-        Situation { observation: &self.observation, spec, policy: &self.policy }
-    }
-
-    /// Works out what outputs show. No decision needs that, so it is only done on demand.
-    pub(crate) fn assess(&self, spec: &ClusterSpec) -> Assessment {
-        // The records and `scale_on_errors` have had their say in the diagnosis.
-        let past = Past { droplets: &self.history.droplets, records: &[] };
-        let Self { observation, policy, .. } = self;
-        Assessment::new(
-            &self.diagnosis,
-            Evidence { observation, spec, policy, past, ignores_errors: false },
-        )
-    }
-
-    pub(crate) fn notices(&self, spec: &ClusterSpec) -> Vec<Notice> {
-        let mut notices = Notice::of_failures(&self.observation, &self.decision, &spec.timing);
-        notices.extend(Notice::of_load(&self.diagnosis, &self.decision));
-        notices.extend(Notice::of_setup(&self.observation, &self.policy));
-        notices
-    }
-
-    /// Returns what is wrong. A program that `scales_here` acts at once, so nothing is overdue.
-    pub(crate) fn problems(
-        &self,
-        spec: &ClusterSpec,
-        certificates: &[Notice],
-        scales_here: bool,
-    ) -> ProblemList {
-        ProblemList::new(&self.findings, certificates, self.listed_notices(spec, scales_here))
-    }
-
-    pub(crate) fn listed_notices(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
-        let mut notices = self.notices_of_load(spec, scales_here);
-        notices.extend(Notice::of_setup(&self.observation, &self.policy));
-        notices
-    }
-
-    pub(crate) fn notices_of_load(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
-        let mut notices = Notice::of_failures(&self.observation, &self.decision, &spec.timing);
-        if !scales_here {
-            notices.extend(overdue::find(&self.decision, self.situation(spec), &self.findings));
-        }
-        notices.extend(Notice::of_load(&self.diagnosis, &self.decision));
-        notices
-    }
-
-    pub(crate) fn explanation(&self) -> Explanation {
-        self.diagnosis.explain(&self.decision, Some(&self.observation))
-    }
-
-    /// Returns true if the samples teach a limit, or a tag has one that some machine may follow.
-    pub(crate) fn has_limit_to_forget(&self, spec: &ClusterSpec) -> bool {
-        let stored = self.observation.learned_limits(spec);
-        self.diagnosis.learned_limit().is_some()
-            || stored.iter().any(|limit| limit.until > self.observation.at)
-    }
-
-    /// Returns the goal of autoscaling after this evaluation.
-    pub(crate) fn goal(&self) -> Goal {
-        Goal::Autoscale(Arc::clone(&self.decision), self.explanation())
-    }
-}
 
 type SaveCache = Arc<dyn Fn(CachedMetrics) + Send + Sync>;
 
@@ -260,8 +180,12 @@ impl ClusterController {
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
 
+            let evidence = self.evidence(&observation, &policy);
+            let assessment = Assessment::new(&diagnosis, evidence);
             Ok(Evaluation {
-                history: Arc::new(PastMetrics::of_cpu(self.observer.samples())),
+                ignores_errors: evidence.ignores_errors,
+                ruler: Arc::default(),
+                assessment: Arc::new(assessment),
                 diagnosis: Arc::new(diagnosis),
                 decision: Arc::new(decision),
                 findings: Arc::new(findings),

@@ -18,6 +18,7 @@ mod detail_schedule;
 mod drains;
 mod driver;
 mod error_watch;
+mod evaluation;
 mod event;
 mod expected;
 mod learned_limit;
@@ -37,20 +38,20 @@ mod upkeep;
 pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
 pub(crate) use controller::ClusterController;
-pub(crate) use controller::Evaluation;
 #[doc(hidden)]
 pub use driver::reboots::RebootSeries;
 #[doc(hidden)]
 pub use driver::replacement::Replacement;
 pub(crate) use driver::{Driver, DriverError, cancelled_by};
+pub(crate) use evaluation::Evaluation;
 pub use event::{Event, EventKind, Witness};
 pub(crate) use expected::ExpectedCluster;
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
 pub(crate) use review::{Review, Reviews, start_reviews};
 pub(crate) use shared_cache::{CacheStore, SharedCache};
+pub(crate) use start::start_with_cache;
 pub use start::{ClusterSetup, Handle, Setup, start};
-pub(crate) use start::{MetricsOutages, start_with_cache};
 pub use state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics,
     Quantity, cluster_flag,

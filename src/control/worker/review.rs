@@ -1,6 +1,6 @@
 //! Reads now and then what no decision needs, but people should know: certificates, sticky sessions,
-//! and the snapshots that a release would delete. [`AppState`] is released, so the results have a
-//! channel of their own.
+//! and the snapshots that a release would delete. These reads run beside the control loop, so the
+//! results have a channel of their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,6 @@
 //! forwards commands to them.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +22,7 @@ use crate::control::scaling::{Nonces, OperationKind};
 use crate::io::cloud::{Cloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::io::live::LiveSource;
-use crate::model::cluster::{ClusterSpec, Problem};
+use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Policy, Refusal};
 
 /// Commands that wait to be forwarded. The interface reports when there is no room.
@@ -86,29 +85,10 @@ pub struct ClusterSetup {
     pub auto: bool,
 }
 
-/// Why metrics that decisions depend on are missing, by the name of the cluster. [`ClusterState`]
-/// has no field for that.
-#[derive(Clone, Default)]
-pub(crate) struct MetricsOutages(watch::Sender<BTreeMap<String, Option<Problem>>>);
-
-impl MetricsOutages {
-    pub fn of(&self, cluster: &ClusterState) -> Option<Problem> {
-        self.0.borrow().get(&cluster.spec.name)?.clone()
-    }
-
-    pub(super) fn set(&self, cluster: &ClusterState, outage: Option<Problem>) {
-        self.0.send_modify(|outages| {
-            outages.insert(cluster.spec.name.clone(), outage);
-        });
-    }
-}
-
 /// A running control loop. It ends when this is dropped.
 pub struct Handle {
     pub state: watch::Receiver<Arc<AppState>>,
     pub commands: mpsc::Sender<Command>,
-    pub(crate) metrics_outages: MetricsOutages,
-    pub(crate) settings: SharedSettings,
     stop: DropGuard,
 }
 
@@ -135,7 +115,6 @@ pub(super) struct Shared {
     pub hooks: Arc<dyn Hooks>,
     pub settings: SharedSettings,
     pub state: watch::Sender<Arc<AppState>>,
-    pub metrics_outages: MetricsOutages,
     pub nonces: Nonces,
     pub journal_writer: Option<Arc<JournalWriter>>,
     pub live: Option<Arc<dyn LiveSource>>,
@@ -183,13 +162,11 @@ pub(crate) fn start_with_cache(
     let refusal = Refusal::from_flags(setup.read_only, setup.dry_run);
     let initial = initial_app_state(&*cloud, &setup, refusal.as_ref());
     let (publisher, state) = watch::channel(Arc::new(initial));
-    let metrics_outages = MetricsOutages::default();
     let shared = Arc::new(Shared {
         cloud,
         hooks,
-        settings: settings.clone(),
+        settings,
         state: publisher,
-        metrics_outages: metrics_outages.clone(),
         nonces: setup.nonces,
         journal_writer: setup.journal_writer,
         live: setup.live,
@@ -208,7 +185,7 @@ pub(crate) fn start_with_cache(
 
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
-    Handle { state, commands, metrics_outages, settings, stop }
+    Handle { state, commands, stop }
 }
 
 /// Publishes a wait for the API's limits until the clusters have been read. Later, each refresh does.

@@ -15,13 +15,14 @@ use crate::control::scaling::{
     Change, Deployment, Operation, OperationState, Plan, PlanOptions, ReplacementPlan,
 };
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
-use crate::io::hook::SharedSettings;
 use crate::model::cluster::{
-    Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord,
-    Series, Unit,
+    Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
+    ScalingRecord, Series, Unit,
 };
 use crate::model::findings::{Finding, Notice, ProblemList};
-use crate::model::policy::{Decision, Diagnosis, Evidence, Explanation, Past, Policy, Refusal};
+use crate::model::policy::{
+    Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
+};
 use crate::util::advice;
 use crate::util::text::clean;
 
@@ -75,10 +76,6 @@ impl AppState {
 }
 
 /// Everything that a screen shows about one cluster.
-///
-/// This struct is released and cannot grow, because other programs write it as a literal. What
-/// follows from its fields is a crate-private method, such as `waiting_resize`. Other data is a
-/// field of `Review`, which reaches the screen through a channel of its own.
 #[derive(Debug, Clone)]
 pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,
@@ -114,6 +111,12 @@ pub struct ClusterState {
     pub detail: Option<Arc<DropletDetail>>,
     /// The time of the next refresh, by the server's clock.
     pub next_refresh: Option<Timestamp>,
+    /// All that the last refresh has worked out. A group that is only watched has none.
+    pub(crate) evaluation: Option<Evaluation>,
+    /// That of the evaluation, or of a watched group.
+    pub(crate) assessment: Option<Arc<Assessment>>,
+    /// Why metrics that decisions depend on are missing.
+    pub(crate) metrics_outage: Option<Problem>,
 }
 
 impl ClusterState {
@@ -137,6 +140,9 @@ impl ClusterState {
             findings: Arc::default(),
             detail: None,
             next_refresh: None,
+            evaluation: None,
+            assessment: None,
+            metrics_outage: None,
         }
     }
 
@@ -214,63 +220,66 @@ impl ClusterState {
     }
 
     /// Returns the reason of a decision, with the droplets that are its cause.
-    pub(crate) fn why(&self, decision: &Decision, settings: &SharedSettings) -> String {
-        self.explanation(decision, settings).cause
+    pub(crate) fn why(&self, decision: &Decision) -> String {
+        self.explanation(decision).cause
     }
 
-    pub(crate) fn explanation(
-        &self,
-        decision: &Decision,
-        settings: &SharedSettings,
-    ) -> Explanation {
-        match self.diagnosis(settings) {
-            Some(diagnosis) => diagnosis.explain(decision, self.observation.as_deref()),
+    pub(crate) fn explanation(&self, decision: &Decision) -> Explanation {
+        match &self.evaluation {
+            Some(evaluation) => evaluation.diagnosis.explain(decision, self.observation.as_deref()),
             None => decision.explain(self.observation.as_deref()),
         }
     }
 
-    /// Returns the diagnosis behind the decision. A group that is only watched has neither.
-    pub(crate) fn diagnosis(&self, settings: &SharedSettings) -> Option<Diagnosis> {
-        if self.group.is_some() {
-            return None;
-        }
-        Some(self.evidence(settings)?.diagnose())
+    pub(crate) fn ruler(&self) -> Option<&Ruler> {
+        let Evaluation { decision, diagnosis, assessment, ruler, .. } = self.evaluation.as_ref()?;
+        let evidence = self.evidence()?;
+        let capacity = assessment.capacity.as_ref();
+        ruler.get_or_init(|| Ruler::new(capacity, decision, diagnosis, evidence)).as_ref()
     }
 
-    /// This type has no field for `scale_on_errors`, so the caller passes the control loop's settings.
-    pub(crate) fn evidence(&self, settings: &SharedSettings) -> Option<Evidence<'_>> {
+    fn evidence(&self) -> Option<Evidence<'_>> {
         Some(Evidence {
             observation: self.observation.as_ref()?,
             spec: &self.spec,
             policy: &self.policy,
             past: Past { droplets: &self.history.droplets, records: &self.log },
-            ignores_errors: settings.of(&self.spec.name).ignores_errors,
+            ignores_errors: self.evaluation.as_ref().is_some_and(|it| it.ignores_errors),
         })
     }
 
-    /// Returns the last evaluation, once there is one.
-    pub(crate) fn evaluation(&self, settings: &SharedSettings) -> Option<Evaluation> {
-        let diagnosis = self.diagnosis(settings)?;
-        Some(Evaluation {
-            observation: self.observation.clone()?,
-            decision: self.decision.clone()?,
-            history: Arc::clone(&self.history),
-            diagnosis: Arc::new(diagnosis),
-            findings: Arc::clone(&self.findings),
-            policy: Arc::clone(&self.policy),
-        })
+    /// Works out the evaluation from the other fields, for a state that no controller has filled in.
+    pub fn assess(&mut self) {
+        let Some(evidence) = self.evidence() else {
+            self.evaluation = None;
+            self.assessment = None;
+            return;
+        };
+        let diagnosis = evidence.diagnose();
+        let assessment = Arc::new(Assessment::new(&diagnosis, evidence));
+
+        self.evaluation = match (&self.observation, &self.decision) {
+            (Some(observation), Some(decision)) if self.group.is_none() => Some(Evaluation {
+                observation: Arc::clone(observation),
+                diagnosis: Arc::new(diagnosis),
+                assessment: Arc::clone(&assessment),
+                decision: Arc::clone(decision),
+                findings: Arc::clone(&self.findings),
+                policy: Arc::clone(&self.policy),
+                ignores_errors: evidence.ignores_errors,
+                ruler: Arc::default(),
+            }),
+            _ => None,
+        };
+        self.assessment = Some(assessment);
     }
 
     /// Returns what is wrong. Certificates are read apart from the control loop.
-    pub(crate) fn problems(
-        &self,
-        certificates: &[Notice],
-        settings: &SharedSettings,
-    ) -> ProblemList {
-        let notices = self
-            .evaluation(settings)
-            .map(|evaluation| evaluation.listed_notices(&self.spec, self.auto));
-        ProblemList::new(&self.findings, certificates, notices.unwrap_or_default())
+    pub(crate) fn problems(&self, certificates: &[Notice]) -> ProblemList {
+        match &self.evaluation {
+            Some(evaluation) => evaluation.problems(&self.spec, certificates, self.auto),
+            None => ProblemList::new(&self.findings, certificates, Vec::new()),
+        }
     }
 
     /// Returns true if another machine should have added a droplet minutes ago.
@@ -349,16 +358,6 @@ pub struct PastMetrics {
 }
 
 impl PastMetrics {
-    pub(super) fn of_cpu(samples: &Samples) -> Self {
-        let mut past = Self::default();
-        for (id, metrics) in samples.droplets() {
-            if let Some(cpu) = metrics.get(&Metric::Cpu) {
-                past.droplets.insert(*id, [(Metric::Cpu, cpu.clone())].into());
-            }
-        }
-        past
-    }
-
     pub(super) fn new(samples: &Samples, range: Duration) -> Self {
         Self {
             cluster: samples.cluster_series(),

@@ -45,7 +45,7 @@ impl App {
     pub(super) fn remember_page(&mut self) {
         if self.shows_account() {
             self.visit.page = mem::take(&mut self.pages).into_iter().next();
-        } else if self.context().cluster.group.is_none() {
+        } else if self.page_context().cluster.group.is_none() {
             self.visit.cluster = self.shared.settings.cluster;
         }
     }
@@ -67,7 +67,7 @@ impl App {
 
     /// Tells the control loop what is on the screen, since only that gets metrics.
     pub(super) fn report_shown(&mut self) {
-        if self.context().cluster.group.is_none() {
+        if self.page_context().cluster.group.is_none() {
             return;
         }
         let Some(page) = self.page() else { return };

@@ -26,7 +26,7 @@ impl App {
         let (min_width, min_height) = frame::MIN_SIZE;
         self.is_too_small = area.width < min_width || area.height < min_height;
         if self.is_too_small {
-            frame::draw_too_small(frame, &self.context());
+            frame::draw_too_small(frame, &self.page_context());
         } else {
             self.draw_views(frame, area);
         }
@@ -42,7 +42,7 @@ impl App {
             hints.push((KeyAction::Back, back.label));
         }
         if let Some(page) = self.page() {
-            hints.extend(page.view.hints(&self.context()));
+            hints.extend(page.view.hints(&self.page_context()));
         }
         if self.location().tabs.len() > 1 {
             hints.extend([(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs")]);

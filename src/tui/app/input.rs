@@ -102,7 +102,7 @@ impl App {
     }
 
     pub(in crate::tui) fn press(&mut self, action: KeyAction) {
-        let is_watched = self.context().cluster.group.is_some() && self.tab() != Tab::Clusters;
+        let is_watched = self.page_context().cluster.group.is_some() && self.tab() != Tab::Clusters;
         if self.overlay.is_none() && action.needs_configuration() && is_watched {
             return self.offer_init();
         }
@@ -135,7 +135,7 @@ impl App {
         if !is_on_page || action != KeyAction::Operate(KeyOperation::Attach) {
             return None;
         }
-        confirm_put_back(self.page()?.view.droplet(), &self.context())
+        confirm_put_back(self.page()?.view.droplet(), &self.page_context())
     }
 
     pub(super) fn unpause(&mut self) {

@@ -33,7 +33,7 @@ impl App {
             return effects;
         }
 
-        let context = self.context();
+        let context = self.page_context();
         let cluster = context.settings.cluster;
         let view = self.pages[self.pages.len() - 1].view.as_ref();
         let selected = view.droplet();

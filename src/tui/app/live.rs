@@ -63,7 +63,7 @@ impl App {
     /// to configured clusters.
     pub(super) fn reset_live(&mut self) {
         self.stop_playing();
-        let may_log_in = self.shared.options.is_live && self.context().cluster.group.is_none();
+        let may_log_in = self.shared.options.is_live && self.page_context().cluster.group.is_none();
         self.shared.live = may_log_in.then(Live::default);
         self.request_live();
     }

@@ -22,7 +22,6 @@ use account::AccountVisit;
 use jiff::Timestamp;
 use past::Present;
 
-use super::Options;
 use super::command::CommandParser;
 use super::demo::Demo;
 use super::event_loop::mouse::Pointer;
@@ -30,15 +29,14 @@ use super::feeds::live_feed::LiveRequest;
 use super::feeds::replay_feed::RecordedPast;
 use super::frame::Toast;
 use super::live::Live;
-use super::status::assessed::Assessments;
 use super::status::health::late_at;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
+use super::{Options, ReleasedState};
 use crate::config::Config;
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
-use crate::io::hook::SharedSettings;
 use crate::model::cluster::{DropletId, Nonce, elapsed};
 
 /// What all views see.
@@ -53,9 +51,7 @@ struct AppShared {
     past: Option<RecordedPast>,
     targets: RefCell<Targets>,
     parse_command: CommandParser,
-    assessments: Assessments,
     reviews: Reviews,
-    cluster_settings: SharedSettings,
     own_removals: BTreeMap<usize, Nonce>,
     config: Option<Arc<Config>>,
 }
@@ -83,9 +79,7 @@ impl AppShared {
             past: None,
             targets: RefCell::default(),
             parse_command,
-            assessments: Assessments::default(),
             reviews: Reviews::default(),
-            cluster_settings: SharedSettings::none(),
             own_removals: BTreeMap::new(),
             config: None,
         }
@@ -104,9 +98,7 @@ impl AppShared {
             recorded: self.past.as_ref().filter(|past| past.cluster == self.settings.cluster),
             targets: &self.targets,
             parse_command: self.parse_command,
-            assessments: &self.assessments,
             reviews: &self.reviews,
-            cluster_settings: &self.cluster_settings,
             own_removals: &self.own_removals,
             config: self.config.as_deref(),
         }
@@ -135,6 +127,7 @@ struct Inspected {
 pub struct App {
     shared: AppShared,
     latest: Arc<AppState>,
+    pub(crate) released: ReleasedState,
     /// The live samples of the present, while recorded ones take their place.
     present: Option<Present>,
     /// The overview or the account, then the open tab if it is another one, then its details.
@@ -176,6 +169,7 @@ impl App {
         let mut app = Self {
             shared: AppShared::new(Arc::clone(&state), options, parse_command),
             latest: state,
+            released: ReleasedState::default(),
             present: None,
             pages: Vec::new(),
             previous_tab: Tab::default(),
@@ -211,10 +205,6 @@ impl App {
         self.shared.reviews = reviews;
     }
 
-    pub(crate) fn set_cluster_settings(&mut self, settings: SharedSettings) {
-        self.shared.cluster_settings = settings;
-    }
-
     /// Sets the configuration whose lines the interface names.
     #[doc(hidden)]
     pub fn set_config(&mut self, config: Option<Arc<Config>>) {
@@ -234,7 +224,7 @@ impl App {
     }
 
     /// Returns what the current page sees.
-    pub fn context(&self) -> Context<'_> {
+    pub(crate) fn page_context(&self) -> Context<'_> {
         self.shared.context(self.page().map_or("", |page| &page.filter))
     }
 
@@ -252,7 +242,8 @@ impl App {
     }
 
     /// Shows the latest state, unless the display is paused. Returns true if the screen may change.
-    pub fn set_state(&mut self, state: Arc<AppState>) -> bool {
+    #[doc(hidden)]
+    pub fn show_state(&mut self, state: Arc<AppState>) -> bool {
         let before = mem::replace(&mut self.latest, state);
         if before.generation == self.latest.generation {
             return false;
@@ -268,6 +259,7 @@ impl App {
 
     fn show_latest(&mut self) {
         self.shared.state = Arc::clone(&self.latest);
+        self.released = ReleasedState::default();
         self.update_time();
         self.change_live(Live::show_newest);
         let last = self.pages.len() - 1;

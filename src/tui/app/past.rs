@@ -28,7 +28,7 @@ impl App {
     }
 
     pub(in crate::tui) fn replay_request(&self) -> ReplayRequest {
-        let moment = self.page().and_then(|page| page.view.moment(&self.context()));
+        let moment = self.page().and_then(|page| page.view.moment(&self.page_context()));
         let settings = &self.shared.settings;
         ReplayRequest {
             cluster: settings.cluster,
@@ -39,7 +39,7 @@ impl App {
 
     /// Opens the live page with the recorded samples of a second. It logs in nowhere.
     pub(super) fn play(&mut self, second: i64, droplet: Option<DropletId>) {
-        let context = self.context();
+        let context = self.page_context();
         let Some(live) =
             context.recorded.and_then(|past| Live::recorded(&past.live, second, context.cluster))
         else {
@@ -49,7 +49,7 @@ impl App {
         let selected = droplet.or_else(|| self.selected_droplet());
         self.shared.is_paused = true;
         self.present = Some(Present(self.shared.live.replace(live)));
-        let view = pages::open(Tab::Live, &self.context(), selected);
+        let view = pages::open(Tab::Live, &self.page_context(), selected);
         self.replace_tab(Tab::Live, view);
     }
 

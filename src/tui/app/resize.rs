@@ -48,7 +48,7 @@ impl App {
         let Some(before) = before.clusters.get(index) else { return };
 
         let last_known = before.events.last().map(|event| event.id);
-        let context = self.context();
+        let context = self.page_context();
         let was_dropped = context.cluster.events.iter().any(|event| {
             let is_new = last_known.is_none_or(|id| event.id > id);
             is_new && event.kind == EventKind::OperationDropped(confirmed.change.kind())

@@ -27,11 +27,11 @@ impl App {
 
     /// Returns true if the first page is shown as it starts.
     pub(super) fn is_home(&self) -> bool {
-        matches!(&self.pages[..], [only] if only.view.title(&self.context()).is_none())
+        matches!(&self.pages[..], [only] if only.view.title(&self.page_context()).is_none())
     }
 
     pub(super) fn location(&self) -> Location {
-        let context = self.context();
+        let context = self.page_context();
         let tab = self.tab();
         let exists = |tab: &Tab| match tab {
             Tab::Clusters => !context.state.clusters.is_empty(),
@@ -88,7 +88,7 @@ impl App {
             Tab::Live => self.start_live(),
             _ => {}
         }
-        let view = pages::open(tab, &self.context(), self.selected_droplet());
+        let view = pages::open(tab, &self.page_context(), self.selected_droplet());
         self.replace_tab(tab, view);
     }
 
@@ -126,7 +126,7 @@ impl App {
     /// Returns the label and the effects of the key that goes back. Two presses always reach the
     /// first page.
     pub(super) fn way_back(&self) -> Option<WayBack> {
-        let context = self.context();
+        let context = self.page_context();
         let way = |label, effect| Some(WayBack { label, effects: vec![effect] });
         let is_second_press = self.last_action == Some(KeyAction::Back);
         let shows_logs_of_event = self.tab() == Tab::Logs && self.previous_tab == Tab::Events;
@@ -159,11 +159,11 @@ impl App {
     }
 
     fn log_scope(&self) -> LogScope {
-        self.page().map(|page| page.view.log_scope(&self.context())).unwrap_or_default()
+        self.page().map(|page| page.view.log_scope(&self.page_context())).unwrap_or_default()
     }
 
     pub(super) fn show_logs(&mut self, scope: LogScope) {
-        if let Some(final_logs) = scope.droplet.and_then(|id| self.context().final_logs(id)) {
+        if let Some(final_logs) = scope.droplet.and_then(|id| self.page_context().final_logs(id)) {
             return self
                 .apply(vec![Effect::Open(Box::new(FinalLogsPage::new(final_logs.clone())))]);
         }
@@ -175,7 +175,7 @@ impl App {
 
         let filter =
             self.page().filter(|page| page.tab == Tab::Logs).map(|page| page.filter.clone());
-        let (view, request) = LogsPage::open(scope, &self.context());
+        let (view, request) = LogsPage::open(scope, &self.page_context());
         self.replace_tab(Tab::Logs, Some(Box::new(view)));
         self.apply(vec![
             Effect::SetFilter(filter.unwrap_or_default()),
@@ -186,14 +186,14 @@ impl App {
 
     /// Starts or stops the logs of a panel. The request of the log page replaces theirs.
     pub(super) fn follow_logs(&mut self) {
-        let wanted = self.page().and_then(|page| page.view.followed_logs(&self.context()));
+        let wanted = self.page().and_then(|page| page.view.followed_logs(&self.page_context()));
         if wanted == self.followed {
             return;
         }
 
         self.followed = wanted;
         if !self.reads_logs {
-            let request = wanted.map(|id| LogsPage::tail_request(id, &self.context()));
+            let request = wanted.map(|id| LogsPage::tail_request(id, &self.page_context()));
             self.tasks.push(Task::ReadLogs(request));
         }
     }

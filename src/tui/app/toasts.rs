@@ -37,7 +37,7 @@ impl App {
                 if index != self.shared.settings.cluster {
                     self.toast(event.level(), format!("{}: {}", cluster.spec.name, event.text()));
                 } else if !is_listed {
-                    self.toast(event.level(), self.context().complete(&event.text()));
+                    self.toast(event.level(), self.page_context().complete(&event.text()));
                 }
             }
         }

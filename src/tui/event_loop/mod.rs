@@ -26,7 +26,6 @@ use super::{App, Appearance, Options, export};
 use crate::config::Config;
 use crate::control::recording::Recorder;
 use crate::control::worker::{AppState, Command, Reviews};
-use crate::io::hook::SharedSettings;
 use crate::io::logs::LogBatch;
 use crate::io::ssh::retry_logins;
 use crate::model::cluster::Droplet;
@@ -64,8 +63,6 @@ pub(crate) struct TerminalSettings {
     pub options: watch::Receiver<Options>,
     /// Adapts the theme of the options to the terminal's background. Without it, the theme stays.
     pub appearance: Option<Appearance>,
-    /// The settings with which the control loop decides.
-    pub clusters: SharedSettings,
 }
 
 /// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on
@@ -76,7 +73,7 @@ pub(crate) fn show(
     reviews: watch::Receiver<Reviews>,
     config: watch::Receiver<Option<Arc<Config>>>,
     commands: mpsc::Sender<Command>,
-    TerminalSettings { options, appearance, clusters }: TerminalSettings,
+    TerminalSettings { options, appearance }: TerminalSettings,
     recorder: Option<Arc<Recorder>>,
     parse_command: CommandParser,
 ) -> Result<Closed, TuiError> {
@@ -96,7 +93,6 @@ pub(crate) fn show(
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
     let mut event_loop = EventLoop { appearance, replay, ..event_loop };
-    event_loop.app.set_cluster_settings(clusters);
     let exit = runtime.block_on(event_loop.run(&mut input, control, reviews, config))?;
     Ok(event_loop.close(exit, &mut input))
 }
@@ -223,7 +219,7 @@ impl EventLoop {
                 changed = self.state.changed() => {
                     changed.map_err(|_| self.control_loop_stopped())?;
                     let state = Arc::clone(&self.state.borrow_and_update());
-                    self.needs_redraw |= self.app.set_state(state);
+                    self.needs_redraw |= self.app.show_state(state);
                 }
                 Ok(()) = self.options.changed() => self.apply_options(),
                 Ok(()) = reviews.changed() => {

@@ -408,8 +408,7 @@ fn explain_start(context: &Context) -> Vec<Line<'static>> {
     } else if let Some(decision) = &cluster.decision
         && decision.action != ScalingAction::NoChange
     {
-        let change =
-            decision.sentence(&context.cluster.explanation(decision, context.cluster_settings));
+        let change = decision.sentence(&context.cluster.explanation(decision));
         lines.push(warning(&format!("it starts immediately: {change}"), context));
     }
     lines

@@ -523,7 +523,11 @@ pub(super) fn warnings(context: &Context, mut warnings: Vec<String>) -> Vec<Stri
 }
 
 fn limit_warning(context: &Context, absent: DropletId) -> Option<String> {
-    context.assessed()?.assessment.limit_warning(&[absent], context.cluster.observation.as_ref()?)
+    context
+        .cluster
+        .assessment
+        .as_ref()?
+        .limit_warning(&[absent], context.cluster.observation.as_ref()?)
 }
 
 fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {

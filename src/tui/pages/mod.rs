@@ -59,8 +59,9 @@ mod tests {
             error: "see `dropscale doctor`".to_owned(),
         });
         state.clusters[0].findings = Arc::new(vec![Finding::for_cluster(unread)]);
-        let app = App::new(Arc::new(state), options);
-        let context = app.context();
+        state.clusters[0].assess();
+        let app = App::showing(Arc::new(state), options);
+        let context = app.page_context();
         assert_eq!(
             context.complete("run `dropscale adopt`"),
             "run `dropscale adopt --cluster web --config 'my files/web.toml'`"

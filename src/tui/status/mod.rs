@@ -285,7 +285,7 @@ pub(super) fn problems(
     // An operation or a lost connection takes the headline from the decision.
     let is_in_headline = cluster.connection == ConnectionState::Live && !cluster.is_operating();
     let cause = match &cluster.decision {
-        Some(decision) if is_in_headline => cluster.why(decision, context.cluster_settings),
+        Some(decision) if is_in_headline => cluster.why(decision),
         _ => String::new(),
     };
 

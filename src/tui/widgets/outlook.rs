@@ -36,7 +36,7 @@ impl Outlook {
         }
 
         let theme = context.theme();
-        let cause = context.sentence(&context.cluster.why(decision, context.cluster_settings));
+        let cause = context.sentence(&context.cluster.why(decision));
         let state = Autoscaling::of(context.cluster);
         if !state.is_on() && is_need_met_by_release(decision, context) {
             let reason = "The new droplets of the release carry the load for now".to_owned();
@@ -67,7 +67,7 @@ impl Outlook {
 
     fn without_change(decision: &Decision, context: &Context) -> Self {
         let cluster = context.cluster;
-        let explanation = cluster.explanation(decision, context.cluster_settings);
+        let explanation = cluster.explanation(decision);
         let reason = context.sentence(&explanation.cause);
         if let Some(droplets) = explanation.keeps {
             let title = format!("Keeping {droplets}");
@@ -97,7 +97,7 @@ impl Outlook {
             _ if decision.target().is_none() => ("No change".to_owned(), theme.label),
             _ => (describe_need(decision), theme.warning),
         };
-        let cause = context.sentence(&context.cluster.why(decision, context.cluster_settings));
+        let cause = context.sentence(&context.cluster.why(decision));
         let is_held = decision.wanted == ScalingAction::Up || decision.target().is_some();
         let outlook = Self::changing(title, style, context.sentence(obstacle));
         Self { cause: Some(cause), is_steady: !is_held, is_held, ..outlook }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use dropscale::NotificationFeed;
 use dropscale::cloud::Cloud;
-use dropscale::control::worker::start;
+use dropscale::control::worker::{ClusterState, start};
 use dropscale::scaling::{Deployment, Nonces};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
-use dropscale::worker::{ClusterSetup, ClusterState, Controller, Setup};
+use dropscale::worker::{ClusterSetup, Controller, Setup};
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -202,7 +202,7 @@ impl<'a> Stage<'a> {
         let cloud = self.cloud(AUTOSCALING);
         let handle = start(Arc::clone(&cloud), cloud.hooks(), cloud.cluster_settings(), setup);
 
-        let mut feed = NotificationFeed::of(&handle);
+        let mut feed = NotificationFeed::default();
         let mut last_result = None;
         loop {
             sleep(Duration::from_secs(TICK_S)).await;

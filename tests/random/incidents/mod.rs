@@ -107,11 +107,7 @@ impl Night {
             self.start_worker(false, Duration::ZERO),
             Arc::new(Recorder::new(self.folder.path(), API, run, RETENTION)),
         );
-        tokio::spawn(record_state(
-            Arc::clone(&recorder),
-            SharedSettings::none(),
-            handle.state.clone(),
-        ));
+        tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
         self.service = Some((handle, recorder));
     }
 

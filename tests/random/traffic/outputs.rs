@@ -1,11 +1,10 @@
 //! The screens and the output of commands at each minute of a day.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use dropscale::CommandOutputs;
+use dropscale::control::worker::AppState;
 use dropscale::tui::fixtures;
-use dropscale::worker::{AppState, ClusterSetup, Setup, start};
 use tokio::time::sleep;
 
 use super::day::Day;
@@ -24,7 +23,7 @@ impl Moment {
         let now = state.clusters[0].observation.as_ref().unwrap().at;
         state.clock_offset = Some(now.duration_since(fixtures::now()));
 
-        let mut screen = Screen::with(state, fixtures::options(), (120, 36));
+        let mut screen = Screen::of_published(state, fixtures::options(), (120, 36));
         screen.keys(keys);
         screen
     }
@@ -43,10 +42,7 @@ impl Moment {
 pub fn moments(day: &Day, auto: bool) -> (Vec<Moment>, Outcome) {
     let mut moments = Vec::new();
     let outcome = run_with(day, async |stage| {
-        let setup =
-            Setup::new(vec![ClusterSetup { auto, ..stage.setup.clone() }], stage.nonces.clone());
-        let handle =
-            start(stage.cloud.clone(), Setup { range: Duration::from_secs(3600), ..setup });
+        let handle = stage.start(auto);
         sleep(MINUTE / 2).await;
         loop {
             moments.push(Moment(Arc::clone(&handle.state.borrow())));

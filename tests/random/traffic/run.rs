@@ -7,12 +7,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::NotificationFeed;
+use dropscale::cloud::Cloud;
 use dropscale::cluster::{Nonce, RecordedReason, ScalingRecord, Series};
+use dropscale::control::worker::{Handle, start};
 use dropscale::findings::Level;
 use dropscale::hook::{ClusterSettings, SharedSettings};
 use dropscale::scaling::Nonces;
 use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock, World};
-use dropscale::worker::{ClusterSetup, Controller, EventKind, Setup, start};
+use dropscale::worker::{ClusterSetup, Controller, EventKind, Setup};
 use jiff::Timestamp;
 use tokio::time::sleep;
 
@@ -132,9 +134,15 @@ impl Stage {
         Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
     }
 
+    /// Starts the control loop, with or without autoscaling.
+    pub fn start(&self, auto: bool) -> Handle {
+        let setup =
+            Setup::new(vec![ClusterSetup { auto, ..self.setup.clone() }], self.nonces.clone());
+        start(self.cloud.clone(), self.cloud.hooks(), self.cloud.cluster_settings(), setup)
+    }
+
     async fn run_service(&self) {
-        let mut handle =
-            start(self.cloud.clone(), Setup::new(vec![self.setup.clone()], self.nonces.clone()));
+        let mut handle = self.start(true);
         let mut feed = NotificationFeed::default();
         let mut fed_at = None;
         while handle.state.changed().await.is_ok() {
@@ -168,8 +176,7 @@ impl Stage {
 
     /// Keeps the wanted notifications as `event: message`.
     async fn run_and_notify(&self, is_wanted: fn(&str) -> bool) {
-        let handle =
-            start(self.cloud.clone(), Setup::new(vec![self.setup.clone()], self.nonces.clone()));
+        let handle = self.start(true);
         let mut feed = NotificationFeed::default();
         for minute in 1..u32::MAX {
             sleep(MINUTE).await;

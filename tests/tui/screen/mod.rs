@@ -56,8 +56,16 @@ impl Screen {
         Self::with(fixture.build(), fixtures::options(), (120, 36))
     }
 
-    pub fn with(state: AppState, options: Options, (width, height): (u16, u16)) -> Self {
-        let app = App::new(Arc::new(state.clone()), options);
+    /// Shows a state that a test may have changed.
+    pub fn with(mut state: AppState, options: Options, size: (u16, u16)) -> Self {
+        for cluster in &mut state.clusters {
+            cluster.assess();
+        }
+        Self::of_published(state, options, size)
+    }
+
+    pub fn of_published(state: AppState, options: Options, (width, height): (u16, u16)) -> Self {
+        let app = App::showing(Arc::new(state.clone()), options);
         let terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
         let mut screen = Self { app, state, terminal };
         screen.draw();
@@ -94,8 +102,11 @@ impl Screen {
     /// Changes the state, as the worker does.
     pub fn update(&mut self, change: impl FnOnce(&mut AppState)) -> Vec<Task> {
         change(&mut self.state);
+        for cluster in &mut self.state.clusters {
+            cluster.assess();
+        }
         self.state.generation += 1;
-        self.app.set_state(Arc::new(self.state.clone()));
+        self.app.show_state(Arc::new(self.state.clone()));
         self.draw();
         self.app.drain_tasks()
     }

@@ -24,7 +24,7 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
     let evaluation = controller.count_other_droplets(&evaluation).await;
     let mut plan = plan(droplet.id, &evaluation, session)?;
     if plan.removes_first() {
-        let assessment = evaluation.assess(session.spec());
+        let assessment = &evaluation.assessment;
         plan.removal
             .warnings
             .extend(assessment.limit_warning(&[droplet.id], &evaluation.observation));

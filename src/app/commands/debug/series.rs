@@ -35,12 +35,8 @@ pub fn find_overload(
 }
 
 /// Warns if the learned limit hardly allows for one of the batches to be out of service.
-pub fn limit_warning(
-    batches: &[Vec<DropletId>],
-    evaluation: &Evaluation,
-    session: &Session,
-) -> Option<String> {
-    let assessment = evaluation.assess(session.spec());
+pub fn limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
+    let assessment = &evaluation.assessment;
     batches.iter().find_map(|batch| assessment.limit_warning(batch, &evaluation.observation))
 }
 

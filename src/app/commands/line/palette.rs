@@ -330,7 +330,7 @@ fn limits(
 }
 
 fn forget_limit(context: &Context) -> Parsed<Change> {
-    if let Some(evaluation) = context.cluster.evaluation(context.cluster_settings)
+    if let Some(evaluation) = &context.cluster.evaluation
         && evaluation.has_limit_to_forget(&context.cluster.spec)
     {
         return Ok(Change::ForgetLimit);

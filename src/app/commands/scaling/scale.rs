@@ -396,7 +396,7 @@ fn ask_for(
 ) -> Result<Option<Plan>, Failure> {
     let plan = evaluation.situation(session.spec()).retry().plan(change, wish);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
-    if let Some(warning) = overload_warning(&plan, evaluation, session) {
+    if let Some(warning) = overload_warning(&plan, evaluation) {
         plan.warnings.push(warning);
     }
     add_command_flags(&mut plan, session);
@@ -427,13 +427,13 @@ pub(crate) fn add_time(
 }
 
 /// Warns if the droplets that remain in service can hardly handle the current load.
-fn overload_warning(plan: &Plan, evaluation: &Evaluation, session: &Session) -> Option<String> {
+fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
     let Evaluation { observation, policy, .. } = evaluation;
     if let Change::Down(Selection::Droplets(removed)) = &plan.change {
-        return evaluation.assess(session.spec()).removal_warning(removed, observation, policy);
+        return evaluation.assessment.removal_warning(removed, observation, policy);
     }
     let absent = plan.change.absent_droplet()?;
-    evaluation.assess(session.spec()).limit_warning(&[absent], observation)
+    evaluation.assessment.limit_warning(&[absent], observation)
 }
 
 /// Makes the commands that a plan suggests reach the session's cluster.

@@ -22,12 +22,12 @@ struct Item {
 struct News<'a> {
     values: StatusValues<'a>,
     style: Style,
-    assessment: Assessment,
+    assessment: &'a Assessment,
     items: Vec<Item>,
 }
 
 pub fn news(values: StatusValues<'_>, style: Style) -> String {
-    let assessment = values.evaluation.assess(values.spec);
+    let assessment = &values.evaluation.assessment;
     let mut news = News { values, style, assessment, items: Vec::new() };
     news.add_harm();
     news.add_server_errors();

@@ -481,11 +481,7 @@ pub fn show(
     recorder: Option<Arc<Recorder>>,
 ) -> Result<Exit, Failure> {
     if let Some(recorder) = &recorder {
-        runtime.spawn(record_state(
-            Arc::clone(recorder),
-            handle.settings.clone(),
-            handle.state.clone(),
-        ));
+        runtime.spawn(record_state(Arc::clone(recorder), handle.state.clone()));
     }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
@@ -494,11 +490,7 @@ pub fn show(
         reviews,
         config,
         handle.commands.clone(),
-        TerminalSettings {
-            options,
-            appearance: Some(appearance),
-            clusters: handle.settings.clone(),
-        },
+        TerminalSettings { options, appearance: Some(appearance) },
         recorder,
         crate::app::commands::line::palette::parse,
     );

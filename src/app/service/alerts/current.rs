@@ -7,7 +7,6 @@ use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
-use crate::io::hook::SharedSettings;
 use crate::model::cluster::{
     FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
 };
@@ -34,8 +33,6 @@ pub(super) struct CurrentAlert {
 pub(super) struct Known<'a> {
     /// The number of the last release, or 0 if there was none.
     pub release: Option<u32>,
-    pub settings: &'a SharedSettings,
-    pub evaluation: Option<&'a Evaluation>,
     pub metrics_outage: Option<&'a Problem>,
     pub has_unread_lasted: bool,
 }
@@ -90,7 +87,7 @@ impl CurrentAlerts {
     }
 
     fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList, known: Known<'_>) {
-        if let Some(evaluation) = known.evaluation {
+        if let Some(evaluation) = &cluster.evaluation {
             self.add_diagnosis(evaluation);
             self.add_errored_balancer(evaluation);
         }
@@ -277,10 +274,9 @@ impl CurrentAlerts {
 
         for refusal in &decision.blocked_by {
             let (event, text) = match refusal {
-                Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => (
-                    AlertEvent::AtMaximum,
-                    describe_limit(refusal, decision, cluster, known.settings),
-                ),
+                Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
+                    (AlertEvent::AtMaximum, describe_limit(refusal, decision, cluster))
+                }
                 Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
                     let text = format!("{refusal}. {SEE_HISTORY}");
                     self.add_notice(NoticeKind::Failure(Work::Addition), text, false);
@@ -380,13 +376,8 @@ fn is_mistake(finding: &Finding) -> bool {
         || matches!(problem, Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. })
 }
 
-fn describe_limit(
-    refusal: &Refusal,
-    decision: &Decision,
-    cluster: &ClusterState,
-    settings: &SharedSettings,
-) -> String {
-    let why = cluster.why(decision, settings);
+fn describe_limit(refusal: &Refusal, decision: &Decision, cluster: &ClusterState) -> String {
+    let why = cluster.why(decision);
     if let Some(observation) = &cluster.observation
         && let Some(leavers) = refusal.describe_leavers(observation)
     {

@@ -14,7 +14,6 @@ use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
 use self::outage::Fall;
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::io::hook::SharedSettings;
 use crate::model::cluster::{DropletId, Member, Problem, Work, elapsed, short_list};
 use crate::model::findings::{FindingKey, GONE, Level, Notice, NoticeKind, RESOLVED};
 use crate::model::policy::ErrorLevel;
@@ -134,7 +133,6 @@ pub struct Alerts {
     /// Since when some problem of an incident has been open.
     incident_since: Option<Timestamp>,
     certificates: Vec<Notice>,
-    settings: SharedSettings,
     /// The mistakes in the setup that the open `cannot_scale` has named.
     reported_mistakes: HashSet<FindingKey>,
     /// The highest number of a release so far, or 0. `None` until the cluster has been read.
@@ -154,14 +152,6 @@ pub struct Alerts {
 impl Alerts {
     pub fn set_certificates(&mut self, problems: Vec<Notice>) {
         self.certificates = problems;
-    }
-
-    pub fn set_settings(&mut self, settings: SharedSettings) {
-        self.settings = settings;
-    }
-
-    pub fn set_metrics_outage(&mut self, outage: Option<Problem>) {
-        self.metrics_outage = outage;
     }
 
     /// A certificate is a problem for weeks, and one message is easily forgotten. So it is repeated
@@ -209,20 +199,19 @@ impl Alerts {
 
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
+        self.metrics_outage.clone_from(&cluster.metrics_outage);
         self.prolong_undecided(cluster, now);
         self.reopen_for_reminder(now);
         self.follow_balancer(current::is_balancer_errored(cluster));
 
         let has_unread_lasted = self.follow_unread_metrics(now);
-        let evaluation = cluster.evaluation(&self.settings);
+        let evaluation = cluster.evaluation.as_ref();
         let known = Known {
-            evaluation: evaluation.as_ref(),
             release: self.known_release,
-            settings: &self.settings,
             metrics_outage: self.metrics_outage.as_ref(),
             has_unread_lasted,
         };
-        let problems = cluster.problems(&self.certificates, &self.settings);
+        let problems = cluster.problems(&self.certificates);
         let current = CurrentAlerts::find(cluster, &problems, known);
         let current_mistakes = mistakes(&problems);
         self.reopen_for_new_mistake(current_mistakes);
@@ -230,7 +219,7 @@ impl Alerts {
             self.mark_seen(key, alert, now);
         }
         if cluster.connection == ConnectionState::Live
-            && let Some(evaluation) = &evaluation
+            && let Some(evaluation) = evaluation
         {
             self.follow_lost_traffic(evaluation, now);
             self.follow_collapse(&evaluation.diagnosis, now);

@@ -14,10 +14,16 @@ use crate::tui::fixtures::{Fixture, now};
 fn sent(states: impl Fn(u64) -> ClusterState) -> Vec<(u64, &'static str)> {
     let mut alerts = Alerts::default();
     let at = |minute: u64| now() + Duration::from_secs(minute * 60);
-    let mut update = |minute| alerts.update(&states(minute), at(minute));
+    let mut update = |minute| alerts.update(&assessed(&states(minute)), at(minute));
     (0..60)
         .flat_map(|minute| update(minute).into_iter().map(move |new| (minute, new.event.key())))
         .collect()
+}
+
+fn assessed(state: &ClusterState) -> ClusterState {
+    let mut state = state.clone();
+    state.assess();
+    state
 }
 
 fn cluster(fixture: Fixture) -> ClusterState {
@@ -40,7 +46,7 @@ fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
         true,
     );
     state.findings = vec![full].into();
-    alerts.update(&state, now());
+    alerts.update(&assessed(&state), now());
     let ended = alerts.update(&cluster(Fixture::new(3)), now() + CALM);
     assert_eq!(
         ended[0].text,
@@ -95,7 +101,7 @@ fn the_notification_of_errors_has_the_diagnosis() {
     observation.history = (0..10).rev().map(load).collect();
     state.findings = findings(observation, &state.spec, &state.policy).into();
 
-    let sent = Alerts::default().update(&state, now());
+    let sent = Alerts::default().update(&assessed(&state), now());
     assert_eq!(sent[0].event.key(), "server_errors");
     assert!(sent[0].text.contains("may be waiting for a database"), "{}", sent[0].text);
 }
@@ -121,7 +127,7 @@ fn the_notification_of_the_maximum_names_the_workers_that_fill_it() {
         .finishing(),
     );
     let ending = format!("; {} takes up room until it has finished its jobs", clone.droplet.name);
-    let text = &Alerts::default().update(&state, now())[0].text;
+    let text = &Alerts::default().update(&assessed(&state), now())[0].text;
     assert!(text.ends_with(&ending), "{text}");
 }
 
@@ -193,7 +199,7 @@ fn only_the_end_of_the_last_problem_ends_an_incident() {
         state.findings = Vec::from_iter((3..10).contains(&minute).then_some(off)).into();
         state
     };
-    let sent = (0..40).flat_map(|minute| alerts.update(&state(minute), at(minute)));
+    let sent = (0..40).flat_map(|minute| alerts.update(&assessed(&state(minute)), at(minute)));
     let ends: Vec<_> = sent.filter_map(|sent| Some((sent.resolved?, sent.ends_incident))).collect();
     assert_eq!(ends, [(AlertEvent::DropletFailing, None), (AlertEvent::AtMaximum, Some(at(0)))]);
 }
@@ -204,7 +210,7 @@ fn text_has_no_control_characters() {
     let ConnectionState::Failing { error, .. } = &mut state.connection else { unreachable!() };
     *error = "web\u{1b}[2J\u{202e}\nis off".to_owned();
     assert_eq!(
-        Alerts::default().update(&state, now())[0].text,
+        Alerts::default().update(&assessed(&state), now())[0].text,
         "cannot read the cluster. web[2J is off"
     );
 }
@@ -242,7 +248,12 @@ fn a_certificate_is_reported_each_week_then_each_day_and_once_when_it_is_replace
         let is_replaced = minute >= 15 * 1440 + 60;
         let problem = if is_replaced { None } else { Notice::of_certificate(&certificate, at) };
         alerts.set_certificates(Vec::from_iter(problem));
-        days.extend(alerts.update(&state, at).iter().map(|sent| (minute / 1440, sent.event.key())));
+        days.extend(
+            alerts
+                .update(&assessed(&state), at)
+                .iter()
+                .map(|sent| (minute / 1440, sent.event.key())),
+        );
     }
     let mut expected = [0, 7, 13, 14, 15].map(|day| (day, "certificate_expiring")).to_vec();
     expected.push((15, "recovered"));
@@ -286,7 +297,7 @@ fn one_mistake_in_the_setup_does_not_hide_another() {
             findings: findings.collect::<Vec<_>>().into(),
             ..cluster(Fixture::new(3))
         };
-        let new = alerts.update(&state, now() + Duration::from_secs(minute * 60));
+        let new = alerts.update(&assessed(&state), now() + Duration::from_secs(minute * 60));
         sent.extend(new.into_iter().map(|notification| (minute, notification.text)));
     }
     assert_eq!(sent, [(5, snapshot.to_string()), (10, format!("{snapshot}; {balancer}"))]);
@@ -303,12 +314,12 @@ fn sent_in_outages(
     let mut alerts = Alerts::default();
     let mut sent = Vec::new();
     for minute in 0..60 {
-        alerts.set_metrics_outage(of_metrics.contains(&minute).then(|| unread.clone()));
-        let state = match of_api.iter().find(|(minutes, _)| minutes.contains(&minute)) {
+        let mut state = match of_api.iter().find(|(minutes, _)| minutes.contains(&minute)) {
             Some((_, kind)) => failing(kind.clone()),
             None => healthy.clone(),
         };
-        let new = alerts.update(&state, now() + Duration::from_secs(minute * 60));
+        state.metrics_outage = of_metrics.contains(&minute).then(|| unread.clone());
+        let new = alerts.update(&assessed(&state), now() + Duration::from_secs(minute * 60));
         sent.extend(new.into_iter().map(|notification| (minute, notification)));
     }
     sent

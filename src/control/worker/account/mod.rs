@@ -333,6 +333,7 @@ impl AccountTask {
 
             cluster.observation = Some(Arc::new(observation));
             cluster.findings = Arc::new(findings);
+            cluster.assess();
         }
     }
 

@@ -419,8 +419,9 @@ impl<'a> ClusterTask<'a> {
             self.state.log = Arc::clone(controller.observer.records());
         }
 
-        let outage = controller.observer.metrics_outage(observation);
-        self.shared.metrics_outages.set(&self.state, outage);
+        self.state.evaluation = Some(evaluation.clone());
+        self.state.assessment = Some(Arc::clone(&evaluation.assessment));
+        self.state.metrics_outage = controller.observer.metrics_outage(observation);
 
         self.update_history(&controller);
         self.update_fast_path();

@@ -56,10 +56,9 @@ impl<'a> Text<'a> {
 
         let mut capacity = None;
         if proposal.plan().is_some()
-            && let Some(assessed) = context.assessed()
+            && let Some(assessment) = &context.cluster.assessment
         {
-            capacity =
-                assessed.assessment.capacity_without(leaving_now(proposal).unwrap_or_default());
+            capacity = assessment.capacity_without(leaving_now(proposal).unwrap_or_default());
         }
         Self { proposal, context, load, capacity }
     }
@@ -346,7 +345,7 @@ impl<'a> Text<'a> {
 
         let cluster = self.context.cluster;
         let leaving = leaving_now(self.proposal)?;
-        let assessment = &self.context.assessed()?.assessment;
+        let assessment = self.context.cluster.assessment.as_ref()?;
         assessment.removal_warning(leaving, cluster.observation.as_ref()?, &cluster.policy)
     }
 

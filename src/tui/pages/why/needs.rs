@@ -156,7 +156,7 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
     }
     rows.extend(forecast_row(context, decision));
     if let Some(floor) =
-        context.cluster.diagnosis(context.cluster_settings).and_then(|it| it.floor(decision))
+        context.cluster.evaluation.as_ref().and_then(|it| it.diagnosis.floor(decision))
     {
         rows.push(Row::new("Diagnosis", floor.why.to_owned(), floor.droplets));
     }

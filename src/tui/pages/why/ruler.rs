@@ -24,8 +24,7 @@ const SOON: Duration = Duration::from_secs(120);
 const LABEL_GAP: usize = 2;
 
 pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
-    let assessed = context.assessed();
-    let Some(ruler) = assessed.as_ref().and_then(|it| it.ruler(context.cluster_settings)) else {
+    let Some(ruler) = context.cluster.ruler() else {
         return Panel::default();
     };
     let capacity =

@@ -64,8 +64,8 @@ impl<'a> DropletTable<'a> {
 
     fn sorted_by(context: &'a Context<'a>, column: Option<Column>) -> Self {
         let stale_after = context.cluster.policy.stale_after;
-        let outliers = match context.assessed() {
-            Some(assessed) => assessed.assessment.outliers.clone(),
+        let outliers = match &context.cluster.assessment {
+            Some(assessment) => assessment.outliers.clone(),
             None => Outliers::new(&[], context.now, stale_after),
         };
         let mut members = order::listed(context);

@@ -92,7 +92,7 @@ impl Interface {
 
     /// Draws the latest state, and returns the text on the screen.
     fn draw(&mut self) -> String {
-        self.app.set_state(Arc::clone(&self.control_loop.state.borrow()));
+        self.app.show_state(Arc::clone(&self.control_loop.state.borrow()));
         let Ok(frame) = self.terminal.draw(|frame| self.app.draw(frame));
         frame.buffer.content.iter().map(Cell::symbol).collect()
     }
@@ -135,7 +135,7 @@ impl Living {
             start(Arc::clone(&cloud), cloud.hooks(), cloud.cluster_settings(), setup);
 
         let options = Options { clock: Arc::new(self.clock()), ..fixtures::options() };
-        let app = App::new(Arc::clone(&control_loop.state.borrow()), options);
+        let app = App::showing(Arc::clone(&control_loop.state.borrow()), options);
         let Ok(terminal) = Terminal::new(TestBackend::new(WIDTH, HEIGHT));
         Interface { app, terminal, control_loop, named: Default::default() }
     }
@@ -151,7 +151,7 @@ impl Living {
         });
         let reaction = Duration::from_millis(self.rng.u64(50..2000));
         self.follow_operations(interface, reaction).await;
-        interface.app.set_state(Arc::clone(&interface.control_loop.state.borrow()));
+        interface.app.show_state(Arc::clone(&interface.control_loop.state.borrow()));
 
         let key = if key == '!' { KeyCode::Esc } else { KeyCode::Char(key) };
         for task in interface.app.handle_input(&Event::Key(key.into())) {
@@ -212,7 +212,7 @@ impl Living {
         let end = Instant::now() + how_long;
         let state = &mut interface.control_loop.state;
         while timeout_at(end, state.changed()).await.is_ok_and(|changed| changed.is_ok()) {
-            interface.app.set_state(Arc::clone(&state.borrow()));
+            interface.app.show_state(Arc::clone(&state.borrow()));
             if let Some(operation) = state.borrow().clusters[0].running()
                 && operation.reason == "requested by hand"
             {

@@ -170,7 +170,7 @@ fn state(role: Role, tick: u32) -> AppState {
     let droplets = if role == Role::Many { 60 } else { 4 };
     let fixture = Fixture::new(droplets).manual().load(load);
     let fixture = if role == Role::Failing && tick > 0 { fixture.api_down() } else { fixture };
-    let mut state = fixture.build();
+    let mut state = AppState::describing(fixture.build());
     state.generation = u64::from(tick);
     state
 }

@@ -43,7 +43,7 @@ pub async fn run(
         plan.warnings.push(format!("the series would stop at once: {overload}"));
     }
     if offer.is_none() {
-        plan.warnings.extend(limit_warning(&batches, evaluation, session));
+        plan.warnings.extend(limit_warning(&batches, evaluation));
     }
     scale::add_command_flags(&mut plan, session);
     scale::add_time(&mut plan, &evaluation.observation, session, console);

@@ -107,7 +107,7 @@ impl<'a> RollingCommand<'a> {
                 return Err(Failure::new(Exit::Failed, overload.to_string()));
             }
             self.warn(&format!("the series would stop at once: {overload}"));
-        } else if let Some(warning) = limit_warning(&batches, &evaluation, session) {
+        } else if let Some(warning) = limit_warning(&batches, &evaluation) {
             self.warn(&warning);
         } else if let Some(warning) = load_warning(&batches, &evaluation) {
             self.warn(&warning);

@@ -137,11 +137,7 @@ impl Prologue {
         let settings = recording_settings(&cluster);
         let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], random_nonces()) };
         let handle = worker::start(Arc::new(cloud), hooks, settings.clone(), setup);
-        tokio::spawn(record_state(
-            Arc::clone(&recorder),
-            handle.settings.clone(),
-            handle.state.clone(),
-        ));
+        tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
         record_live(
             Arc::clone(&recorder),
             handle.state.clone(),
@@ -263,7 +259,8 @@ mod tests {
         let state = Arc::clone(&interface.state.borrow());
 
         let past = read_past(&recorder, &state.clusters[0], clock.now());
-        let mut app = App::new(state, Options { clock, range: FAST_RANGE, ..fixtures::options() });
+        let mut app =
+            App::showing(state, Options { clock, range: FAST_RANGE, ..fixtures::options() });
         app.set_past(past);
         app.handle_event(&Event::Key(KeyCode::Char('e').into()));
         let Ok(mut terminal) = Terminal::new(TestBackend::new(120, 36));

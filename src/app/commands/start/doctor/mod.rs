@@ -361,7 +361,7 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     found.extend(diagnose_with(&facts, &key_need));
     let notices = evaluation.notices_of_load(facts.spec, false);
     found.extend(notices.into_iter().map(Diagnosis::of_notice));
-    let harm = evaluation.assess(facts.spec).harm;
+    let harm = evaluation.assessment.harm;
     found.extend(check_capacity(harm, findings, observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));
 
