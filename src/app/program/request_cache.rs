@@ -180,6 +180,8 @@ struct StoredSeries {
     metric: String,
     fetched_at: Timestamp,
     samples: Vec<(i64, f64)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stolen_percent: Option<f64>,
 }
 
 impl StoredSeries {
@@ -189,6 +191,7 @@ impl StoredSeries {
             metric: cached.metric.key().to_owned(),
             fetched_at: cached.fetched_at,
             samples: to_pairs(cached.series.samples()),
+            stolen_percent: cached.stolen_percent,
         }
     }
 
@@ -198,6 +201,7 @@ impl StoredSeries {
             metric: find_metric(&self.metric)?,
             fetched_at: self.fetched_at,
             series: to_series(self.samples),
+            stolen_percent: self.stolen_percent,
         })
     }
 }

@@ -106,6 +106,8 @@ pub(crate) struct CachedSeries {
     pub metric: Metric,
     pub fetched_at: Timestamp,
     pub series: Series,
+    /// Only for the CPU.
+    pub stolen_percent: Option<f64>,
 }
 
 impl ClusterObserver {
@@ -210,7 +212,18 @@ impl ClusterObserver {
                     let mut series =
                         self.samples.droplet(droplet, metric).cloned().unwrap_or_default();
                     series.forget_before(since);
-                    fetched.push(CachedSeries { droplet, metric, fetched_at, series });
+                    let stolen_percent = if metric == Metric::Cpu {
+                        self.samples.stolen_percents.get(&droplet).copied()
+                    } else {
+                        None
+                    };
+                    fetched.push(CachedSeries {
+                        droplet,
+                        metric,
+                        fetched_at,
+                        series,
+                        stolen_percent,
+                    });
                 }
             }
         }
@@ -225,7 +238,10 @@ impl ClusterObserver {
         usable.extend(of_policy.into_iter().filter(|cached| self.is_essential(cached.metric)));
         usable.retain(|cached| cached.is_current(now, &self.spec.timing));
 
-        for CachedSeries { droplet, metric, fetched_at, series } in usable {
+        for CachedSeries { droplet, metric, fetched_at, series, stolen_percent } in usable {
+            if let Some(percent) = stolen_percent {
+                self.samples.stolen_percents.insert(droplet, percent);
+            }
             self.samples.add_droplet(droplet, metric, series.samples().to_vec(), fetched_at);
             self.schedule.set_droplet_fetched_at(droplet, metric, fetched_at);
         }

@@ -104,6 +104,7 @@ fn first_samples(series: &[LabelledSeries]) -> &[Sample] {
 struct CpuSeconds {
     all: f64,
     idle: f64,
+    stolen: f64,
     modes: usize,
 }
 
@@ -127,18 +128,32 @@ fn cpu_percent(series: &[LabelledSeries]) -> Vec<Sample> {
     usage
 }
 
+/// Returns the CPU time that a droplet's host has taken, in percent. Of the last two steps the lower
+/// one counts, because short peaks are normal.
+pub fn stolen_percent(modes: &[LabelledSeries]) -> Option<f64> {
+    let totals: Vec<CpuSeconds> = cpu_seconds(modes).into_values().collect();
+    let steps = totals.windows(2).rev().take(2).filter(|pair| pair[1].all > pair[0].all);
+    let percents =
+        steps.map(|pair| 100.0 * (pair[1].stolen - pair[0].stolen) / (pair[1].all - pair[0].all));
+    percents.reduce(f64::min)
+}
+
 /// Adds up the counters of the modes, for each time at which all of them have a sample.
 fn cpu_seconds(modes: &[LabelledSeries]) -> BTreeMap<Timestamp, CpuSeconds> {
     let mut totals: BTreeMap<Timestamp, CpuSeconds> = BTreeMap::new();
     for mode in modes {
         let is_idle =
             matches!(mode.labels.get("mode").map(String::as_str), Some("idle" | "iowait"));
+        let is_stolen = mode.labels.get("mode").is_some_and(|name| name == "steal");
         for sample in &mode.samples {
             let total = totals.entry(sample.at).or_default();
             total.modes += 1;
             total.all += sample.value;
             if is_idle {
                 total.idle += sample.value;
+            }
+            if is_stolen {
+                total.stolen += sample.value;
             }
         }
     }

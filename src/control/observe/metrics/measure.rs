@@ -255,6 +255,11 @@ impl ClusterObserver {
                 if let cpu @ [_, ..] = series.droplet(DropletSeries::Cpu) {
                     samples.cpu_defect =
                         form::idle_time(cpu).is_none().then_some(Defect::NoIdleTime);
+                    if job.span() == Span::Recent
+                        && let Some(percent) = convert::stolen_percent(cpu)
+                    {
+                        samples.stolen_percents.insert(*id, percent);
+                    }
                 }
 
                 self.memory.add(&member.droplet.size, series);

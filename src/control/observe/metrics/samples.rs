@@ -29,6 +29,8 @@ pub struct Samples {
     own: BTreeMap<Metric, Series>,
     pub(crate) checks: HealthChecks,
     pub(crate) counts: Counts,
+    /// The CPU time that the host of each droplet has taken lately.
+    pub(crate) stolen_percents: BTreeMap<DropletId, f64>,
     pub(super) cpu_defect: Option<Defect>,
     /// The last responses of the load balancer, once they were read.
     pub(crate) responses: Option<Vec<Responses>>,
@@ -213,6 +215,7 @@ impl Samples {
         self.checks.forget_before(from);
 
         self.droplets.retain(|_, metrics| metrics.values().any(|series| !series.is_empty()));
+        self.stolen_percents.retain(|id, _| self.droplets.contains_key(id));
         self.fetched_at.retain(|_, fetched_at| *fetched_at >= from);
     }
 
