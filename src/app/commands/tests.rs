@@ -21,7 +21,9 @@ use crate::model::cluster::{
     Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
 };
 use crate::model::findings::findings;
-use crate::model::policy::{Assessment, Evidence, Past, Policy, ScalingAction, decide};
+use crate::model::policy::{
+    Assessment, Circumstances, Evidence, Past, Policy, ScalingAction, decide,
+};
 
 const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
                       'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
@@ -102,9 +104,14 @@ impl Scene {
             past: Past::UNKNOWN,
             ignores_errors: false,
         };
-        let diagnosis = evidence.diagnose();
+        let mut diagnosis = evidence.diagnose();
+        let circumstances = Circumstances {
+            decision: None,
+            stolen_percents: &[].into(),
+            is_release_suspect: false,
+        };
         let evaluation = Evaluation {
-            assessment: Arc::new(Assessment::new(&diagnosis, evidence)),
+            assessment: Arc::new(Assessment::new(&mut diagnosis, evidence, circumstances)),
             ignores_errors: false,
             ruler: Arc::default(),
             diagnosis: Arc::new(diagnosis),

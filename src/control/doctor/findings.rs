@@ -4,14 +4,18 @@ use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::model::cluster::{Problem, Stage};
 use crate::model::findings::{Finding, FindingKind, Notice, NoticeKind, ReleaseFinding};
+use crate::model::policy::LikelyCause;
 use crate::util::text::capitalize;
 
-pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+pub fn check(facts: &Facts<'_>, cause: Option<&LikelyCause>) -> Vec<Diagnosis> {
     let is_real = |finding: &&Finding| {
         !is_normal_or_explained(&finding.kind, facts) && !is_outdated(finding, facts)
     };
     let mut notices = Notice::of_findings(facts.findings.iter().filter(is_real));
     notices.extend(Notice::of_setup(facts.observation, facts.policy));
+    if let Some(cause) = cause {
+        Notice::explain_all(&mut notices, cause);
+    }
     notices.into_iter().map(|notice| explain(notice, facts)).collect()
 }
 
@@ -48,16 +52,21 @@ impl Diagnosis {
 
 fn topic(notice: &Notice) -> Topic {
     match notice.kind {
-        NoticeKind::Finding => notice.findings.first().map_or(Topic::Cluster, topic_of_finding),
-        NoticeKind::Diagnosis(_) if notice.droplet.is_some() => Topic::Droplet,
+        NoticeKind::Finding | NoticeKind::Explained => {
+            notice.findings.first().map_or(Topic::Cluster, topic_of_finding)
+        }
+        NoticeKind::Diagnosis(_) | NoticeKind::LikelyCause(_) if notice.droplet.is_some() => {
+            Topic::Droplet
+        }
         NoticeKind::Diagnosis(_)
         | NoticeKind::Trial
         | NoticeKind::Certificate
         | NoticeKind::ErroredBalancer => Topic::LoadBalancer,
         NoticeKind::UntriedSnapshot => Topic::Snapshot,
-        NoticeKind::Overdue | NoticeKind::Failure(_) | NoticeKind::OverdueCreation => {
-            Topic::Cluster
-        }
+        NoticeKind::LikelyCause(_)
+        | NoticeKind::Overdue
+        | NoticeKind::Failure(_)
+        | NoticeKind::OverdueCreation => Topic::Cluster,
         NoticeKind::PartialCounts | NoticeKind::LearnedLimit => Topic::Targets,
         NoticeKind::WaitingBase | NoticeKind::Unconfirmed => Topic::Droplet,
     }

@@ -55,6 +55,7 @@ pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 use crate::io::cloud::digitalocean::ImageOrigin;
 use crate::model::cluster::{Droplet, DropletId};
 use crate::model::findings::Level;
+use crate::model::policy::LikelyCause;
 use crate::util::sort::Sort;
 
 /// What a problem is about.
@@ -165,14 +166,18 @@ impl Diagnosis {
 pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let image = facts.base().and_then(|base| base.image.as_ref());
     let distribution = image.and_then(|image| image.distribution.clone());
-    diagnose_with(facts, &KeyNeed::of(ImageOrigin { distribution, is_custom: false }))
+    diagnose_with(facts, &KeyNeed::of(ImageOrigin { distribution, is_custom: false }), None)
 }
 
-/// Like [`diagnose`], with what a request has shown about the image of clones.
-pub(crate) fn diagnose_with(facts: &Facts<'_>, key_need: &KeyNeed) -> Vec<Diagnosis> {
+/// Like [`diagnose`], with what a request has shown about the image of clones, and the likely cause.
+pub(crate) fn diagnose_with(
+    facts: &Facts<'_>,
+    key_need: &KeyNeed,
+    cause: Option<&LikelyCause>,
+) -> Vec<Diagnosis> {
     let mut found = token::check(facts);
     found.extend(clock::check(facts));
-    found.extend(findings::check(facts));
+    found.extend(findings::check(facts, cause));
     found.extend(snapshot::check(facts));
     found.extend(load_balancer::check(facts));
     found.extend(jobs::check(facts));

@@ -22,10 +22,10 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
-use crate::model::findings::{findings, other_limits};
+use crate::model::findings::{Finding, findings, other_limits};
 use crate::model::policy::{
-    Assessment, Decision, Diagnosis, Evidence, ForecastMode, Past, Policy, Reason, Refusal,
-    ScalingAction, ScalingMode, decide_after,
+    Assessment, Circumstances, Decision, Diagnosis, Evidence, ForecastMode, Past, Policy, Reason,
+    Refusal, ScalingAction, ScalingMode, decide_after,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -174,14 +174,19 @@ impl ClusterController {
             observation.live = self.live.take();
 
             let policy = Arc::new(self.policy.in_force(&observation));
-            let (diagnosis, decision) = self.decide(&mut observation, &policy).await;
+            let (mut diagnosis, decision) = self.decide(&mut observation, &policy).await;
             self.limit_writer.compare(&diagnosis, &observation, &self.spec);
 
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
 
             let evidence = self.evidence(&observation, &policy);
-            let assessment = Assessment::new(&diagnosis, evidence);
+            let circumstances = Circumstances {
+                decision: Some(&decision),
+                stolen_percents: &self.observer.samples().stolen_percents,
+                is_release_suspect: findings.iter().any(Finding::suspects_release),
+            };
+            let assessment = Assessment::new(&mut diagnosis, evidence, circumstances);
             Ok(Evaluation {
                 ignores_errors: evidence.ignores_errors,
                 ruler: Arc::default(),
@@ -193,6 +198,30 @@ impl ClusterController {
                 policy,
             })
         })
+    }
+
+    /// Like [`Self::evaluate`], with all metrics of the assessment, for a command that reports it.
+    pub(crate) async fn examine(&mut self) -> Result<Evaluation, CloudError> {
+        if self.spec.has_load_balancer() {
+            for metric in Assessment::METRICS {
+                self.observer.add_shown(metric);
+            }
+        }
+        let first = self.evaluate().await?;
+        if !first.assessment.needs_suspects() {
+            return Ok(first);
+        }
+
+        for metric in Assessment::METRICS_OF_SUSPECTS {
+            self.observer.add_shown(metric);
+        }
+        // These reads can only improve the cause, so their failure must not become a problem.
+        match self.evaluate().await {
+            Ok(second) if second.observation.problems.len() <= first.observation.problems.len() => {
+                Ok(second)
+            }
+            _ => Ok(first),
+        }
     }
 
     /// Decides, and again after reading what only matters for such a decision.

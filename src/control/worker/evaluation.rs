@@ -43,7 +43,12 @@ impl Evaluation {
         certificates: &[Notice],
         scales_here: bool,
     ) -> ProblemList {
-        ProblemList::new(&self.findings, certificates, self.listed_notices(spec, scales_here))
+        let notices = self.listed_notices(spec, scales_here);
+        let mut problems = ProblemList::new(&self.findings, certificates, notices);
+        if let Some(cause) = &self.assessment.cause {
+            problems.explain_by(cause);
+        }
+        problems
     }
 
     fn listed_notices(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {

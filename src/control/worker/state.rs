@@ -21,7 +21,8 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{Finding, Notice, ProblemList};
 use crate::model::policy::{
-    Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
+    Assessment, Circumstances, Decision, Evidence, Explanation, LikelyCause, Past, Policy, Refusal,
+    Ruler,
 };
 use crate::util::advice;
 use crate::util::text::clean;
@@ -231,6 +232,10 @@ impl ClusterState {
         }
     }
 
+    pub(crate) fn cause(&self) -> Option<&LikelyCause> {
+        self.assessment.as_ref()?.cause.as_ref()
+    }
+
     pub(crate) fn ruler(&self) -> Option<&Ruler> {
         let Evaluation { decision, diagnosis, assessment, ruler, .. } = self.evaluation.as_ref()?;
         let evidence = self.evidence()?;
@@ -255,8 +260,13 @@ impl ClusterState {
             self.assessment = None;
             return;
         };
-        let diagnosis = evidence.diagnose();
-        let assessment = Arc::new(Assessment::new(&diagnosis, evidence));
+        let circumstances = Circumstances {
+            decision: self.decision.as_deref(),
+            stolen_percents: &BTreeMap::new(),
+            is_release_suspect: self.findings.iter().any(Finding::suspects_release),
+        };
+        let mut diagnosis = evidence.diagnose();
+        let assessment = Arc::new(Assessment::new(&mut diagnosis, evidence, circumstances));
 
         self.evaluation = match (&self.observation, &self.decision) {
             (Some(observation), Some(decision)) if self.group.is_none() => Some(Evaluation {
@@ -291,6 +301,11 @@ impl ClusterState {
 
     /// Describes a refusal, with the droplets that are its cause.
     pub(crate) fn explain(&self, refusal: &Refusal) -> String {
+        if let Refusal::MassFailure(failure) = refusal
+            && self.cause().is_some_and(|cause| cause.kind.explains_failing_checks())
+        {
+            return failure.describe_count();
+        }
         match &self.observation {
             Some(observation) => refusal.explain(observation),
             None => refusal.to_string(),

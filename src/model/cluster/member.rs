@@ -129,11 +129,7 @@ impl Member {
 
 /// More than half of the droplets fail the load balancer's health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, thiserror::Error)]
-#[error("{} the health check, so the check itself may be wrong", if *checked == 1 {
-    "the only droplet fails".to_owned()
-} else {
-    format!("{failing} of {checked} droplets fail")
-})]
+#[error("{}, so the check itself may be wrong", self.describe_count())]
 pub struct MassFailure {
     /// Droplets that fail it.
     pub failing: usize,
@@ -142,6 +138,13 @@ pub struct MassFailure {
 }
 
 impl MassFailure {
+    pub(crate) fn describe_count(self) -> String {
+        if self.checked == 1 {
+            return "the only droplet fails the health check".to_owned();
+        }
+        format!("{} of {} droplets fail the health check", self.failing, self.checked)
+    }
+
     pub(crate) fn find<'a>(
         members: impl Iterator<Item = &'a Member>,
         balancer: Option<&LoadBalancer>,

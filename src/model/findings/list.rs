@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use serde_json::{Value, json};
 
 use super::{Finding, Level, Notice, NoticeKind};
+use crate::model::policy::LikelyCause;
 use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
@@ -22,6 +23,10 @@ impl ProblemList {
         problems.extend(others);
         problems.stable_sort_by_key(|problem| Reverse(problem.level));
         Self(problems)
+    }
+
+    pub fn explain_by(&mut self, cause: &LikelyCause) {
+        Notice::explain_all(&mut self.0, cause);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Notice> {
@@ -48,7 +53,12 @@ impl ProblemList {
         for problem in self.iter() {
             for finding in &problem.findings {
                 let mut document = json!(finding);
-                document["text"] = complete(&finding.text()).into();
+                let text = if problem.kind == NoticeKind::Explained {
+                    problem.text()
+                } else {
+                    finding.text()
+                };
+                document["text"] = complete(&text).into();
                 documents.push(document);
             }
             if problem.findings.is_empty() {

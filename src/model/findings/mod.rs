@@ -8,6 +8,7 @@
 //! `droplet` find them, and `text` has their words. `release` has all three for releases, and `end`
 //! knows when one is over.
 
+mod cause;
 mod certificate;
 mod check;
 mod droplet;

@@ -5,7 +5,7 @@ use super::{Finding, FindingGroup, FindingKind, Level, Rank, group_findings};
 use crate::model::cluster::{
     DropletId, Member, Metric, Observation, Problem, Role, Scope, Work, short_list,
 };
-use crate::model::policy::{Cause, Decision, Diagnosis, Policy, Report, Topic};
+use crate::model::policy::{Cause, CauseKind, Decision, Diagnosis, Policy, Report, Topic};
 use crate::model::release::{WaitingBase, deploy_command};
 use crate::util::text::capitalize;
 
@@ -13,6 +13,9 @@ use crate::util::text::capitalize;
 pub(crate) enum NoticeKind {
     /// One of the released kinds, which [`Notice::finding_kind`] returns.
     Finding,
+    /// Such a finding, in the words of its likely cause.
+    Explained,
+    LikelyCause(CauseKind),
     /// The load is not what it seems.
     Diagnosis(Cause),
     /// A certificate of the load balancer has failed, or expires soon.
@@ -212,7 +215,7 @@ impl Notice {
     }
 
     pub(super) fn group(&self) -> Option<FindingGroup<'_>> {
-        if self.findings.is_empty() {
+        if self.findings.is_empty() || self.kind == NoticeKind::Explained {
             return None;
         }
         Some(FindingGroup(self.findings.iter().collect()))
@@ -222,8 +225,16 @@ impl Notice {
         matches!(self.finding_kind(), Some(FindingKind::ServerErrors { .. }))
     }
 
+    pub fn is_cause(&self) -> bool {
+        matches!(self.kind, NoticeKind::LikelyCause(_))
+    }
+
     pub fn rank(&self) -> Rank {
-        if self.is_about_errors() { Rank::Harm } else { Rank::of_problem(self.level) }
+        if self.is_about_errors() || self.is_cause() {
+            Rank::Harm
+        } else {
+            Rank::of_problem(self.level)
+        }
     }
 
     /// Describes the problem and the solution in one line.
@@ -231,7 +242,10 @@ impl Notice {
         if let Some(group) = self.group() {
             return group.text();
         }
-        if self.affects_scaling() {
+        if self.is_cause() && self.solution.is_empty() {
+            return self.what.clone();
+        }
+        if self.affects_scaling() || self.is_cause() || self.kind == NoticeKind::Explained {
             return format!("{}. {}", self.what, self.effect_and_advice());
         }
         format!("{}: {}", self.what, self.solution)
@@ -270,6 +284,6 @@ impl Notice {
     }
 
     fn effect_and_advice(&self) -> String {
-        format!("{} {}", self.consequence, capitalize(&self.solution)).trim_end().to_owned()
+        format!("{} {}", self.consequence, capitalize(&self.solution)).trim().to_owned()
     }
 }

@@ -372,7 +372,9 @@ impl FindingGroup<'_> {
                 let command = self.first().command.as_deref().unwrap_or("dropscale rollback");
                 format!("to roll back, run `{command}`")
             }
-            FindingKind::ServerErrors { .. } => "find the cause with `dropscale logs`".to_owned(),
+            FindingKind::ServerErrors { .. } => {
+                "find the cause with `dropscale logs --summary`".to_owned()
+            }
             FindingKind::OtherLimits { .. } => {
                 "use the same `min` and `max` on both machines".to_owned()
             }

@@ -22,7 +22,7 @@ const FOR_QUEUE_WORKERS: &str = "A queue worker takes jobs for as long as it run
 
 pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
-    scale::read_cpu(&mut controller);
+    scale::read_for_warnings(&mut controller);
     let evaluation = controller.evaluate().await?;
     let member = find_member(&evaluation.observation, &args.name, Role::Clone)?;
     let change = Change::Detach(member.droplet.id);

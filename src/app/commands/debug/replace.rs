@@ -17,7 +17,7 @@ use crate::model::cluster::{Droplet, DropletId, Role, start_sentence};
 
 pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
-    scale::read_cpu(&mut controller);
+    scale::read_for_warnings(&mut controller);
     let evaluation = controller.evaluate().await?;
     let droplet = find_member(&evaluation.observation, &args.name, Role::Clone)?.droplet.clone();
 

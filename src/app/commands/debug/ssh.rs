@@ -1,11 +1,13 @@
 //! `ssh`: opens a shell on a droplet.
 
 use std::os::unix::process::CommandExt;
+use std::time::Duration;
 
 use clap::Args;
 
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
 use crate::io::ssh::{SshError, check_running};
 use crate::model::cluster::{Droplet, Outliers};
@@ -63,7 +65,29 @@ async fn choose_droplet(
     choose_least_healthy(subject, console).await
 }
 
+/// Returns the droplet that is the likely cause of a trouble. Without one, the symptoms decide.
+async fn choose_suspect(session: &Session, console: Console) -> Option<Droplet> {
+    if !session.spec().has_load_balancer() {
+        return None;
+    }
+    let mut controller = session.status_controller();
+    controller.show(&[], Duration::ZERO);
+    let evaluation = controller.examine().await.ok()?;
+    let cause = evaluation.assessment.cause.as_ref()?;
+    // Steal alone matters less than a droplet that fails its check.
+    evaluation.assessment.harm?;
+    let droplet = evaluation.observation.droplet(*cause.suspects.first()?)?;
+    console.note(&escape(&format!("Connecting to {}. {}", droplet.name, cause.statement())));
+    Some(droplet.clone())
+}
+
 async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
+    if let Subject::Cluster(session) = subject
+        && let Some(droplet) = choose_suspect(session, console).await
+    {
+        return Ok(droplet);
+    }
+
     let observation = subject.observe_symptoms().await?;
     let outliers = Outliers::of(&observation, subject.policy());
     let mut members = outliers.sickest_first(&observation.members).into_iter();

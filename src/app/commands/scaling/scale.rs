@@ -24,7 +24,7 @@ use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     DropletId, Metric, Observation, Role, format_duration, plural, start_sentence,
 };
-use crate::model::policy::{Policy, Refusal};
+use crate::model::policy::{Assessment, Policy, Refusal};
 
 /// `scale` waits for a clone that is on its way, and for the substitute that autoscaling adds for it.
 const MAX_WAITS: u32 = 2;
@@ -164,7 +164,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     if kind == Kind::Down {
-        read_cpu(&mut controller);
+        read_for_warnings(&mut controller);
     }
     let evaluation = controller.evaluate().await?;
 
@@ -216,7 +216,7 @@ pub async fn set_count(
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     if !matches!(args.droplets, DropletCount::More(_)) {
-        read_cpu(&mut controller);
+        read_for_warnings(&mut controller);
     }
     let evaluation = controller.evaluate().await?;
     check_limits(args.droplets, &evaluation, session)?;
@@ -300,9 +300,9 @@ async fn scale_to(
     }
 }
 
-/// The warning about overload needs the CPU usage, even if the policy does not.
-pub(crate) fn read_cpu(controller: &mut ClusterController) {
-    controller.show(&[Metric::Cpu], Duration::ZERO);
+/// The warning about overload needs the metrics of the assessment, even if the policy does not.
+pub(crate) fn read_for_warnings(controller: &mut ClusterController) {
+    controller.show(&Assessment::METRICS, Duration::ZERO);
 }
 
 fn check_limits(

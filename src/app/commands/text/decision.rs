@@ -162,7 +162,7 @@ mod tests {
         let history = [(seen.members[0].droplet.id, [(Metric::Cpu, series)].into())].into();
         let shown = with_decisive_readings(&seen, &decision, &history);
         let style = Style::default();
-        rules(&decision, style) + &super::super::members(&shown, &[], style).render(style)
+        rules(&decision, style) + &super::super::members(&shown, &[], None, style).render(style)
     }
 
     #[test]

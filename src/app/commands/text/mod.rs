@@ -22,7 +22,7 @@ use crate::model::cluster::{
     plural,
 };
 use crate::model::findings::Level;
-use crate::model::policy::{Policy, Rule};
+use crate::model::policy::{Assessment, Policy, Rule};
 
 /// The age of data, in seconds or more.
 fn age(since: Timestamp, now: Timestamp) -> String {
@@ -56,7 +56,7 @@ pub fn status(values: StatusValues<'_>, style: Style) -> String {
     text.push('\n');
 
     let shown = decision::with_decisive_readings(observation, decision, history);
-    text += &members(&shown, &decision.rules, style).render(style);
+    text += &members(&shown, &decision.rules, Some(&evaluation.assessment), style).render(style);
     text += &style.wrap(&decision::note_on_sample(decision, style));
 
     let has_plenty_of_requests = usage.hour_left > usage.hour_limit / 4;
@@ -111,7 +111,12 @@ pub fn finding_line(level: Level, text: &str, style: Style) -> String {
 }
 
 /// Returns the table of droplets, with the metrics that are known or have a rule.
-pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextTable {
+pub fn members(
+    observation: &Observation,
+    rules: &[Rule],
+    assessment: Option<&Assessment>,
+    style: Style,
+) -> TextTable {
     let metrics: Vec<Metric> =
         Metric::ALL.into_iter().filter(|metric| has_column(*metric, observation, rules)).collect();
     let mut titles = vec!["DROPLET", "ID", "ROLE", "STATUS", "HEALTH"];
@@ -124,7 +129,8 @@ pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextT
     let optional = &["DATA AGE", "ROLE", "ID", "DISK", "FREE", "LOAD"];
     let mut table = TextTable::new(&titles).fitted("DROPLET", optional);
     for member in &observation.members {
-        table.row(member_row(member, &metrics, observation.at, style));
+        let mark = assessment.and_then(|it| it.mark_of(member.droplet.id));
+        table.row(member_row(member, mark, &metrics, observation, style));
     }
     table
 }
@@ -135,14 +141,21 @@ fn has_column(metric: Metric, observation: &Observation, rules: &[Rule]) -> bool
     metric.scope() == Scope::Droplet && (has_data || has_rule)
 }
 
-fn member_row(member: &Member, metrics: &[Metric], now: Timestamp, style: Style) -> Vec<Cell> {
+fn member_row(
+    member: &Member,
+    mark: Option<&str>,
+    metrics: &[Metric],
+    observation: &Observation,
+    style: Style,
+) -> Vec<Cell> {
+    let now = observation.at;
     let droplet = &member.droplet;
     let mut cells = vec![
         plain(safe(&droplet.name, style)),
         plain(droplet.id.to_string()),
         plain(member.role.word()),
         plain(member.stage_word()),
-        health(member),
+        health(member, mark),
     ];
 
     for metric in metrics {
@@ -169,9 +182,14 @@ fn member_row(member: &Member, metrics: &[Metric], now: Timestamp, style: Style)
     cells
 }
 
-fn health(member: &Member) -> Cell {
+fn health(member: &Member, mark: Option<&str>) -> Cell {
     if !member.attached {
         return colored("detached", Ink::Warning);
+    }
+    if let Some(mark) = mark
+        && member.health != Health::Unhealthy
+    {
+        return colored(mark, Ink::Warning);
     }
     match member.health_now() {
         Health::Healthy => colored("healthy", Ink::Good),

@@ -22,7 +22,7 @@ use crate::model::cluster::{
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, GONE, Level, Notice, group_findings,
 };
-use crate::model::policy::{Decision, Refusal, ScalingAction};
+use crate::model::policy::{Decision, LikelyCause, Refusal, ScalingAction};
 
 /// Requests that fail again and again are reported after this time, and resolved after this time
 /// without a failure.
@@ -101,7 +101,11 @@ impl Changes {
 
         let mut events = self.compare_droplets(observation, spec);
         let findings = self.without_single_failures(&evaluation.findings, observation.at);
-        events.extend(self.compare_findings(&findings, situation));
+        events.extend(self.compare_findings(
+            &findings,
+            evaluation.assessment.cause.as_ref(),
+            situation,
+        ));
         events.extend(self.notices.compare(evaluation, spec));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
@@ -128,7 +132,7 @@ impl Changes {
         findings: &[Finding],
     ) -> Vec<NewEvent> {
         let mut events = self.compare_droplets(situation.observation, situation.spec);
-        events.extend(self.compare_findings(findings, situation));
+        events.extend(self.compare_findings(findings, None, situation));
         events
     }
 
@@ -224,15 +228,21 @@ impl Changes {
     fn compare_findings(
         &mut self,
         findings: &[Finding],
+        cause: Option<&LikelyCause>,
         situation: Situation<'_>,
     ) -> Vec<NewEvent> {
         let previous = mem::replace(&mut self.findings, findings.to_vec());
-        let mut events = self.find_new_problems(&previous, findings);
+        let mut events = self.find_new_problems(&previous, findings, cause);
         events.extend(self.find_ended_problems(&previous, findings, situation));
         events
     }
 
-    fn find_new_problems(&mut self, previous: &[Finding], current: &[Finding]) -> Vec<NewEvent> {
+    fn find_new_problems(
+        &mut self,
+        previous: &[Finding],
+        current: &[Finding],
+        cause: Option<&LikelyCause>,
+    ) -> Vec<NewEvent> {
         let known: HashSet<FindingKey> = previous.iter().map(Finding::key).collect();
         let mut unreported: Vec<&Finding> =
             current.iter().filter(|finding| !known.contains(&finding.key())).collect();
@@ -244,7 +254,10 @@ impl Changes {
         }
 
         let mut events = Vec::new();
-        for problem in Notice::of_findings(unreported) {
+        for mut problem in Notice::of_findings(unreported) {
+            if let Some(cause) = cause {
+                problem.explain_by(cause);
+            }
             if problem.findings.iter().any(is_release) {
                 events.push(EventKind::done_elsewhere(None, problem.what).into());
             } else {

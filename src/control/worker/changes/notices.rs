@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use crate::control::worker::event::NewEvent;
 use crate::control::worker::{Evaluation, EventKind};
 use crate::model::cluster::{ClusterSpec, DropletId, elapsed};
-use crate::model::findings::{Level, NoticeKind};
-use crate::model::policy::Cause;
+use crate::model::findings::{Level, Notice, NoticeKind};
+use crate::model::policy::{Cause, CauseKind, Harm};
 
 /// A notice ends after this many steps of the metrics without it, so that a value near a limit is
 /// not reported again and again.
@@ -32,7 +32,16 @@ impl ReportedNotices {
     pub fn compare(&mut self, evaluation: &Evaluation, spec: &ClusterSpec) -> Vec<NewEvent> {
         let now = evaluation.observation.at;
         let mut events = Vec::new();
-        for notice in evaluation.notices(spec) {
+        let mut notices = evaluation.notices(spec);
+        if let Some(cause) = &evaluation.assessment.cause
+            && cause.kind != CauseKind::Unknown
+        {
+            // The log leaves notes out, but it has to say why requests fail.
+            let is_serious = evaluation.assessment.harm.is_none_or(Harm::is_severe);
+            let level = if is_serious { Level::Warning } else { Level::Info };
+            notices.push(Notice { level, ..Notice::of_cause(cause) });
+        }
+        for notice in notices {
             // Such a hold only lasts until its cause is clear.
             if notice.kind == NoticeKind::Diagnosis(Cause::Unknown) {
                 continue;

@@ -44,7 +44,7 @@ use crate::model::cluster::{
     Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation,
 };
 use crate::model::findings::Level;
-use crate::model::policy::{Policy, ScalingMode};
+use crate::model::policy::{Assessment, Policy, ScalingMode};
 use crate::model::release::Deployment;
 
 /// What survives a crash of the task: pending commands, the view state that they set, and the
@@ -334,12 +334,11 @@ impl<'a> ClusterTask<'a> {
         }
 
         let mut metrics = Metric::WATCHED.to_vec();
-        // Without them, the recording could not tell a rise in traffic.
-        if let Some(observation) = &self.state.observation
-            && let Some(balancer) = &observation.load_balancer
-            && balancer.forwards_http
-        {
-            metrics.push(Metric::Requests);
+        if self.state.spec.has_load_balancer() {
+            metrics.extend(Assessment::METRICS.iter().filter(|it| !Metric::WATCHED.contains(it)));
+        }
+        if self.state.assessment.as_ref().is_some_and(|it| it.needs_suspects()) {
+            metrics.extend(Assessment::METRICS_OF_SUSPECTS);
         }
         metrics
     }

@@ -2,6 +2,8 @@
 //! limit, and a total beyond which more droplets did not help. It is an estimate, so it knows its
 //! source, and how much of it the site has shown.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -60,13 +62,14 @@ impl Capacity {
     pub(super) fn estimate(
         diagnosis: &Diagnosis,
         evidence: Evidence<'_>,
+        stolen_percents: &BTreeMap<DropletId, f64>,
         do_visitors_suffer: bool,
     ) -> Option<Self> {
         let visitors = &diagnosis.visitors;
         let traffic = Traffic::read(evidence)?;
         let serving = evidence.observation.serving().count();
 
-        let processors = Processors::measure(diagnosis, evidence);
+        let processors = Processors::measure(diagnosis, evidence, stolen_percents);
         let by_cpu = processors.map_or(f64::INFINITY, |processors| processors.full_load);
         let by_limit = diagnosis.learned_limit().map_or(f64::INFINITY, |limit| limit.load);
         let full_load = by_cpu.min(by_limit);

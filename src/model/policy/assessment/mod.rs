@@ -1,11 +1,12 @@
 //! The one judgement of a cluster that every output reads, so that none contradicts another. It
 //! follows from the diagnosis, costs no API request, and changes no decision.
 //!
-//! `harm` and `errors` say how the visitors are, and `droplets` which droplet differs.
+//! `harm` and `errors` say how the visitors are, `cause` why, and `droplets` which droplet differs.
 //! `capacity` says how much the cluster can take, from `traffic`, `processors` and `cpu_line`.
 //! `removal` applies that to a plan. `ruler` finds the next change, with `what_if` and `hold`.
 
 mod capacity;
+mod cause;
 mod cpu_line;
 mod droplets;
 mod errors;
@@ -18,6 +19,7 @@ mod traffic;
 mod what_if;
 
 pub(crate) use capacity::{Capacity, CapacitySource, Fit};
+pub(crate) use cause::{CauseKind, Circumstances, LikelyCause};
 pub(crate) use cpu_line::{CpuLine, CpuPoint};
 pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES};
 pub(crate) use harm::Harm;
@@ -26,12 +28,13 @@ pub(crate) use ruler::{Ruler, Side};
 pub(crate) use traffic::{format_estimate, format_rate};
 
 use super::diagnosis::{Diagnosis, Evidence};
-use crate::model::cluster::Outliers;
+use crate::model::cluster::{DropletId, Metric, Outliers};
 
 #[derive(Debug)]
 pub(crate) struct Assessment {
     /// The worst that visitors are known to suffer.
     pub harm: Option<Harm>,
+    pub cause: Option<LikelyCause>,
     pub outliers: Outliers,
     /// `None` without request counts, or if the droplets have been too idle to tell.
     pub capacity: Option<Capacity>,
@@ -41,7 +44,19 @@ pub(crate) struct Assessment {
 }
 
 impl Assessment {
-    pub fn new(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> Self {
+    /// What it reads, whatever the policy scales by.
+    pub const METRICS: [Metric; 4] =
+        [Metric::Cpu, Metric::Requests, Metric::Errors, Metric::ResponseTime];
+
+    /// These point to a droplet. They take three requests for each, so they are only needed during harm.
+    pub const METRICS_OF_SUSPECTS: [Metric; 2] = [Metric::Memory, Metric::OutboundBandwidth];
+
+    /// Also tells the diagnosis the likely cause, so that its words do not contradict that.
+    pub fn new(
+        diagnosis: &mut Diagnosis,
+        evidence: Evidence<'_>,
+        circumstances: Circumstances<'_>,
+    ) -> Self {
         let Evidence { observation, policy, .. } = evidence;
         let has_visitors = observation.load_balancer.is_some();
         let overload = if has_visitors { Harm::of_processors(observation, policy) } else { None };
@@ -49,8 +64,22 @@ impl Assessment {
         let harm = Harm::worst(harm_of_responses, overload);
 
         let outliers = Outliers::of(observation, policy).with_busiest(diagnosis);
-        let capacity = Capacity::estimate(diagnosis, evidence, harm.is_some());
-        Self { harm, outliers, capacity, harm_of_responses, has_visitors }
+        let capacity =
+            Capacity::estimate(diagnosis, evidence, circumstances.stolen_percents, harm.is_some());
+        let cause = LikelyCause::find(harm, diagnosis, evidence, circumstances);
+        diagnosis.likely_cause = cause.as_ref().map(|cause| cause.kind);
+        Self { harm, cause, outliers, capacity, harm_of_responses, has_visitors }
+    }
+
+    /// Returns true if [`Self::METRICS_OF_SUSPECTS`] could show the cause.
+    pub fn needs_suspects(&self) -> bool {
+        self.has_visitors && self.harm_of_responses.is_some_and(|harm| harm != Harm::Down)
+    }
+
+    /// Returns the words that mark a droplet, if it is a suspect.
+    pub fn mark_of(&self, id: DropletId) -> Option<&'static str> {
+        let cause = self.cause.as_ref()?;
+        if cause.suspects.contains(&id) { cause.kind.mark() } else { None }
     }
 
     /// Returns the harm by live metrics, which are minutes ahead of the API's.

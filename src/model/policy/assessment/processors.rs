@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+use super::cause::HIGH_STEAL_PERCENT;
 use super::cpu_line::{CpuLine, CpuPoint};
 use super::traffic::rate_at;
 use crate::model::cluster::{DropletId, LoadSample, Member, Metric, elapsed, last, quantile};
@@ -38,7 +39,11 @@ pub(super) struct Processors {
 }
 
 impl Processors {
-    pub fn measure(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> Option<Self> {
+    pub fn measure(
+        diagnosis: &Diagnosis,
+        evidence: Evidence<'_>,
+        stolen_percents: &BTreeMap<DropletId, f64>,
+    ) -> Option<Self> {
         // Requests that fail or wait are less work than those that are served.
         let troubles = &diagnosis.visitors.troubled_periods;
         let history = evidence.observation.history.iter();
@@ -56,6 +61,19 @@ impl Processors {
             {
                 busiest = Some(id);
                 full_percent = percent;
+            }
+        }
+
+        // Unlike a backup, a host does not give way to requests. If most droplets lose time, the line
+        // includes that already.
+        let serving = || evidence.observation.serving().map(|member| member.droplet.id);
+        let stolen_from = |id| stolen_percents.get(&id).copied().unwrap_or(0.0);
+        let usual_steal = quantile(serving().map(stolen_from), 50)?;
+        for id in serving() {
+            let excess = stolen_from(id) - usual_steal;
+            if excess >= HIGH_STEAL_PERCENT && FULL_PERCENT - excess < full_percent {
+                busiest = Some(id);
+                full_percent = FULL_PERCENT - excess;
             }
         }
 

@@ -43,12 +43,12 @@ use steady::Steady;
 pub(crate) use text::{Report, Topic};
 pub(super) use visitors::Symptom;
 pub(crate) use visitors::{
-    CLEARLY_MORE, RESPONSE_STEPS, fails_more_than_on_good_days, is_far_slower, is_mostly_served,
-    known_good_load,
+    CLEARLY_MORE, HARMLESS_ERROR_SHARE, RESPONSE_STEPS, fails_more_than_on_good_days,
+    is_far_slower, is_mostly_served, known_good_load,
 };
 use visitors::{RecentTrouble, VisitorTrial, Visitors};
 
-use super::{Decision, Policy, ScalingAction};
+use super::{CauseKind, Decision, Policy, ScalingAction};
 use crate::model::cluster::{
     ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, ScalingRecord,
     Series, SeriesHold, elapsed,
@@ -107,6 +107,8 @@ pub(crate) struct Diagnosis {
     metric_trials: Vec<MetricTrial>,
     /// During a series, a low load does not mean that a droplet is spare.
     pub series_hold: Option<SeriesHold>,
+    /// What the assessment has found since. It only changes words.
+    pub(super) likely_cause: Option<CauseKind>,
 }
 
 /// The inputs of a diagnosis.
@@ -174,6 +176,7 @@ pub(crate) fn diagnose(
         health_trial,
         metric_trials: MetricTrial::find_all(evidence),
         series_hold: observation.series_hold(spec),
+        likely_cause: None,
     }
 }
 
@@ -262,6 +265,11 @@ impl Diagnosis {
         (is_serious && is_useless)
             || self.has_bottleneck()
             || self.metric_trials.iter().any(has_failed)
+    }
+
+    /// Returns true if the only droplet is busy while its visitors are fine.
+    pub(super) fn suspects_backup(&self) -> bool {
+        self.only_droplet.is_some()
     }
 
     pub(super) fn busiest(&self) -> Option<&Busiest> {

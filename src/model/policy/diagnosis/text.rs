@@ -19,7 +19,9 @@ use crate::model::cluster::{
     format_duration, plural, short_list,
 };
 use crate::model::policy::explain::NAME_WIDTH;
-use crate::model::policy::{Decision, Explanation, Hold, HoldEnd, Reason, ScalingAction};
+use crate::model::policy::{
+    CauseKind, Decision, Explanation, Hold, HoldEnd, Reason, ScalingAction,
+};
 use crate::util::advice;
 use crate::util::text::fit_name;
 
@@ -281,12 +283,22 @@ impl Diagnosis {
             Basis::Outage => Some(self.report_outage(self.outage?)),
             Basis::Trial(index) => Some(self.report_metric_trial(self.metric_trials.get(index)?)),
             Basis::Noise | Basis::SmallSteps | Basis::ErroredBalancer => None,
-            Basis::Spread => match &self.spread {
-                Spread::Even => None,
-                Spread::Uneven(uneven) => Some(report_uneven(uneven)),
-                Spread::Busiest(busiest) => Some(self.report_busiest(busiest, decision)),
-            },
+            Basis::Spread => self.report_spread(decision),
         }
+    }
+
+    /// Describes the droplets that are busier than the others. Beside a suspect, that needs no guess.
+    pub(in crate::model::policy) fn report_spread(&self, decision: &Decision) -> Option<Report> {
+        let (mut report, comparison) = match &self.spread {
+            Spread::Even => return None,
+            Spread::Uneven(uneven) => (report_uneven(uneven), compare_groups(uneven)),
+            Spread::Busiest(busiest) => (self.report_busiest(busiest, decision), compare(busiest)),
+        };
+        if self.likely_cause.is_some_and(|it| it.mark().is_some() || it == CauseKind::UnevenWork) {
+            report.evidence = comparison;
+            report.advice.clear();
+        }
+        Some(report)
     }
 
     /// A backup that holds nothing back is not worth a word until it has lasted.
@@ -428,6 +440,11 @@ impl Diagnosis {
     }
 
     fn report_health_trial(&self, trial: &HealthTrial) -> Report {
+        let advice = if self.likely_cause.is_some_and(CauseKind::explains_failing_checks) {
+            ""
+        } else {
+            "correct the check or the application, or try another clone with `dropscale up`"
+        };
         Report {
             cause: Cause::Shared,
             droplet: None,
@@ -435,9 +452,7 @@ impl Diagnosis {
             needs_attention: true,
             evidence: "a new clone has failed the health check too, and the load is low".to_owned(),
             effect: self.describe_step(&trial.step),
-            advice:
-                "correct the check or the application, or try another clone with `dropscale up`"
-                    .to_owned(),
+            advice: advice.to_owned(),
         }
     }
 
@@ -523,21 +538,28 @@ fn report_only_droplet(droplet: &OnlyDroplet) -> Report {
     }
 }
 
-fn report_uneven(uneven: &Uneven) -> Report {
+fn compare_groups(uneven: &Uneven) -> String {
     let group = |names: &[String], value| {
         let verb = if names.len() == 1 { "has" } else { "have" };
         let names = short_list(names, |name| fit_name(name, NAME_WIDTH));
         format!("{names} {verb} {} {}", uneven.metric.title(), uneven.metric.format(value))
     };
+    format!(
+        "{}, but {}",
+        group(&uneven.busy, uneven.busy_value),
+        group(&uneven.idle, uneven.idle_value)
+    )
+}
+
+fn report_uneven(uneven: &Uneven) -> Report {
     Report {
         cause: Cause::UnevenWork,
         droplet: None,
         topic: Topic::Load,
         needs_attention: true,
         evidence: format!(
-            "connections may stay on some droplets, or bypass the load balancer: {}, but {}",
-            group(&uneven.busy, uneven.busy_value),
-            group(&uneven.idle, uneven.idle_value)
+            "connections may stay on some droplets, or bypass the load balancer: {}",
+            compare_groups(uneven)
         ),
         effect: "New clones may get none of that work.".to_owned(),
         advice: "check for sticky sessions, long connections, and DNS records of single droplets"

@@ -1,5 +1,5 @@
 //! The words for what the visitors have experienced. They give the evidence, so that an operator
-//! can check it against the charts.
+//! can check it against the charts. The cause and the advice are left to the assessment.
 
 use super::adjust::needed_now;
 use super::text::{Report, Topic};
@@ -19,12 +19,7 @@ const NEXT_GUESS: &str =
 impl Diagnosis {
     pub(super) fn report_harm(&self, harm: &RecentTrouble) -> Report {
         let is_stall = self.is_stall();
-        let mut evidence = self.describe_harm(harm);
-        if is_stall {
-            evidence = format!(
-                "the droplets may be waiting for a database: {evidence}. Each request takes less CPU"
-            );
-        }
+        let evidence = self.describe_harm(harm);
         let effect = match harm.hold_ends_at {
             Some(end) => format!(
                 "Autoscaling removes no droplet until that is over, for at most {}.",
@@ -42,8 +37,7 @@ impl Diagnosis {
             needs_attention: is_stall,
             evidence,
             effect,
-            advice: "check what the droplets share, and their errors with `dropscale logs`"
-                .to_owned(),
+            advice: String::new(),
         }
     }
 
@@ -101,9 +95,18 @@ impl Diagnosis {
             }
             _ => format!("{:.0}% of the requests fail", harm.error_share * 100.0),
         };
+        let has_other_cause =
+            self.likely_cause.is_some_and(|it| it.is_beyond_scaling() || it.mark().is_some());
         let (outcome, effect) = match trial {
             VisitorTrial::Due { .. } => ("so one clone is tried", "More follow only if it helps."),
             VisitorTrial::Running => ("and a clone is on trial", "More follow only if it helps."),
+            VisitorTrial::Unclear { .. }
+            | VisitorTrial::Helped { .. }
+            | VisitorTrial::Overrun { .. }
+                if has_other_cause =>
+            {
+                ("so more droplets are tried", "They may not end the cause.")
+            }
             VisitorTrial::Unclear { .. } => {
                 ("but the last droplets may have helped", "Autoscaling tries more to find out.")
             }
@@ -118,7 +121,6 @@ impl Diagnosis {
         };
 
         let is_useless = matches!(trial, VisitorTrial::Useless { .. });
-        let advice = "check what the droplets share, and their errors with `dropscale logs`";
         Some(Report {
             cause: if is_useless { Cause::Shared } else { Cause::Unknown },
             droplet: None,
@@ -126,24 +128,20 @@ impl Diagnosis {
             needs_attention: is_useless && harm.is_serious(),
             evidence: format!("{symptom}, {outcome}"),
             effect: effect.to_owned(),
-            advice: if is_useless { advice.to_owned() } else { String::new() },
+            advice: String::new(),
         })
     }
 
     pub(super) fn report_bottleneck(&self) -> Option<Report> {
-        let (evidence, effect, advice) = match self.visitors.backfire {
+        let (evidence, effect) = match self.visitors.backfire {
             Some(backfire) if backfire.undone_at.is_some() || self.visitors.plateau.is_none() => {
                 let effect = match backfire.undone_at {
                     Some(_) => "Autoscaling takes that addition back, unless the load needs it.",
                     None => "Autoscaling only removes droplets again once the traffic falls.",
                 };
-                (describe_backfire(backfire), effect, "check your database's connection limit")
+                (describe_backfire(backfire), effect)
             }
-            _ => (
-                describe_plateau(self.visitors.plateau?),
-                "The bottleneck may be outside of the droplets.",
-                "check what they share, such as a database",
-            ),
+            _ => (describe_plateau(self.visitors.plateau?), NEXT_GUESS),
         };
         Some(Report {
             cause: Cause::Shared,
@@ -152,7 +150,7 @@ impl Diagnosis {
             needs_attention: true,
             evidence,
             effect: effect.to_owned(),
-            advice: advice.to_owned(),
+            advice: String::new(),
         })
     }
 

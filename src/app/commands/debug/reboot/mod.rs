@@ -74,7 +74,7 @@ impl RebootArgs {
 
 pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
-    scale::read_cpu(&mut controller);
+    scale::read_for_warnings(&mut controller);
     let evaluation = controller.evaluate().await?;
     let [name] = &args.names[..] else {
         return Box::pin(series::run(args, &evaluation, controller, session, console)).await;

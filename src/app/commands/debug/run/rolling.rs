@@ -84,7 +84,7 @@ impl<'a> RollingCommand<'a> {
     pub async fn check(&mut self, yes: bool) -> Result<(), Failure> {
         let Self { session, console, .. } = *self;
         let mut controller = session.scaling_controller();
-        scale::read_cpu(&mut controller);
+        scale::read_for_warnings(&mut controller);
         let evaluation = controller.evaluate().await?;
 
         let batches: Vec<_> = self.batches.iter().map(|batch| batch.droplets.clone()).collect();

@@ -80,7 +80,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     let mut controller = session.controller();
     // Only the metrics of the policy matter here, and those that can be a problem.
     controller.show(&[&Metric::WATCHED[..], &[Metric::Cpu]].concat(), Duration::ZERO);
-    let evaluation = match controller.evaluate().await {
+    let evaluation = match controller.examine().await {
         Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
             drop(checks);
             return report_missing_scopes(error, session, console).await;
@@ -358,7 +358,7 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     let key_need = read_key_need(session, &facts).await;
 
     let mut found = check_configuration(session);
-    found.extend(diagnose_with(&facts, &key_need));
+    found.extend(diagnose_with(&facts, &key_need, evaluation.assessment.cause.as_ref()));
     let notices = evaluation.notices_of_load(facts.spec, false);
     found.extend(notices.into_iter().map(Diagnosis::of_notice));
     let harm = evaluation.assessment.harm;

@@ -148,7 +148,7 @@ fn overview(group: &Group, observation: &Observation, style: Style) -> String {
     let mut text = format!("{name}  {count}, {cost}, {kind}\n\n");
 
     if !observation.members.is_empty() {
-        let table = text::members(observation, &[], style).without("ROLE");
+        let table = text::members(observation, &[], None, style).without("ROLE");
         let _ = writeln!(text, "{}", table.render(style));
     }
     text

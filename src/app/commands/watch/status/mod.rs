@@ -66,7 +66,7 @@ async fn cluster_status(
     certificates: &mut CertificateWatch,
     style: Style,
 ) -> Result<StatusOutput, CloudError> {
-    let evaluation = controller.evaluate().await?;
+    let evaluation = controller.examine().await?;
     let problems = certificates.check(&session.client, &evaluation.observation).await;
     let (samples, _) = controller.history();
     let values = StatusValues {

@@ -33,8 +33,8 @@ use step::TrafficStep;
 pub(crate) use step::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served, known_good_load};
 pub(super) use trial::VisitorTrial;
 pub(crate) use trouble::Symptom;
+pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_far_slower};
 use trouble::{MAX_GAP_STEPS, Trouble};
-pub(crate) use trouble::{fails_more_than_on_good_days, is_far_slower};
 
 use super::Evidence;
 use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed, last};

@@ -1,0 +1,165 @@
+//! The one likely cause of what visitors suffer, with its evidence and the next step. Totals cannot
+//! tell all causes apart, and a wrong answer costs a person more time than none. So each cause needs
+//! evidence of its own, and the rest is [`CauseKind::Unknown`]. No decision reads the result.
+//!
+//! `signs` compares the cluster with the time before the trouble. `suspects` looks for single
+//! droplets, and `shared` for what affects all of them.
+
+mod shared;
+mod signs;
+mod suspects;
+
+use std::collections::BTreeMap;
+
+use signs::Signs;
+pub(super) use suspects::HIGH_STEAL_PERCENT;
+
+use super::Harm;
+use crate::model::cluster::{DropletId, Health};
+use crate::model::policy::Decision;
+use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::util::text::capitalize;
+
+const SUMMARY_OF_LOGS: &str = "`dropscale logs --summary`";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CauseKind {
+    Overload,
+    /// An overload, and a limit allows no further droplet.
+    AtLimit,
+    /// Some droplets are overloaded, while others have room.
+    UnevenWork,
+    /// All droplets wait for something.
+    Waiting,
+    /// More droplets did not help.
+    Bottleneck,
+    FailingDroplet,
+    NewClones,
+    FullMemory,
+    Steal,
+    Unknown,
+}
+
+impl CauseKind {
+    /// Returns true if it makes sound droplets fail their health check.
+    pub fn explains_failing_checks(self) -> bool {
+        matches!(self, Self::Overload | Self::AtLimit | Self::Waiting | Self::Bottleneck)
+    }
+
+    /// Returns true if a person should not be asked for more droplets.
+    pub fn is_beyond_scaling(self) -> bool {
+        matches!(self, Self::Waiting | Self::Bottleneck | Self::NewClones)
+    }
+
+    /// Returns the words that mark a suspect in its row.
+    pub fn mark(self) -> Option<&'static str> {
+        match self {
+            Self::FailingDroplet | Self::NewClones => Some("may be failing"),
+            Self::FullMemory => Some("out of memory"),
+            Self::Steal => Some("host takes CPU"),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LikelyCause {
+    pub kind: CauseKind,
+    pub suspects: Vec<DropletId>,
+    /// A few words that start a sentence, so only a name is in lower case.
+    pub summary: String,
+    /// The evidence, or what may be behind it. It can be empty, and so can the step.
+    pub detail: String,
+    pub step: String,
+}
+
+/// What the search for a cause reads besides the evidence of the diagnosis.
+#[derive(Clone, Copy)]
+pub(crate) struct Circumstances<'a> {
+    /// `None` for a group that is only watched, which gets no cause.
+    pub decision: Option<&'a Decision>,
+    pub stolen_percents: &'a BTreeMap<DropletId, f64>,
+    /// Whether the errors are blamed on a version, whose rollback is the next step.
+    pub is_release_suspect: bool,
+}
+
+impl LikelyCause {
+    /// Returns `None` if nothing is wrong, or if another problem says what is.
+    pub(super) fn find(
+        harm: Option<Harm>,
+        diagnosis: &Diagnosis,
+        evidence: Evidence<'_>,
+        circumstances: Circumstances<'_>,
+    ) -> Option<Self> {
+        let observation = evidence.observation;
+        let decision = circumstances.decision?;
+        observation.load_balancer.as_ref()?;
+        let is_of_release = circumstances.is_release_suspect || observation.releasing.is_some();
+        if is_of_release || observation.errored_balancer().is_some() {
+            return None;
+        }
+
+        let steal = suspects::steal(evidence, circumstances.stolen_percents);
+        // Droplets that fail their check in turns leave good samples in between.
+        let is_any_unhealthy = observation.members.iter().any(|it| it.health == Health::Unhealthy);
+        let is_respite = is_any_unhealthy && diagnosis.has_harm();
+        if harm.is_none() && !is_respite {
+            return steal;
+        }
+
+        let signs = Signs::read(diagnosis, evidence);
+        if let Some(cause) = Self::of_droplets(&signs, steal, decision) {
+            return Some(cause);
+        }
+        if let Some(cause) = shared::find(&signs, harm) {
+            return Some(cause);
+        }
+
+        let is_explained = matches!(harm?, Harm::Down | Harm::Overloaded { .. })
+            || observation.mass_failure().is_some();
+        if is_explained {
+            return None;
+        }
+        let what = if signs.has_errors { "what fails" } else { "what is slow" };
+        let step = format!("see {what} with {SUMMARY_OF_LOGS}");
+        Some(Self::of_cluster(CauseKind::Unknown, "No cause is known", String::new(), step))
+    }
+
+    fn of_droplets(signs: &Signs<'_>, steal: Option<Self>, decision: &Decision) -> Option<Self> {
+        if let Some(cause) = suspects::full_memory(signs) {
+            return Some(cause);
+        }
+        if let Some(cause) = suspects::failing(signs, decision) {
+            return Some(cause);
+        }
+        if signs.are_processors_full() {
+            return None;
+        }
+        if let Some(steal) = steal
+            && steal.suspects.iter().any(|id| signs.is_full(*id))
+        {
+            return Some(steal);
+        }
+        suspects::uneven_work(signs, decision)
+    }
+
+    fn of_cluster(kind: CauseKind, summary: &str, detail: String, step: String) -> Self {
+        Self { kind, suspects: Vec::new(), summary: summary.to_owned(), detail, step }
+    }
+
+    /// Returns the cause with its evidence.
+    pub fn statement(&self) -> String {
+        if self.detail.is_empty() {
+            return self.summary.clone();
+        }
+        format!("{}: {}", self.summary, self.detail)
+    }
+
+    /// Returns the cause, its evidence and the next step.
+    pub fn text(&self) -> String {
+        if self.step.is_empty() {
+            return self.statement();
+        }
+        format!("{}. {}", self.statement(), capitalize(&self.step))
+    }
+}

@@ -1,0 +1,165 @@
+//! Causes that affect all droplets. What they do with their processors tells them apart: overloaded
+//! droplets work as hard as ever, and those that wait for something work less.
+
+use super::signs::Signs;
+use super::{CauseKind, LikelyCause, SUMMARY_OF_LOGS};
+use crate::model::cluster::plural;
+use crate::model::policy::diagnosis::Evidence;
+use crate::model::policy::levels::BUSY_PERCENT;
+use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
+
+/// Shares of the work that the whole cluster did before. Overloaded droplets that rest between their
+/// health checks, or visitors who give up, can explain the first, but not the second.
+const LESS_WORK: f64 = 0.85;
+const HARDLY_ANY_WORK: f64 = 0.35;
+
+pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause> {
+    let do_requests_queue = signs.is_slow || signs.do_checks_fail();
+    if matches!(harm, Some(Harm::Overloaded { .. })) && !signs.has_errors {
+        // This harm says all that there is to say, unless nothing can be added.
+        let is_traffic = signs.are_processors_full() && !signs.diagnosis.suspects_backup();
+        let cause = overload(signs);
+        return (is_traffic && cause.kind == CauseKind::AtLimit).then_some(cause);
+    }
+    if signs.are_processors_full() && (do_requests_queue || signs.droplets.len() > 1) {
+        return Some(overload(signs));
+    }
+    if let Some(detail) = evidence_of_waiting(signs) {
+        let summary = "All droplets seem to wait for something, such as a database";
+        let step = format!("see their errors with {SUMMARY_OF_LOGS}");
+        return Some(LikelyCause::of_cluster(CauseKind::Waiting, summary, detail, step));
+    }
+
+    // Quick errors are those of bots, of a bug or of a crash just as well.
+    if !signs.has_errors || !do_requests_queue || !signs.was_slow {
+        return None;
+    }
+    if let Some(detail) = evidence_of_bottleneck(signs) {
+        let step = "check what they share, such as a database".to_owned();
+        return Some(LikelyCause::of_cluster(
+            CauseKind::Bottleneck,
+            "More droplets did not help",
+            detail,
+            step,
+        ));
+    }
+    is_overloaded(signs).then(|| overload(signs))
+}
+
+/// Returns the work of the whole cluster, as a share of that before the trouble.
+fn work_share(signs: &Signs<'_>) -> Option<f64> {
+    let now = signs.cpu_percent()? * signs.droplets.len() as f64;
+    Some(now / (signs.cpu_percent_before()? * signs.count_before() as f64))
+}
+
+pub(super) fn has_work_fallen(signs: &Signs<'_>) -> bool {
+    work_share(signs).is_some_and(|share| share < LESS_WORK)
+}
+
+fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
+    let percent = signs.cpu_percent()?;
+    // An application that has crashed is idle too, and so is one whose health check is wrong.
+    if signs.evidence.observation.mass_failure().is_some() && !signs.was_slow {
+        return None;
+    }
+
+    let is_nearly_idle = work_share(signs).is_some_and(|share| share < HARDLY_ANY_WORK);
+    if is_nearly_idle || (signs.diagnosis.is_stall() && has_work_fallen(signs)) {
+        return Some(format!("CPU fell from {:.0}% to {percent:.0}%", signs.cpu_percent_before()?));
+    }
+
+    let visitors = &signs.diagnosis.visitors;
+    let is_load_usual = visitors.known_good_load.is_some() && !visitors.has_load_risen;
+    let is_only_slow = signs.is_slow && !signs.has_errors && percent < BUSY_PERCENT;
+    // Until a clone has been tried, the workers of the application may just be full.
+    if is_only_slow && is_load_usual && signs.count_measured() > signs.count_before() {
+        return Some(format!("they are slow at a usual load, with CPU {percent:.0}%"));
+    }
+    None
+}
+
+fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
+    let before = signs.count_before();
+    let now = signs.droplets.len();
+    let is_each_idler = signs
+        .cpu_percent()
+        .zip(signs.cpu_percent_before())
+        .is_none_or(|(now, before)| now < before * LESS_WORK);
+    let visitors = &signs.diagnosis.visitors;
+
+    // If nearly everything times out, as little succeeds with any number that is still too few.
+    if let Some(plateau) = visitors.plateau
+        && is_each_idler
+        && !signs.do_checks_fail()
+    {
+        let rate = format_rate(plateau.successes_per_second);
+        return Some(format!(
+            "about {rate} succeed with {} and with {}",
+            plateau.fewer_droplets, plateau.droplets
+        ));
+    }
+    if signs.count_measured() >= before * 2 && is_each_idler && !visitors.has_load_risen {
+        return Some(format!("requests still fail after the growth from {before} to {now}"));
+    }
+    None
+}
+
+/// The workers of an application can be full long before its processors are.
+fn is_overloaded(signs: &Signs<'_>) -> bool {
+    let visitors = &signs.diagnosis.visitors;
+    let is_each_as_busy = signs
+        .cpu_percent()
+        .zip(signs.cpu_percent_before())
+        .is_some_and(|(now, before)| now * CLEARLY_MORE >= before);
+    (visitors.has_load_risen || visitors.show_overload())
+        && (is_each_as_busy || signs.do_checks_fail())
+}
+
+fn overload(signs: &Signs<'_>) -> LikelyCause {
+    let Evidence { observation, spec, policy, .. } = signs.evidence;
+    let is_certain = signs.are_processors_full();
+    let summary = if is_certain { "Overloaded" } else { "Probably overloaded" };
+
+    let coming = observation.members.iter().filter(|it| observation.is_expected(it)).count();
+    if coming > 0 {
+        let are = if coming == 1 { "is on its" } else { "are on their" };
+        let detail = format!("{} {are} way", plural(coming, "droplet"));
+        return LikelyCause::of_cluster(CauseKind::Overload, summary, detail, String::new());
+    }
+
+    let detail = describe_load(signs);
+    match policy.room_for_clones(observation, spec) {
+        (0, Refusal::AtMaximum { max, .. }) => {
+            let full = if is_certain { "Full" } else { "Probably full" };
+            let summary = format!("{full} at the maximum of {max}");
+            let step = "raise it with `dropscale limits`".to_owned();
+            LikelyCause::of_cluster(CauseKind::AtLimit, &summary, detail, step)
+        }
+        (0, limit) => {
+            LikelyCause::of_cluster(CauseKind::AtLimit, summary, detail, limit.to_string())
+        }
+        _ => {
+            let step = "unless autoscaling adds droplets, run `dropscale up`".to_owned();
+            LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step)
+        }
+    }
+}
+
+fn describe_load(signs: &Signs<'_>) -> String {
+    let visitors = &signs.diagnosis.visitors;
+    if signs.are_processors_full()
+        && let Some(percent) = signs.cpu_percent()
+    {
+        return format!("CPU {percent:.0}%");
+    }
+    match (&visitors.harm, visitors.known_good_load) {
+        (Some(harm), Some(good)) if visitors.has_load_risen => {
+            format!(
+                "each droplet gets {}, and {} was fine",
+                format_rate(harm.load),
+                format_rate(good)
+            )
+        }
+        _ => "requests wait and fail".to_owned(),
+    }
+}

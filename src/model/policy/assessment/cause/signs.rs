@@ -1,0 +1,126 @@
+//! How the responses and the droplets have changed since the time before a trouble.
+
+use jiff::Timestamp;
+
+use crate::model::cluster::{
+    DropletId, FEW_ERRORS, Health, Member, Metric, Responses, Sample, last, quantile,
+};
+use crate::model::policy::LASTING_SAMPLES;
+use crate::model::policy::diagnosis::{Diagnosis, Evidence, HARMLESS_ERROR_SHARE, is_far_slower};
+use crate::model::policy::levels::OVERLOADED_PERCENT;
+
+/// This many samples stand for the time before.
+const SAMPLES_BEFORE: usize = 5;
+
+/// The samples of this many steps after a boot can include a time without requests.
+const JOINING_STEPS: u32 = 2;
+
+pub(super) struct Signs<'a> {
+    pub diagnosis: &'a Diagnosis,
+    pub evidence: Evidence<'a>,
+    /// The droplets that are meant to get requests, whether or not they pass their check.
+    pub droplets: Vec<&'a Member>,
+    /// The time of the first bad sample.
+    pub started_at: Timestamp,
+    /// That of the newest sample.
+    pub error_share: f64,
+    /// These two say what any of the last samples has shown.
+    pub has_errors: bool,
+    pub is_slow: bool,
+    /// Whether any sample of the trouble was slow. A load balancer without healthy droplets is quick.
+    pub was_slow: bool,
+}
+
+impl<'a> Signs<'a> {
+    pub fn read(diagnosis: &'a Diagnosis, evidence: Evidence<'a>) -> Self {
+        let Evidence { observation, spec, .. } = evidence;
+        let all = observation.responses.as_deref().unwrap_or_default();
+        let recent = observation.recent_responses(&spec.timing).unwrap_or_default();
+        let error_share = recent.last().map_or(0.0, Responses::error_share);
+
+        let fails = |step: &Responses| {
+            step.error_share() > HARMLESS_ERROR_SHARE && step.server_errors >= FEW_ERRORS
+        };
+        let first_failing = all.iter().rev().take_while(|step| fails(step)).last();
+        let started_at = diagnosis.troubled_since().or(first_failing.map(|step| step.at));
+        let started_at = started_at.unwrap_or(observation.at);
+
+        let (before, during) = all.split_at(all.partition_point(|step| step.at < started_at));
+        let usual_ms = quantile(before.iter().filter_map(|step| step.p95_ms), 50);
+        let is_slow = |step: &Responses| {
+            step.p95_ms.zip(usual_ms).is_some_and(|(ms, usual_ms)| is_far_slower(ms, usual_ms))
+        };
+        Self {
+            diagnosis,
+            evidence,
+            droplets: observation.members.iter().filter(|it| it.is_in_rotation()).collect(),
+            started_at,
+            error_share,
+            has_errors: recent.iter().any(|step| step.error_share() > HARMLESS_ERROR_SHARE),
+            is_slow: last(during, LASTING_SAMPLES).iter().any(is_slow),
+            was_slow: during.iter().any(is_slow),
+        }
+    }
+
+    /// Returns the samples of a droplet that show its share of the requests.
+    fn samples(&self, member: &Member, metric: Metric) -> &'a [Sample] {
+        let Evidence { observation, policy, past, .. } = self.evidence;
+        let joining_time = observation.preparation_time() + policy.metrics_step * JOINING_STEPS;
+        let series = past.droplets.get(&member.droplet.id).and_then(|all| all.get(&metric));
+        series.map_or(&[], |series| series.after(observation.booted_at(member) + joining_time))
+    }
+
+    /// Returns the newest value of a droplet.
+    pub fn now(&self, member: &Member, metric: Metric) -> Option<f64> {
+        let newest = self.samples(member, metric).last()?;
+        self.evidence.is_fresh(newest.at).then_some(newest.value)
+    }
+
+    /// Returns the value of a droplet before the trouble, unless that is too long ago.
+    pub fn before(&self, member: &Member, metric: Metric) -> Option<f64> {
+        let samples = self.samples(member, metric);
+        let earlier = &samples[..samples.partition_point(|sample| sample.at < self.started_at)];
+        quantile(last(earlier, SAMPLES_BEFORE).iter().map(|sample| sample.value), 50)
+    }
+
+    /// Returns the CPU usage of a usual droplet. One with a backup does not change that.
+    pub fn cpu_percent(&self) -> Option<f64> {
+        quantile(self.droplets.iter().filter_map(|it| self.now(it, Metric::Cpu)), 50)
+    }
+
+    pub fn cpu_percent_before(&self) -> Option<f64> {
+        quantile(self.droplets.iter().filter_map(|it| self.before(it, Metric::Cpu)), 50)
+    }
+
+    pub fn are_processors_full(&self) -> bool {
+        self.cpu_percent().is_some_and(|percent| percent >= OVERLOADED_PERCENT)
+    }
+
+    pub fn is_full(&self, id: DropletId) -> bool {
+        let percent = self.evidence.observation.member(id).and_then(|it| self.now(it, Metric::Cpu));
+        percent.is_some_and(|percent| percent >= OVERLOADED_PERCENT)
+    }
+
+    /// Returns true if a droplet has started to fail its health check during the trouble.
+    pub fn do_checks_fail(&self) -> bool {
+        let since = self.started_at - self.evidence.policy.metrics_step * JOINING_STEPS;
+        self.droplets
+            .iter()
+            .any(|it| it.health == Health::Unhealthy && it.failing_since >= Some(since))
+    }
+
+    /// Returns how many of the droplets are older than the trouble.
+    pub fn count_before(&self) -> usize {
+        self.droplets.iter().filter(|it| it.droplet.created_at < self.started_at).count().max(1)
+    }
+
+    /// Returns how many droplets the newest samples show.
+    pub fn count_measured(&self) -> usize {
+        self.droplets.iter().filter(|it| self.now(it, Metric::Cpu).is_some()).count()
+    }
+
+    /// Returns the last responses before a time.
+    pub fn responses_before(&self, at: Timestamp) -> Option<&'a Responses> {
+        self.evidence.observation.responses.as_ref()?.iter().rfind(|step| step.at < at)
+    }
+}

@@ -1,0 +1,253 @@
+//! Causes that lie in single droplets. A low CPU usage accuses nobody, because a new clone, sticky
+//! sessions or a neighbour's backup look the same.
+
+use std::collections::BTreeMap;
+
+use super::signs::Signs;
+use super::{CauseKind, LikelyCause, SUMMARY_OF_LOGS};
+use crate::model::cluster::{DropletId, Member, Metric, Role, elapsed, quantile, short_list};
+use crate::model::policy::diagnosis::Evidence;
+use crate::model::policy::explain::NAME_WIDTH;
+use crate::model::policy::{Decision, ErrorLevel, ScalingAction};
+use crate::util::advice;
+use crate::util::text::fit_name;
+
+/// Shared processors always lose a few percent.
+pub(in crate::model::policy) const HIGH_STEAL_PERCENT: f64 = 20.0;
+
+const FULL_MEMORY_PERCENT: f64 = 95.0;
+
+/// Some programs always take all memory. So it has to have risen by this much, or the droplet has to
+/// send less than this share of what the others send.
+const MEMORY_RISE_PERCENT: f64 = 5.0;
+const REDUCED_TRAFFIC: f64 = 0.75;
+
+/// An error is far smaller than a page. A failing droplet sends less than this share, both of its own
+/// past and of what the others send.
+const SILENT_TRAFFIC: f64 = 0.25;
+
+/// The share of errors can differ by this factor from the suspects' share of the requests.
+const SHARE_TOLERANCE: f64 = 1.6;
+
+/// A clone is new if it was created at most this many steps before the trouble.
+const NEW_STEPS: u32 = 10;
+
+/// At least one droplet.
+struct Suspects<'a>(Vec<&'a Member>);
+
+impl<'a> Suspects<'a> {
+    fn of(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
+        let members: Vec<&Member> = members.collect();
+        if members.is_empty() { None } else { Some(Self(members)) }
+    }
+
+    fn names(&self) -> String {
+        short_list(&self.0, |member| fit_name(&member.droplet.name, NAME_WIDTH))
+    }
+
+    fn number(&self, one: &'static str, many: &'static str) -> &'static str {
+        if self.0.len() == 1 { one } else { many }
+    }
+
+    /// Names the first one by its ID, because a later clone can get its name.
+    fn with_command(&self, verb: &str) -> String {
+        let command = advice::command([verb, &self.0[0].droplet.id.to_string()]);
+        format!("{} `{command}`", self.number(" with", ", starting with"))
+    }
+
+    fn see_errors(&self) -> String {
+        format!("see {} errors with {SUMMARY_OF_LOGS}", self.number("its", "their"))
+    }
+
+    fn accuse(
+        &self,
+        kind: CauseKind,
+        summary: String,
+        detail: String,
+        step: String,
+    ) -> LikelyCause {
+        let suspects = self.0.iter().map(|member| member.droplet.id).collect();
+        LikelyCause { kind, suspects, summary, detail, step }
+    }
+}
+
+/// The API measures this, so it is no guess, and worth a word before visitors suffer.
+pub(super) fn steal(
+    evidence: Evidence<'_>,
+    stolen_percents: &BTreeMap<DropletId, f64>,
+) -> Option<LikelyCause> {
+    let reporting = evidence
+        .observation
+        .serving()
+        .filter(|it| it.last_sample.is_some_and(|at| evidence.is_fresh(at)));
+    let (member, percent) = reporting
+        .filter_map(|member| Some((member, *stolen_percents.get(&member.droplet.id)?)))
+        .max_by(|(_, left), (_, right)| left.total_cmp(right))?;
+    if percent < HIGH_STEAL_PERCENT {
+        return None;
+    }
+
+    let suspect = Suspects(vec![member]);
+    let step = if member.role == Role::Clone {
+        format!("if that lasts, replace the clone{}", suspect.with_command("replace"))
+    } else {
+        "if that lasts, ask DigitalOcean's support to move the droplet".to_owned()
+    };
+    let summary = format!("The host of {} takes CPU time", suspect.names());
+    Some(suspect.accuse(CauseKind::Steal, summary, format!("{percent:.0}% steal"), step))
+}
+
+pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
+    let is_full = |member: &Member| signs.now(member, Metric::Memory) >= Some(FULL_MEMORY_PERCENT);
+    let others = signs.droplets.iter().filter(|member| !is_full(member));
+    // If all are full, requests that pile up are the likelier reason.
+    others.clone().find(|member| signs.now(member, Metric::Memory).is_some())?;
+    let usual_traffic = quantile(others.filter_map(|member| traffic(signs, member)), 50);
+
+    let has_changed = |member: &Member| {
+        let percents = signs.now(member, Metric::Memory).zip(signs.before(member, Metric::Memory));
+        percents.is_some_and(|(now, before)| now >= before + MEMORY_RISE_PERCENT)
+            || is_below(traffic(signs, member), REDUCED_TRAFFIC, usual_traffic)
+    };
+    let suspects =
+        Suspects::of(signs.droplets.iter().copied().filter(|it| is_full(it) && has_changed(it)))?;
+    let share = suspects.0.len() as f64 / signs.count_before() as f64;
+    if signs.error_share > share * SHARE_TOLERANCE {
+        return None;
+    }
+
+    let summary = format!("{} {} out of memory", suspects.names(), suspects.number("is", "are"));
+    let detail = format!("{:.0}% is in use", signs.now(suspects.0[0], Metric::Memory)?);
+    let step = "find the program with `dropscale top`".to_owned();
+    Some(suspects.accuse(CauseKind::FullMemory, summary, detail, step))
+}
+
+/// Finds droplets that pass their health check, but seem to fail their requests.
+pub(super) fn failing(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCause> {
+    let Some(suspects) = silent_droplets(signs) else {
+        return Some(blame_new_clones(&harmful_addition(signs)?, signs, decision));
+    };
+    if suspects.0.iter().all(|member| is_new(member, signs)) {
+        // Clones that get no requests are silent too, but they add no errors.
+        let created_at = suspects.0.iter().map(|it| it.droplet.created_at).min()?;
+        if signs.responses_before(created_at)?.error_share() > signs.error_share / 2.0 {
+            return None;
+        }
+        return Some(blame_new_clones(&suspects, signs, decision));
+    }
+
+    let summary = format!("{} may be failing", suspects.names());
+    let detail = format!("{} almost nothing", suspects.number("it sends", "they send"));
+    Some(suspects.accuse(CauseKind::FailingDroplet, summary, detail, suspects.see_errors()))
+}
+
+fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
+    // A droplet that fails its check now and then gets no requests meanwhile.
+    if signs.do_checks_fail() {
+        return None;
+    }
+    let mut measured = signs.droplets.clone();
+    measured.retain(|member| member.serves() && traffic(signs, member).is_some());
+    let has_fallen =
+        |it: &Member| is_below(traffic(signs, it), SILENT_TRAFFIC, past_traffic(signs, it));
+
+    // Most droplets can be failing, so only those that are not far below the best set the standard.
+    let most = measured.iter().filter_map(|member| traffic(signs, member)).reduce(f64::max);
+    let working = measured.iter().filter(|member| {
+        let is_as_before = past_traffic(signs, member).is_some() && !has_fallen(member);
+        is_as_before || !is_below(traffic(signs, member), SILENT_TRAFFIC, most)
+    });
+    let usual = quantile(working.filter_map(|member| traffic(signs, member)), 50);
+
+    let is_silent = |member: &&Member| {
+        // If connections stay on overloaded droplets, new ones are silent, but responses are slow.
+        let has_no_excuse = past_traffic(signs, member).is_none() && !signs.is_slow;
+        is_below(traffic(signs, member), SILENT_TRAFFIC, usual)
+            && (has_fallen(member) || has_no_excuse)
+    };
+    let suspects = Suspects::of(measured.iter().copied().filter(is_silent))?;
+
+    // The newest clones may serve already, well or badly, without a sample of their own.
+    let count = suspects.0.len() as f64;
+    let least = count / signs.droplets.len() as f64 / SHARE_TOLERANCE;
+    let most = count / measured.len() as f64 * SHARE_TOLERANCE;
+    (least..=most).contains(&signs.error_share).then_some(suspects)
+}
+
+/// Returns the clones with which the errors have jumped, unless they send as much as the others.
+fn harmful_addition<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
+    let backfire = signs.diagnosis.visitors.backfire?;
+    let mut oldest_first = signs.droplets.clone();
+    oldest_first.sort_unstable_by_key(|it| (it.droplet.created_at, it.droplet.id));
+    let (older, added) = oldest_first.split_at_checked(backfire.from)?;
+
+    let least = older.iter().filter_map(|member| traffic(signs, member)).reduce(f64::min);
+    let sends_less = |member: &Member| is_below(traffic(signs, member), REDUCED_TRAFFIC, least);
+    Suspects::of(added.iter().copied().filter(|it| it.role == Role::Clone && sends_less(it)))
+}
+
+fn blame_new_clones(clones: &Suspects<'_>, signs: &Signs<'_>, decision: &Decision) -> LikelyCause {
+    let Evidence { observation, spec, policy, .. } = signs.evidence;
+    let first = clones.0[0];
+    let had_errors = signs.started_at < first.droplet.created_at;
+    let summary = format!(
+        "Errors {} when {} joined",
+        if had_errors { "rose" } else { "began" },
+        fit_name(&first.droplet.name, NAME_WIDTH)
+    );
+    let detail = "its snapshot may be outdated, or the database out of connections".to_owned();
+
+    let has_lasted =
+        matches!(ErrorLevel::of(observation, &spec.timing, policy), ErrorLevel::Lasting { .. });
+    let is_taken_back = decision.wanted == ScalingAction::Down;
+    if !has_lasted || is_taken_back {
+        return clones.accuse(CauseKind::NewClones, summary, detail, clones.see_errors());
+    }
+
+    let which = clones.number("it", "the new clones");
+    let mut step = format!("take {which} out{}", clones.with_command("detach"));
+    if observation.pause().is_none() {
+        step += ", and run `dropscale pause 30m`, which stops growth";
+    }
+    if spec.clone.check.is_empty() {
+        step += ". `clone.check` prevents this in future";
+    }
+    clones.accuse(CauseKind::NewClones, summary, detail, step)
+}
+
+/// Takes over what the diagnosis says about overloaded droplets beside others with room.
+pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCause> {
+    // A backup fills a droplet too, but it neither slows down requests nor idles the others.
+    let is_idler = super::shared::has_work_fallen(signs);
+    if !signs.diagnosis.has_overloaded_droplet() || !signs.is_slow || is_idler {
+        return None;
+    }
+    let report = signs.diagnosis.report_spread(decision)?;
+    Some(LikelyCause::of_cluster(
+        CauseKind::UnevenWork,
+        "The work is uneven",
+        report.evidence,
+        report.advice,
+    ))
+}
+
+fn is_new(member: &Member, signs: &Signs<'_>) -> bool {
+    let Evidence { observation, policy, .. } = signs.evidence;
+    member.role == Role::Clone
+        && past_traffic(signs, member).is_none()
+        && elapsed(observation.booted_at(member), signs.started_at)
+            <= policy.metrics_step * NEW_STEPS
+}
+
+fn traffic(signs: &Signs<'_>, member: &Member) -> Option<f64> {
+    signs.now(member, Metric::OutboundBandwidth)
+}
+
+fn past_traffic(signs: &Signs<'_>, member: &Member) -> Option<f64> {
+    signs.before(member, Metric::OutboundBandwidth)
+}
+
+/// Returns false if either value is unknown.
+fn is_below(value: Option<f64>, share: f64, reference: Option<f64>) -> bool {
+    value.zip(reference).is_some_and(|(value, reference)| value < reference * share)
+}
