@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use super::{AlertKey, CANNOT_SCALE, MISSING_METRICS};
+use super::{AlertKey, CANNOT_SCALE, FAILING_CHECKS, MISSING_METRICS, NO_HELP, SERVER_ERRORS};
 use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
@@ -13,7 +13,9 @@ use crate::model::cluster::{
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, Notice, NoticeKind, ProblemList, ReleaseFinding, STATUS_PAGE,
 };
-use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Topic};
+use crate::model::policy::{
+    CauseKind, Decision, LikelyCause, Reason, Refusal, ScalingAction, Topic,
+};
 use crate::model::release::{remark_on_share, remark_on_times};
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
@@ -24,6 +26,8 @@ const AFTER_PROBE: &str =
 #[derive(Default)]
 pub(super) struct CurrentAlert {
     pub text: String,
+    /// It follows the text, but is no part of the message about the end.
+    pub cause: Option<LikelyCause>,
     /// Whether its cause is known to have lasted, so that it is reported at once.
     pub has_lasted: bool,
 }
@@ -74,7 +78,15 @@ impl CurrentAlerts {
     /// The first text for an event and its subject takes precedence.
     fn add(&mut self, event: AlertEvent, subject: Option<u64>, text: String) {
         let key = AlertKey { subject, ..AlertKey::of(event) };
-        self.alerts.entry(key).or_insert(CurrentAlert { text, has_lasted: false });
+        self.alerts.entry(key).or_insert(CurrentAlert { text, cause: None, has_lasted: false });
+    }
+
+    fn add_with_cause(&mut self, key: AlertKey, text: String, cause: Option<&LikelyCause>) {
+        self.alerts.entry(key).or_insert(CurrentAlert {
+            text,
+            cause: cause.cloned(),
+            has_lasted: false,
+        });
     }
 
     /// Adds one of several independent causes of an event.
@@ -91,7 +103,14 @@ impl CurrentAlerts {
             self.add_diagnosis(evaluation);
             self.add_errored_balancer(evaluation);
         }
-        for finding in problems.findings() {
+        let (explained, others): (Vec<&Notice>, Vec<&Notice>) =
+            problems.iter().partition(|problem| problem.kind == NoticeKind::Explained);
+        for problem in explained {
+            // Droplets that fail their check in turns have one problem, and not one each.
+            let key = if problem.is_about_errors() { SERVER_ERRORS } else { FAILING_CHECKS };
+            self.add_with_cause(key, problem.what.clone(), cluster.cause());
+        }
+        for finding in others.into_iter().flat_map(|problem| &problem.findings) {
             if is_mistake(finding) {
                 self.append(AlertEvent::CannotScale, &finding.lasting_text());
             } else if !may_pass(finding, cluster) && !may_be_reboot(finding, cluster) {
@@ -112,7 +131,7 @@ impl CurrentAlerts {
             && let Some(text) = known.metrics_outage.map(describe_outage)
         {
             let alert = self.alerts.entry(MISSING_METRICS);
-            alert.or_insert(CurrentAlert { text, has_lasted: true });
+            alert.or_insert(CurrentAlert { text, cause: None, has_lasted: true });
         }
     }
 
@@ -137,7 +156,7 @@ impl CurrentAlerts {
             self.add(AlertEvent::TokenRefused, None, text);
         } else if is_lasting(&record, cluster) && work == Work::Release {
             let key = AlertKey::of(AlertEvent::ReleaseProblem);
-            self.alerts.insert(key, CurrentAlert { text, has_lasted: true });
+            self.alerts.insert(key, CurrentAlert { text, cause: None, has_lasted: true });
         } else if is_lasting(&record, cluster) {
             self.add_notice(notice.kind, text, true);
         }
@@ -145,7 +164,7 @@ impl CurrentAlerts {
 
     fn add_notice(&mut self, kind: NoticeKind, text: String, has_lasted: bool) {
         let key = AlertKey { notice: Some(kind), ..AlertKey::of(AlertEvent::CannotScale) };
-        self.alerts.insert(key, CurrentAlert { text, has_lasted });
+        self.alerts.insert(key, CurrentAlert { text, cause: None, has_lasted });
     }
 
     /// A diagnosis is sent as the event that it explains. It says more than the finding would.
@@ -161,17 +180,6 @@ impl CurrentAlerts {
             let text = format!("{}. {AFTER_PROBE}", errors.lasting_text());
             self.add(AlertEvent::ServerErrors, None, text);
         }
-        if let Some(errors) = errors
-            && let Some(report) = reports.iter().find(|report| report.topic == Topic::Load)
-        {
-            let text = Notice::from(report.clone()).text();
-            if diagnosis.is_stall() {
-                self.add(AlertEvent::ServerErrors, None, text);
-            } else if diagnosis.has_overloaded_droplet() {
-                let text = format!("{}. {text}", errors.lasting_text());
-                self.add(AlertEvent::ServerErrors, None, text);
-            }
-        }
 
         // While a trial decides the count, it is still open whether more clones help.
         let deciding = diagnosis.report(decision);
@@ -181,7 +189,19 @@ impl CurrentAlerts {
             && let Some(report) =
                 reports.iter().find(|it| it.topic == Topic::Trial).or(reports.first())
         {
-            self.add(AlertEvent::CannotScale, None, Notice::from(report.clone()).text());
+            match &evaluation.assessment.cause {
+                Some(cause) if cause.kind == CauseKind::Bottleneck && report.advice.is_empty() => {
+                    self.add_with_cause(
+                        NO_HELP,
+                        "autoscaling cannot end the errors".to_owned(),
+                        Some(cause),
+                    )
+                }
+                Some(cause) if report.advice.is_empty() => {
+                    self.add_with_cause(NO_HELP, report.evidence.clone(), Some(cause))
+                }
+                _ => self.add_with_cause(NO_HELP, Notice::from(report.clone()).text(), None),
+            }
         }
     }
 
@@ -263,33 +283,39 @@ impl CurrentAlerts {
 
     fn add_decision(&mut self, decision: &Decision, cluster: &ClusterState, known: Known<'_>) {
         let lacks_data = matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing);
-        if lacks_data && !is_balancer_errored(cluster) {
+        let is_explained = is_balancer_errored(cluster)
+            || (known.metrics_outage.is_none() && self.alerts.contains_key(&NO_HELP));
+        if lacks_data && !is_explained {
             let text = match known.metrics_outage.map(describe_outage) {
                 Some(cause) => format!("{}, because dropscale {cause}", decision.why()),
                 None => decision.why(),
             };
             let key = if known.metrics_outage.is_some() { MISSING_METRICS } else { CANNOT_SCALE };
-            self.alerts.entry(key).or_insert(CurrentAlert { text, has_lasted: false });
+            self.alerts.entry(key).or_insert(CurrentAlert { text, cause: None, has_lasted: false });
         }
 
         for refusal in &decision.blocked_by {
-            let (event, text) = match refusal {
+            match refusal {
                 Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
-                    (AlertEvent::AtMaximum, describe_limit(refusal, decision, cluster))
+                    self.add_with_cause(
+                        AlertKey::of(AlertEvent::AtMaximum),
+                        describe_limit(refusal, decision, cluster),
+                        cluster.cause(),
+                    );
                 }
+                // The diagnosis has said why no clone is added.
+                Refusal::MassFailure(_) if self.alerts.contains_key(&NO_HELP) => {}
                 Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
                     let text = format!("{refusal}. {SEE_HISTORY}");
                     self.add_notice(NoticeKind::Failure(Work::Addition), text, false);
-                    continue;
                 }
                 // The outage is reported when it has lasted, whether or not it holds up a removal.
-                Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => continue,
+                Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => {}
                 _ if refusal.needs_attention() => {
-                    (AlertEvent::CannotScale, cluster.explain(refusal))
+                    self.add(AlertEvent::CannotScale, None, cluster.explain(refusal));
                 }
-                _ => continue,
-            };
-            self.add(event, None, text);
+                _ => {}
+            }
         }
 
         // Some refusals only appear when the operation is planned.

@@ -11,12 +11,12 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
-use self::outage::Fall;
+use self::outage::{Fall, Suffering};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{DropletId, Member, Problem, Work, elapsed, short_list};
+use crate::model::cluster::{DropletId, Health, Problem, Work, elapsed, short_list};
 use crate::model::findings::{FindingKey, GONE, Level, Notice, NoticeKind, RESOLVED};
-use crate::model::policy::ErrorLevel;
+use crate::model::policy::{CauseKind, ErrorLevel, LikelyCause};
 use crate::util::text::clean;
 
 /// An event is over if it has not occurred for this long.
@@ -32,6 +32,10 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 const CERTIFICATES: AlertKey = AlertKey::of(AlertEvent::CertificateExpiring);
 const CANNOT_SCALE: AlertKey = AlertKey::of(AlertEvent::CannotScale);
+const SERVER_ERRORS: AlertKey = AlertKey::of(AlertEvent::ServerErrors);
+const FAILING_CHECKS: AlertKey = AlertKey::of(AlertEvent::DropletFailing);
+/// More droplets do not help. That can last for a day, and must hide no other cause meanwhile.
+const NO_HELP: AlertKey = AlertKey { notice: Some(NoticeKind::Trial), ..CANNOT_SCALE };
 const MISSING_METRICS: AlertKey = AlertKey { is_of_metrics: true, ..CANNOT_SCALE };
 
 /// A message to a user.
@@ -116,6 +120,9 @@ struct Alert {
     /// Whether it is only assumed to go on, for example while an operation runs.
     is_assumed: bool,
     text: String,
+    cause: Option<LikelyCause>,
+    /// The causes that it has named since it was last over.
+    named_causes: Vec<CauseKind>,
     /// Whether its cause is known to have lasted, however long it has been seen here.
     has_lasted: bool,
     notified_at: Option<Timestamp>,
@@ -145,8 +152,7 @@ pub struct Alerts {
     has_balancer_failed: bool,
     /// The fall of the requests that `traffic_lost` is about.
     fall: Option<Fall>,
-    /// The start of the trouble in which most requests fail.
-    collapsed_since: Option<Timestamp>,
+    suffering: Option<Suffering>,
 }
 
 impl Alerts {
@@ -222,7 +228,7 @@ impl Alerts {
             && let Some(evaluation) = evaluation
         {
             self.follow_lost_traffic(evaluation, now);
-            self.follow_collapse(&evaluation.diagnosis, now);
+            self.follow_suffering(evaluation, now);
         }
         if cluster.connection == ConnectionState::Live
             && let Some(observation) = &cluster.observation
@@ -286,7 +292,8 @@ impl Alerts {
     fn prolong_undecided(&mut self, cluster: &ClusterState, now: Timestamp) {
         for (key, alert) in &mut self.known {
             // An operation that follows a short outage must not make that look like a long one.
-            let needs_proof = [CANNOT_SCALE, MISSING_METRICS].contains(key) && !alert.is_open;
+            let needs_proof =
+                [CANNOT_SCALE, NO_HELP, MISSING_METRICS].contains(key) && !alert.is_open;
             if alert.last_seen == self.updated_at && !needs_proof && may_continue(*key, cluster) {
                 alert.last_seen = now;
                 alert.is_assumed = true;
@@ -299,11 +306,19 @@ impl Alerts {
         let alert = self.known.entry(key).or_insert_with(|| Alert::new(now));
         if alert.is_over(now) {
             alert.since = now;
+            alert.named_causes.clear();
         }
         alert.last_seen = now;
         alert.is_assumed = false;
         alert.text = current.text;
+        alert.cause = current.cause;
         alert.has_lasted = current.has_lasted;
+
+        // Whoever was woken by the errors is looking for their cause.
+        if key == SERVER_ERRORS && alert.is_open && alert.has_new_cause() {
+            alert.is_open = false;
+            alert.notified_at = None;
+        }
     }
 
     /// Opens the alerts that are due. Returns one notification for each kind of event.
@@ -314,7 +329,8 @@ impl Alerts {
                 alert.is_open = true;
                 alert.owes_recovery = key.event.is_lasting();
                 alert.notified_at = Some(now);
-                started.entry(key.event).or_default().push(alert.text.clone());
+                alert.named_causes.extend(alert.cause.as_ref().map(|cause| cause.kind));
+                started.entry(key.event).or_default().push(alert.message());
             }
         }
 
@@ -416,11 +432,34 @@ impl Alert {
             last_seen: now,
             is_assumed: false,
             text: String::new(),
+            cause: None,
+            named_causes: Vec::new(),
             has_lasted: false,
             notified_at: None,
             is_open: false,
             owes_recovery: false,
         }
+    }
+
+    fn message(&self) -> String {
+        match &self.cause {
+            Some(cause) => format!("{}. {}", self.text, cause.text()),
+            None => self.text.clone(),
+        }
+    }
+
+    /// Returns true if the cause points to another place than those that were named.
+    fn has_new_cause(&self) -> bool {
+        let place = |kind| match kind {
+            // The limit has an event of its own.
+            CauseKind::AtLimit => CauseKind::Overload,
+            CauseKind::Bottleneck => CauseKind::Waiting,
+            CauseKind::NewClones => CauseKind::FailingDroplet,
+            other => other,
+        };
+        let Some(cause) = &self.cause else { return false };
+        cause.kind != CauseKind::Unknown
+            && self.named_causes.iter().all(|named| place(*named) != place(cause.kind))
     }
 
     fn is_over(&self, now: Timestamp) -> bool {
@@ -459,11 +498,15 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
 
     let observation = cluster.observation.as_deref();
     match key.event {
-        // A droplet that leaves is no longer checked.
+        // A droplet that leaves is no longer checked, and a likely cause takes over failing checks.
         AlertEvent::DiskFull | AlertEvent::DropletFailing => {
             let Some(observation) = observation else { return false };
             let Some(id) = key.subject else { return false };
-            observation.member(DropletId(id)).is_some_and(Member::is_draining)
+            let Some(member) = observation.member(DropletId(id)) else { return false };
+            let still_fails = key.event == AlertEvent::DropletFailing
+                && member.is_in_rotation()
+                && member.health == Health::Unhealthy;
+            member.is_draining() || still_fails
         }
         // Only the outcome of the next clone shows that additions work again.
         AlertEvent::CannotScale if key.notice == Some(NoticeKind::Failure(Work::Addition)) => {

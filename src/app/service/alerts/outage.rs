@@ -6,17 +6,17 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::current::CurrentAlert;
-use super::{AlertKey, Alerts, CANNOT_SCALE, DAY};
+use super::{AlertKey, Alerts, DAY, NO_HELP};
 use crate::config::AlertEvent;
 use crate::control::worker::Evaluation;
-use crate::model::cluster::elapsed;
+use crate::model::cluster::{Responses, elapsed};
 use crate::model::findings::Notice;
-use crate::model::policy::{Diagnosis, LostTraffic};
+use crate::model::policy::{Harm, LostTraffic};
 
 const TRAFFIC_LOST: AlertKey = AlertKey::of(AlertEvent::TrafficLost);
 
 /// These end whenever autoscaling tries something else or gives up, which resolves nothing.
-const ALERTS_OF_COLLAPSE: [AlertKey; 2] = [CANNOT_SCALE, AlertKey::of(AlertEvent::AtMaximum)];
+const ALERTS_OF_SUFFERING: [AlertKey; 2] = [NO_HELP, AlertKey::of(AlertEvent::AtMaximum)];
 
 /// No trouble becomes usual sooner. A shorter one has really ended, on a site where bots always fail.
 const USUAL_AFTER: Duration = Duration::from_secs(6 * 3600);
@@ -27,22 +27,54 @@ pub(super) struct Fall {
     noticed_at: Timestamp,
 }
 
+/// What visitors suffered when the diagnosis last called that unusual.
+#[derive(Clone, Copy)]
+pub(super) struct Suffering {
+    since: Timestamp,
+    harm: Harm,
+}
+
+impl Suffering {
+    /// Returns true if the newest responses are at least half as bad.
+    fn goes_on(self, newest: &Responses) -> bool {
+        match self.harm {
+            Harm::Errors { percent } | Harm::UnusualErrors { percent } => {
+                newest.error_share() * 100.0 >= percent / 2.0
+            }
+            Harm::Slow { response_ms } => newest.p95_ms >= Some(response_ms / 2.0),
+            Harm::Down => newest.error_share() >= 0.5,
+            Harm::Overloaded { .. } => false,
+        }
+    }
+}
+
 impl Alerts {
-    pub(super) fn follow_collapse(&mut self, diagnosis: &Diagnosis, now: Timestamp) {
-        let earlier_start = self.collapsed_since.take();
-        if !diagnosis.do_most_requests_fail() {
-            return;
+    pub(super) fn follow_suffering(&mut self, evaluation: &Evaluation, now: Timestamp) {
+        let Evaluation { observation, diagnosis, assessment, .. } = evaluation;
+        let earlier = self.suffering.take();
+        let newest = observation.responses.as_ref().and_then(|all| all.last());
+        if let (Some(since), Some(harm)) = (diagnosis.troubled_since(), assessment.harm) {
+            let since = earlier.map_or(since, |earlier| earlier.since);
+            self.suffering = Some(Suffering { since, harm });
+        } else if let (Some(earlier), Some(newest)) = (earlier, newest)
+            && elapsed(earlier.since, now) >= USUAL_AFTER
+            && earlier.goes_on(newest)
+        {
+            self.suffering = Some(earlier);
         }
 
-        self.collapsed_since = diagnosis.troubled_since();
-        let was_long = earlier_start.is_some_and(|start| elapsed(start, now) >= USUAL_AFTER);
-        for key in ALERTS_OF_COLLAPSE {
+        let Some(suffering) = self.suffering else { return };
+        let has_expired = elapsed(suffering.since, now) >= DAY;
+        for key in ALERTS_OF_SUFFERING {
             let Some(alert) = self.known.get_mut(&key) else { continue };
-            if alert.is_open && self.collapsed_since.is_some() {
+            if alert.is_open && !has_expired {
                 alert.last_seen = now;
-            } else if alert.is_open && was_long {
+            } else if alert.is_open && alert.last_seen < now {
                 alert.owes_recovery = false;
             }
+        }
+        if has_expired && !diagnosis.has_harm() {
+            self.suffering = None;
         }
     }
 
@@ -87,6 +119,6 @@ impl Alerts {
             alert.notified_at = None;
         }
         let text = Notice::from(diagnosis.report_lost_traffic(&traffic)).text();
-        self.mark_seen(TRAFFIC_LOST, CurrentAlert { text, has_lasted: true }, now);
+        self.mark_seen(TRAFFIC_LOST, CurrentAlert { text, cause: None, has_lasted: true }, now);
     }
 }

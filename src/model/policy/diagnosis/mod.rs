@@ -212,10 +212,6 @@ impl Diagnosis {
         self.visitors.harm.as_ref().map(|harm| harm.started_at)
     }
 
-    pub fn do_most_requests_fail(&self) -> bool {
-        self.visitors.do_most_fail
-    }
-
     /// Returns true if the present trouble began during a test of the learned limit.
     pub fn has_probe_failed(&self) -> bool {
         self.visitors.has_probe_failed

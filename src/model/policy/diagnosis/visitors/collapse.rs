@@ -14,7 +14,7 @@ const COLLAPSED_SHARE: f64 = 0.5;
 const TOTAL_SHARE: f64 = 0.9;
 
 /// Returns true if most requests of these steps have failed, and they were more than a scanner's.
-pub(super) fn have_most_failed(steps: &[TrafficStep]) -> bool {
+fn have_most_failed(steps: &[TrafficStep]) -> bool {
     let rates: f64 = steps.iter().map(|step| step.rate).sum();
     let successes: f64 = steps.iter().map(|step| step.successes).sum();
     rates >= LEAST_LOAD * steps.len() as f64 && rates - successes > rates * COLLAPSED_SHARE

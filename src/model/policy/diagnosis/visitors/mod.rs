@@ -37,8 +37,7 @@ pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_
 use trouble::{MAX_GAP_STEPS, Trouble};
 
 use super::Evidence;
-use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed, last};
-use crate::model::policy::LASTING_SAMPLES;
+use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed};
 use crate::model::policy::target::round_up;
 
 /// How long a trouble holds back removals, and the time before it that tells what is usual.
@@ -70,8 +69,6 @@ pub struct Visitors {
     pub plateau: Option<Plateau>,
     pub backfire: Option<Backfire>,
     pub limit: Option<Limit>,
-    /// Whether most requests of the last samples have failed, even if that is usual.
-    pub do_most_fail: bool,
     /// Whether the present trouble began while the limit was probed.
     pub has_probe_failed: bool,
     /// Whether good samples have exceeded the limit that the tag has.
@@ -144,7 +141,6 @@ impl Visitors {
             visitors.has_probe_failed =
                 learned.as_ref().is_some_and(|it| probe::may_have_caused(trouble, it, &timeline));
         }
-        visitors.do_most_fail = collapse::have_most_failed(last(&timeline.steps, LASTING_SAMPLES));
         visitors.remember(&timeline);
         if !has_targets {
             return visitors;
