@@ -3,7 +3,7 @@
 use super::stale_for;
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::Metric;
-use crate::model::policy::{Assessment, Capacity, Harm};
+use crate::model::policy::{Assessment, Capacity, Harm, LikelyCause};
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
 
@@ -22,6 +22,11 @@ impl<'a> Context<'a> {
         let mut capacity = self.current_assessment()?.capacity?;
         capacity.do_visitors_suffer |= self.harm().is_some();
         Some(capacity)
+    }
+
+    /// Returns the likely cause, unless its data is outdated.
+    pub(crate) fn cause(&self) -> Option<&'a LikelyCause> {
+        self.current_assessment()?.cause.as_ref()
     }
 
     /// Returns the worst harm that current data shows.

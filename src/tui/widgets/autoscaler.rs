@@ -6,9 +6,10 @@ use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
+use super::harm::HarmNews;
 use super::outlook::Outlook;
 use super::progress::{RunningOperation, describe_release, waiting_change};
-use super::release::{has_just_ended, is_overload_to_blame, rollback_advice};
+use super::release::has_just_ended;
 use super::{PendingRelease, account, release_clock, release_steps, wrap};
 use crate::control::scaling::Outcome;
 use crate::control::worker::ConnectionState;
@@ -19,11 +20,9 @@ use crate::model::release::{NextStep, ReleaseProgress, Waiting};
 use crate::tui::format::clock;
 use crate::tui::live::Live;
 use crate::tui::status::connecting::describe_wait;
-use crate::tui::status::health::is_release_in_doubt;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
 use crate::util::sort::Sort;
-use crate::util::text::capitalize;
 
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);
@@ -34,7 +33,7 @@ const MAX_ROWS_ABOVE_CALM: usize = 2;
 #[derive(Default, Clone)]
 pub struct Autoscaler {
     /// What visitors suffer, or may suffer from a release.
-    harm: Option<Line<'static>>,
+    harm: Option<HarmNews>,
     /// The running release, unless the title is about it.
     release: Option<Line<'static>>,
     /// The steps of the running release.
@@ -67,14 +66,7 @@ impl Autoscaler {
     pub fn new(context: &Context) -> Self {
         let mut summary = Self::summarize(context);
         let harm = context.harm();
-        summary.harm = match harm {
-            // A doubt is about the same responses, and names the way back.
-            Some(mild @ (Harm::UnusualErrors { .. } | Harm::Slow { .. })) => {
-                doubt(context).or_else(|| Some(describe_harm(mild, context)))
-            }
-            Some(harm) => Some(describe_harm(harm, context)),
-            None => doubt(context),
-        };
+        summary.harm = HarmNews::find(context);
         summary.release_steps = running_steps(context);
         let clock = match PendingRelease::find(context) {
             Some(pending) => pending.clock,
@@ -154,14 +146,14 @@ impl Autoscaler {
         }
 
         steps.push_span(self.release_clock.clone());
-        let below_release = if self.harm.is_some() { 2 } else { 1 };
+        let below_release = self.harm_news(width).len() + 1;
         news.insert(below_release.min(news.len()), steps);
         news
     }
 
     /// Returns the news that every page shows: what visitors suffer, and what is running.
     pub fn urgent_news(&self, width: u16) -> Vec<Line<'static>> {
-        let mut news = Vec::from_iter(self.harm.clone());
+        let mut news = self.harm_news(width);
         if let Some(mut release) = self.release.clone() {
             if !self.release_clock.is_empty() {
                 release.push_span(format!("  {}", self.release_clock));
@@ -179,7 +171,7 @@ impl Autoscaler {
 
     /// Returns the urgent news, with the lines of the release's page in the place of the release.
     pub fn news_around(&self, release: Vec<Line<'static>>, width: u16) -> Vec<Line<'static>> {
-        let mut news = Vec::from_iter(self.harm.clone());
+        let mut news = self.harm_news(width);
         news.extend(release);
         if self.rank == Rank::Release {
             news.extend(self.waiting.clone());
@@ -187,6 +179,10 @@ impl Autoscaler {
             news.extend(self.operation_news(width));
         }
         news
+    }
+
+    fn harm_news(&self, width: u16) -> Vec<Line<'static>> {
+        self.harm.as_ref().map(|harm| harm.lines(width)).unwrap_or_default()
     }
 
     fn operation_news(&self, width: u16) -> Vec<Line<'static>> {
@@ -328,40 +324,12 @@ impl Autoscaler {
 }
 
 /// Returns a bold title, followed by the texts that are not empty.
-fn titled_line(title: String, style: Style, texts: &[&str]) -> Line<'static> {
+pub(super) fn titled_line(title: String, style: Style, texts: &[&str]) -> Line<'static> {
     let mut line = Line::from(Span::styled(title, style).bold());
     for text in texts.iter().filter(|text| !text.is_empty()) {
         line.push_span(format!("  {text}"));
     }
     line
-}
-
-fn describe_harm(harm: Harm, context: &Context) -> Line<'static> {
-    let theme = context.theme();
-    let style = if harm.is_severe() { theme.error } else { theme.warning };
-
-    let mut text = harm.evidence();
-    if matches!(harm, Harm::Errors { .. }) && is_overload_to_blame(context) {
-        text = format!("{text}, because the cluster has too few droplets");
-    } else if matches!(harm, Harm::Errors { .. })
-        && let Some(advice) = rollback_advice(context)
-    {
-        text = format!("{text}: {advice}");
-    } else if matches!(harm, Harm::Errors { .. })
-        && let Some(problem) = context.problems().iter().find(|it| it.is_about_errors())
-    {
-        text = format!("{text}: {}", context.complete(&problem.solution));
-    }
-    titled_line(harm.title().to_owned(), style, &[&text])
-}
-
-/// Names the key for a rollback while responses are worse, but not bad enough to count as harm.
-fn doubt(context: &Context) -> Option<Line<'static>> {
-    if !is_release_in_doubt(context.cluster) {
-        return None;
-    }
-    let advice = capitalize(&rollback_advice(context)?);
-    Some(titled_line("Release in doubt".to_owned(), context.theme().warning, &[&advice]))
 }
 
 fn running_steps(context: &Context) -> Option<Line<'static>> {

@@ -8,6 +8,7 @@ mod charts;
 mod cursor;
 mod droplets;
 mod graph;
+mod harm;
 mod headline;
 mod lanes;
 pub mod live;

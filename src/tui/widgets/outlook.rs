@@ -9,7 +9,7 @@ use ratatui::style::Style;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
 use crate::model::cluster::{elapsed, format_duration, format_time_left, plural};
-use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
+use crate::model::policy::{CauseKind, Decision, Reason, Refusal, ScalingAction};
 use crate::tui::status::autoscaling::Autoscaling;
 use crate::tui::status::health::is_need_met_by_release;
 use crate::tui::view::Context;
@@ -41,6 +41,10 @@ impl Outlook {
         if !state.is_on() && is_need_met_by_release(decision, context) {
             let reason = "The new droplets of the release carry the load for now".to_owned();
             let steady = Self::changing("No change".to_owned(), theme.label, reason);
+            return Self { is_steady: true, ..steady };
+        }
+        if !state.is_on() && is_misleading(decision, context) {
+            let steady = Self::changing("No change".to_owned(), theme.label, cause);
             return Self { is_steady: true, ..steady };
         }
         if !state.is_on() {
@@ -78,6 +82,7 @@ impl Outlook {
         }
 
         if Autoscaling::of(cluster).is_on()
+            && context.harm().is_none()
             && let Some(observation) = &cluster.observation
             && let Some(at) = decision.removal_if_quiet(observation, &cluster.spec, &cluster.policy)
         {
@@ -92,6 +97,9 @@ impl Outlook {
     fn blocked(obstacle: &str, decision: &Decision, context: &Context) -> Self {
         let theme = context.theme();
         let (title, style) = match decision.wanted {
+            ScalingAction::Up if is_misleading(decision, context) => {
+                ("No change".to_owned(), theme.label)
+            }
             ScalingAction::Up => (describe_need(decision), theme.warning),
             // A quiet night at the minimum needs no attention.
             _ if decision.target().is_none() => ("No change".to_owned(), theme.label),
@@ -101,6 +109,18 @@ impl Outlook {
         let is_held = decision.wanted == ScalingAction::Up || decision.target().is_some();
         let outlook = Self::changing(title, style, context.sentence(obstacle));
         Self { cause: Some(cause), is_steady: !is_held, is_held, ..outlook }
+    }
+}
+
+/// Returns true if the likely cause says that another number of droplets would not help.
+fn is_misleading(decision: &Decision, context: &Context) -> bool {
+    let Some(cause) = context.cause() else { return false };
+    match cause.kind {
+        CauseKind::NewClones | CauseKind::FailingDroplet | CauseKind::FullMemory => {
+            decision.wanted == ScalingAction::Up
+                && !matches!(decision.reason, Reason::BelowMinimum { .. })
+        }
+        kind => kind.is_beyond_scaling(),
     }
 }
 
@@ -127,6 +147,7 @@ fn activity(decision: &Decision) -> &'static str {
 
 fn announce(decision: &Decision, at: Timestamp, context: &Context) -> String {
     let depends_on_load = decision.wanted == ScalingAction::Down
+        && context.harm().is_none()
         && matches!(decision.reason, Reason::Calm | Reason::Target { .. });
     let condition = if depends_on_load { " if it stays quiet" } else { "" };
     format!("{} {}{condition}", activity(decision), when(at, context))

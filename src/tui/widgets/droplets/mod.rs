@@ -184,7 +184,9 @@ impl<'a> DropletTable<'a> {
     fn draw_oddities(&self, frame: &mut Frame, rows: &[(Rect, &Member)], columns: &[Rect]) {
         let style = Style::reset().patch(self.context.theme().warning);
         for (row, member) in rows {
-            if self.outliers.find(member).is_none() {
+            let stands_out =
+                self.outliers.find(member).is_some() && !self.is_busy_by_comparison(member);
+            if !stands_out && suspect_mark(member, self.context).is_none() {
                 continue;
             }
 
@@ -201,6 +203,16 @@ impl<'a> DropletTable<'a> {
             frame.render_widget(Clear, place.union(Rect { x: x.saturating_sub(1), ..place }));
             frame.render_widget(text, place);
         }
+    }
+
+    /// Returns true if a droplet only seems busy beside suspects, which do less than their share.
+    fn is_busy_by_comparison(&self, member: &Member) -> bool {
+        let has_suspects = self.context.cause().is_some_and(|cause| !cause.suspects.is_empty());
+        has_suspects
+            && matches!(
+                self.outliers.find(member),
+                Some(Oddity::Far(Metric::Cpu | Metric::Load, ..))
+            )
     }
 
     fn draw_column(
@@ -346,6 +358,9 @@ impl<'a> DropletTable<'a> {
             return text.unwrap_or_default().to_owned();
         }
 
+        if let Some(mark) = suspect_mark(member, self.context) {
+            return mark.to_owned();
+        }
         if let Some(live) = self.context.live
             && let Some(anomaly) = live.anomalies_of(id).next()
         {
@@ -508,6 +523,10 @@ fn count_by_stage(observation: &Observation) -> String {
         }
     }
     parts.join(", ")
+}
+
+fn suspect_mark(member: &Member, context: &Context) -> Option<&'static str> {
+    context.cluster.assessment.as_ref()?.mark_of(member.droplet.id)
 }
 
 fn has_border(frame: &Frame) -> bool {
