@@ -48,7 +48,7 @@ pub fn auto_hint(cluster: &ClusterState) -> Hint {
     let label = match Autoscaling::of(cluster) {
         _ if stops_without_asking(cluster) => "stop auto",
         Autoscaling::Paused { .. } => "resume auto",
-        _ if other_scaler(cluster).is_some() => "pause auto",
+        state if state.is_on() => "pause auto",
         _ => "start auto",
     };
     (KeyAction::ToggleAuto, label)

@@ -17,7 +17,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{ClusterState, Command, ConnectionState};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{DropletId, plural};
+use crate::model::cluster::{DropletId, PROTECT_TAG, plural};
 use crate::model::findings::Level;
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
@@ -162,6 +162,11 @@ pub fn confirm_replacement(droplet: Option<DropletId>) -> Effect {
 /// Asks whether to take back the removal of the selected clone, or else of all clones. Returns
 /// `None` if none is being removed, or if the selected droplet is another one that needs attaching.
 pub fn confirm_put_back(selected: Option<DropletId>, context: &Context) -> Option<Effect> {
+    if let Some(id) = selected
+        && advise_protection(id, context).is_some()
+    {
+        return Some(Effect::overlay(Confirm::new(Question::PutBack(vec![id]))));
+    }
     let removal = OwnRemoval::find(context)?;
     let ids = match selected {
         Some(id) if removal.removes(id) => removal.returning_with(id),
@@ -465,8 +470,36 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     }
 }
 
+/// Says how to keep a clone that autoscaling or another terminal removes. Waiting would lose it.
+fn advise_protection(id: DropletId, context: &Context) -> Option<String> {
+    let is_own = OwnRemoval::find(context).is_some_and(|own| own.droplets().contains(&id));
+    let observation = context.cluster.observation.as_ref()?;
+    let member = observation.member(id)?;
+    let is_leaving = match context.cluster.running() {
+        Some(operation) => {
+            operation.kind.direction == ScalingAction::Down
+                && operation.droplets().any(|it| it == id)
+        }
+        None => member.is_draining() && observation.lock().is_some(),
+    };
+    if is_own || !is_leaving || !context.cluster.spec.has_load_balancer() {
+        return None;
+    }
+    Some(format!(
+        "{} is about to be deleted, and only a removal that you have started here can be \
+         taken back.\nTo keep it, run `doctl compute droplet tag {id} --tag-name {PROTECT_TAG}` \
+         now, and attach it afterwards.",
+        member.droplet.name
+    ))
+}
+
 fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
     let refuse = |text| Dialog { title: "Put back".to_owned(), text, ..Dialog::default() };
+    if let [id] = ids
+        && let Some(advice) = advise_protection(*id, context)
+    {
+        return refuse(advice);
+    }
     let Some(removal) = OwnRemoval::find(context) else {
         return refuse("The scale-down has ended.".to_owned());
     };

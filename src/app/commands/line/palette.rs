@@ -93,6 +93,7 @@ fn expand_shortcuts(words: Vec<String>) -> Vec<String> {
     let Some((command, arguments)) = words.split_first() else { return words };
     match command.as_str() {
         "pause" if arguments.is_empty() => vec!["pause".to_owned(), "1h".to_owned()],
+        "forget" if arguments.is_empty() => vec!["limits".to_owned(), "--forget".to_owned()],
         _ => habits::join_times(words),
     }
 }
