@@ -113,6 +113,19 @@ impl LoadEstimate {
         self
     }
 
+    /// Starts from the live CPU usage, which is minutes ahead. That never takes back a warning.
+    pub fn with_live_cpu(self, percent: f64) -> Self {
+        if self.metric != Metric::Cpu || self.now <= 0.0 {
+            return self;
+        }
+        let after = self.after * percent / self.now;
+        let live =
+            SharedLoad { metric: self.metric, mean: after, serving: 1.0, target: self.target };
+        let level = live.level(1).max(self.level);
+        let needed = if level == self.level { self.needed } else { None };
+        Self { now: percent, after, level, needed, ..self }
+    }
+
     pub fn is_fine(&self) -> bool {
         self.level == LoadLevel::Fine
     }

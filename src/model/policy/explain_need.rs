@@ -169,7 +169,7 @@ impl Need {
         }
 
         let served_before = round_up(self.serving);
-        if self.droplets <= served_before {
+        if self.droplets <= served_before && decision.serving < served_before {
             let shift =
                 format!("the load of {served_before} droplets is now on {}", decision.serving);
             return first_fitting([format!("{shift}, {measured}"), shift]);

@@ -3,7 +3,7 @@
 use super::{Cell, TextTable, age, colored, or_unknown, plain};
 use crate::app::program::console::{Ink, Style, safe};
 use crate::app::program::json::DropletHistory;
-use crate::model::cluster::{Metric, Observation, Scope};
+use crate::model::cluster::{Metric, Observation, Reading, Sample, Scope};
 use crate::model::policy::{Decision, Explanation, Rule, ScalingAction, Vote};
 
 /// Returns one line, and a second one if something prevents the change.
@@ -24,7 +24,7 @@ pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) ->
 }
 
 /// Gives each droplet its value in the sample that a target has decided on. Its mean over several
-/// samples would contradict the decision.
+/// samples would contradict the decision. A scaling outdates the means, so the last sample stands in.
 pub fn with_decisive_readings(
     observation: &Observation,
     decision: &Decision,
@@ -38,6 +38,15 @@ pub fn with_decisive_readings(
                 && let Some(value) = series.get(&need.metric).and_then(|series| series.at(need.at))
             {
                 reading.value = value;
+            }
+        }
+        for (metric, series) in series {
+            if member.is_sampled
+                && member.stage().is_running()
+                && let Some(Sample { at, value }) = series.last()
+                && Some(at) <= observation.last_scaled_at()
+            {
+                member.readings.entry(*metric).or_insert(Reading { value, at });
             }
         }
     }
@@ -138,9 +147,7 @@ mod tests {
 
     use super::*;
     use crate::control::scaling::tests::spec;
-    use crate::model::cluster::{
-        Droplet, Estimate, LoadSample, Member, Reading, Role, Sample, Series,
-    };
+    use crate::model::cluster::{Droplet, Estimate, LoadSample, Member, Role, Series};
     use crate::model::policy::{Policy, decide};
 
     /// Returns both tables for two droplets whose mean is 69%, after a sample of 51%

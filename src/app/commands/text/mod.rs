@@ -160,6 +160,11 @@ fn member_row(
 
     for metric in metrics {
         cells.push(match member.readings.get(metric) {
+            Some(reading)
+                if *metric == Metric::Cpu && Some(reading.at) <= observation.last_scaled_at() =>
+            {
+                plain(format!("{} ({} ago)", metric.format(reading.value), age(reading.at, now)))
+            }
             Some(reading) => plain(metric.format(reading.value)),
             None if member.is_sampled => plain("?"),
             None => plain("-"),

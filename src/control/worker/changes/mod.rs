@@ -22,11 +22,14 @@ use crate::model::cluster::{
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, GONE, Level, Notice, group_findings,
 };
-use crate::model::policy::{Decision, LikelyCause, Refusal, ScalingAction};
+use crate::model::policy::{Decision, ErrorLevel, LikelyCause, Refusal, ScalingAction};
 
 /// Requests that fail again and again are reported after this time, and resolved after this time
 /// without a failure.
 const CALM: Duration = Duration::from_secs(300);
+
+/// Errors within this time after lasting ones are reported at once.
+const RELAPSE: Duration = Duration::from_secs(3600);
 
 /// The reported state, to find changes.
 #[derive(Debug, Default)]
@@ -46,6 +49,7 @@ pub struct Changes {
     failed_requests: HashMap<FindingKey, FailedRequest>,
     recommendation: Option<Recommendation>,
     notices: ReportedNotices,
+    errors_lasted_at: Option<Timestamp>,
     is_clock_off: bool,
     are_requests_low: bool,
 }
@@ -100,7 +104,8 @@ impl Changes {
         let situation = evaluation.situation(spec);
 
         let mut events = self.compare_droplets(observation, spec);
-        let findings = self.without_single_failures(&evaluation.findings, observation.at);
+        let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
+        findings.extend(self.find_returning_errors(situation));
         events.extend(self.compare_findings(
             &findings,
             evaluation.assessment.cause.as_ref(),
@@ -109,7 +114,12 @@ impl Changes {
         events.extend(self.notices.compare(evaluation, spec));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
-            events.push(recommendation.into());
+            let mut event = NewEvent::from(recommendation);
+            if is_autoscaling {
+                // The decision alone does not know that the visitors are the reason.
+                event.logged_text = decision.sentence(&evaluation.explanation());
+            }
+            events.push(event);
             let leavers = decision
                 .blocked_by
                 .iter()
@@ -222,6 +232,23 @@ impl Changes {
             }
         }
         lasting
+    }
+
+    /// Errors that return need not last again, because the newest event says that they are over.
+    fn find_returning_errors(&mut self, situation: Situation<'_>) -> Option<Finding> {
+        let Situation { observation, spec, policy } = situation;
+        match ErrorLevel::of(observation, &spec.timing, policy) {
+            ErrorLevel::Lasting { .. } => {
+                self.errors_lasted_at = Some(observation.at);
+                None
+            }
+            ErrorLevel::High { percent }
+                if elapsed(self.errors_lasted_at?, observation.at) < RELAPSE =>
+            {
+                Some(Finding::for_cluster(FindingKind::ServerErrors { percent, released: None }))
+            }
+            _ => None,
+        }
     }
 
     /// Finds new and resolved problems. The same problem on many droplets is one event.

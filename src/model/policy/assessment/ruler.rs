@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::what_if::{WhatIf, follows_requests};
-use super::{Capacity, Hold, HoldEnd, format_rate};
+use super::{Capacity, CapacitySource, Hold, HoldEnd, format_rate};
 use crate::model::cluster::{Busy, Metric};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 use crate::model::policy::evaluate::PROJECTION_MARGIN;
@@ -146,6 +146,13 @@ impl Ruler {
             let what_if = WhatIf { evidence, capacity, steps, assumed: &[] };
             let adds = |rate| what_if.decide(rate).is_some_and(|it| it.wanted == ScalingAction::Up);
             self.addition.mark = find_mark(start, STRIDE, adds);
+
+            // Only a confirmed limit adds droplets, so requests would fail long before this mark.
+            let is_learned = capacity.source(capacity.serving) == CapacitySource::LearnedLimit;
+            if is_learned && self.addition.mark > Some(capacity.total()) {
+                self.addition.mark = None;
+                self.addition.close("once visitors suffer, which would confirm the limit");
+            }
         }
 
         if self.removal.is_open() {

@@ -30,6 +30,10 @@ fn leaving_now<'a>(proposal: &'a Proposal<'_>) -> Option<&'a [DropletId]> {
     (expected.starting.is_empty() && expected.leaving.is_empty()).then_some(ids)
 }
 
+fn live_cpu_percent(context: &Context) -> Option<f64> {
+    Value::live_mean(context, Metric::Cpu)?.get()
+}
+
 pub struct Text<'a> {
     proposal: &'a Proposal<'a>,
     context: &'a Context<'a>,
@@ -52,6 +56,9 @@ impl<'a> Text<'a> {
 
         if let Some(decision) = &cluster.decision {
             load = load.map(|load| load.following(decision));
+        }
+        if let Some(percent) = live_cpu_percent(context) {
+            load = load.map(|load| load.with_live_cpu(percent));
         }
 
         let mut capacity = None;
@@ -229,13 +236,18 @@ impl<'a> Text<'a> {
 
     /// Right after a scaling, the headline quotes what is expected instead of the last sample.
     fn current_value(&self, metric: Metric) -> String {
+        if metric == Metric::Cpu
+            && let Some(percent) = live_cpu_percent(self.context)
+        {
+            return metric.format(percent);
+        }
         if let Some(decision) = &self.context.cluster.decision
             && let Some(rule) = decision.rules.iter().find(|rule| rule.metric == metric)
             && let Some(expected) = rule.need.and_then(|need| need.expected(decision))
         {
             return format!("{} expected", metric.format(expected));
         }
-        Value::of_cluster(self.context, metric).text()
+        Value::new(self.context, metric, None).text()
     }
 
     /// Says so if the current value was measured before the number of droplets changed.
