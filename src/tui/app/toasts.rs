@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::App;
-use crate::control::worker::{AppState, Event, EventKind};
+use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
 use crate::tui::view::View;
@@ -14,6 +14,17 @@ const TOAST_DURATION: Duration = Duration::from_secs(6);
 
 fn matters(event: &Event, min_level: Level) -> bool {
     event.level() >= min_level || matches!(event.kind, EventKind::Autoscaling { .. })
+}
+
+/// Returns true for an event about a problem that the headline has, although it is no finding.
+fn is_notice(event: &Event, cluster: &ClusterState) -> bool {
+    let EventKind::Finding { level, droplet, .. } = event.kind else { return false };
+    if let Some(cause) = cluster.cause()
+        && droplet.is_none_or(|id| cause.suspects.contains(&id))
+    {
+        return level == Level::Warning;
+    }
+    cluster.problems(&[]).iter().any(|problem| problem.level == level && problem.droplet == droplet)
 }
 
 impl App {
@@ -33,7 +44,8 @@ impl App {
                     continue;
                 }
 
-                let is_listed = lists_problems && cluster.is_ongoing(event);
+                let is_listed =
+                    lists_problems && (cluster.is_ongoing(event) || is_notice(event, cluster));
                 if index != self.shared.settings.cluster {
                     self.toast(event.level(), format!("{}: {}", cluster.spec.name, event.text()));
                 } else if !is_listed {

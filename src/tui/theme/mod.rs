@@ -241,6 +241,9 @@ impl MetricLimits {
     /// The percentages from which on a droplet is nearly full, and full.
     const FULL: [f64; 2] = [85.0, 95.0];
 
+    /// The response times that visitors notice, and that make them leave.
+    const SLOW_MS: [f64; 2] = [1000.0, 3000.0];
+
     /// Returns those that the policy sets. Thresholds are ignored if there are targets.
     pub fn new(metric: Metric, policy: &Policy) -> Self {
         let target = policy.targets.get(&metric).copied();
@@ -266,6 +269,9 @@ impl MetricLimits {
             return Some([target, target * Self::TOLERANCE]);
         }
         let Some(up) = self.up else {
+            if self.metric == Metric::ResponseTime {
+                return Some(Self::SLOW_MS);
+            }
             let can_be_full = matches!(self.metric, Metric::Cpu | Metric::Memory | Metric::Disk);
             return can_be_full.then_some(Self::FULL);
         };

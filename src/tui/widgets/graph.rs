@@ -179,7 +179,7 @@ impl Graph {
         if self.is_braille { braille(left_dots[left] | right_dots[right]) } else { BLOCKS[left] }
     }
 
-    /// Draws values as a line of steps. It only takes empty cells, and so cuts no holes in an area.
+    /// Draws values as a line of steps. It stays in front of an area, where it matters most.
     pub fn draw_steps(self, buffer: &mut Buffer, values: &[Option<f64>], top: f64, style: Style) {
         if self.area.is_empty() {
             return;
@@ -209,8 +209,9 @@ impl Graph {
         for ((x, row), symbol) in symbols {
             let y = self.area.bottom() - 1 - u16::try_from(row).unwrap_or(0);
             if let Some(cell) = buffer.cell_mut((x, y))
-                && cell.symbol() == " "
+                && cell.symbol().chars().all(is_of_area)
             {
+                cell.reset();
                 cell.set_char(symbol).set_style(style);
             }
         }
@@ -233,6 +234,11 @@ fn step_symbol(row: usize, from: usize, to: usize) -> char {
         (false, true) if rises => '╭',
         (false, true) => '╰',
     }
+}
+
+/// Returns false for the cursor and for labels.
+fn is_of_area(symbol: char) -> bool {
+    BLOCKS.contains(&symbol) || (braille(0)..=braille(0xff)).contains(&symbol)
 }
 
 fn braille(dots: u32) -> char {

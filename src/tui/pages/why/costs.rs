@@ -52,6 +52,9 @@ fn counts_from_records(context: &Context) -> Vec<Sample> {
         .collect()
 }
 
+/// A shorter time says nothing about a month.
+const MIN_TIME_FOR_SAVINGS: Duration = Duration::from_secs(45 * 60);
+
 /// Returns what the droplets cost at the rate of this time.
 fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Line<'static>> {
     let theme = context.theme();
@@ -68,7 +71,9 @@ fn savings(context: &Context, stretches: &[Stretch], total: Duration) -> Vec<Lin
     let mut lines =
         vec![fact(theme, "Droplets", format!("{least:.0} to {most:.0}, {mean:.1} on average"))];
 
-    if let Some(price) = context.cluster.observation.as_deref().and_then(mean_price) {
+    if total >= MIN_TIME_FOR_SAVINGS
+        && let Some(price) = context.cluster.observation.as_deref().and_then(mean_price)
+    {
         lines.extend(cost_lines(context, mean, most, price.monthly));
     }
     lines

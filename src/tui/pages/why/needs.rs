@@ -158,7 +158,7 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
     if let Some(floor) =
         context.cluster.evaluation.as_ref().and_then(|it| it.diagnosis.floor(decision))
     {
-        rows.push(Row::new("Diagnosis", floor.why.to_owned(), floor.droplets));
+        rows.push(Row::new("For safety", floor.why.to_owned(), floor.droplets));
     }
     if let Reason::Surge { surge } = decision.reason {
         rows.push(Row::new("Fast path", format!("live CPU {:.0}%", surge.cpu), surge.droplets));

@@ -24,7 +24,7 @@ pub fn panel(context: &Context, width: u16) -> Panel {
         [
             "One droplet fails".to_owned(),
             format!("At the maximum, {max}"),
-            format!("Peak of {period} returns"),
+            format!("Busiest in {period}, on {max}"),
         ]
     } else {
         ["One fails".to_owned(), format!("At max {max}"), format!("{period} peak")]

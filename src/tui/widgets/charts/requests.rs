@@ -36,8 +36,8 @@ impl Charts<'_> {
             heading.note = Span::styled(legend, theme.capacity);
         }
 
-        let style = &|index: usize, _| {
-            let is_beyond = limits[index].is_some() && rates[index] > limits[index];
+        let style = &|index: usize, height| {
+            let is_beyond = limits[index].is_some_and(|limit| height > limit);
             if is_beyond { theme.warning } else { theme.calm }
         };
         self.finish(frame, chart, heading, &Curve { values: &rates, top, style }, &[]);
