@@ -9,6 +9,7 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::Change;
 use crate::model::cluster::{Droplet, DropletId, TemporaryLimits};
 use crate::model::findings::Level;
+use crate::model::policy::LikelyCause;
 use crate::util::advice::add_flags;
 
 /// Reads a line as the command line does. That is defined above the interface, so it is passed in.
@@ -149,6 +150,8 @@ fn key_for_droplet(request: &Request, context: &Context) -> Option<Shortcut> {
 }
 
 fn find_shortcut(command: &str, context: &Context) -> Option<Shortcut> {
+    // The dialog asks for the number.
+    let command = if command == LikelyCause::RAISE_MAXIMUM { "limits" } else { command };
     let parsed = (context.parse_command)(command, context);
     // A command that would be refused now counts too, so that a past event keeps its words.
     let exists_here = matches!(parsed, Ok(_) | Err(CommandError::Refused(_)));

@@ -22,7 +22,7 @@ use crate::control::scaling::{
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    DropletId, Metric, Observation, Role, format_duration, plural, start_sentence,
+    DropletId, Observation, Role, format_duration, plural, start_sentence,
 };
 use crate::model::policy::{Assessment, Policy, Refusal};
 

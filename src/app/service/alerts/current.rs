@@ -195,10 +195,10 @@ impl CurrentAlerts {
                         NO_HELP,
                         "autoscaling cannot end the errors".to_owned(),
                         Some(cause),
-                    )
+                    );
                 }
                 Some(cause) if report.advice.is_empty() => {
-                    self.add_with_cause(NO_HELP, report.evidence.clone(), Some(cause))
+                    self.add_with_cause(NO_HELP, report.evidence.clone(), Some(cause));
                 }
                 _ => self.add_with_cause(NO_HELP, Notice::from(report.clone()).text(), None),
             }

@@ -247,7 +247,7 @@ impl<'a> Text<'a> {
         {
             return format!("{} expected", metric.format(expected));
         }
-        Value::new(self.context, metric, None).text()
+        Value::of_cluster(self.context, metric).text()
     }
 
     /// Says so if the current value was measured before the number of droplets changed.

@@ -84,6 +84,9 @@ pub(crate) struct Circumstances<'a> {
 }
 
 impl LikelyCause {
+    /// It names no number, which could lower the maximum if the advice is followed later.
+    pub const RAISE_MAXIMUM: &str = "limits --max NUMBER --until 4h";
+
     /// Returns `None` if nothing is wrong, or if another problem says what is.
     pub(super) fn find(
         harm: Option<Harm>,

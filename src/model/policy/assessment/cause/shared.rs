@@ -132,7 +132,7 @@ fn overload(signs: &Signs<'_>) -> LikelyCause {
         (0, Refusal::AtMaximum { max, .. }) => {
             let full = if is_certain { "Full" } else { "Probably full" };
             let summary = format!("{full} at the maximum of {max}");
-            let step = "raise it with `dropscale limits`".to_owned();
+            let step = format!("raise it with `dropscale {}`", LikelyCause::RAISE_MAXIMUM);
             LikelyCause::of_cluster(CauseKind::AtLimit, &summary, detail, step)
         }
         (0, limit) => {
