@@ -1,17 +1,24 @@
-//! What the commands would say about the state of a control loop, for tests in virtual time.
+//! What the commands would say about a cluster, for tests in virtual time.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
 
+use super::start::doctor;
 use super::text;
 use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::console::Style;
-use crate::app::program::json::{self, StatusValues};
+use crate::app::program::json::{self, DropletHistory, StatusValues};
+use crate::app::program::session::Session;
 use crate::control::doctor::check_capacity;
-use crate::control::worker::{AppState, Evaluation};
+use crate::control::scaling::Nonces;
+use crate::control::worker::{AppState, ClusterController, ClusterSetup, Evaluation};
+use crate::io::cloud::{Cloud, Usage};
+use crate::model::cluster::{ClusterSpec, Metric};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct CommandOutputs {
     pub status: String,
     pub status_json: Value,
@@ -26,22 +33,62 @@ impl CommandOutputs {
     pub fn of(state: &AppState) -> Option<Self> {
         let cluster = state.clusters.first()?;
         let evaluation = cluster.evaluation.as_ref()?;
+        Some(Self::describe(evaluation, &cluster.history.droplets, &cluster.spec, cluster.auto))
+    }
+
+    /// Lets `status` and `doctor` each read the cluster for themselves.
+    pub async fn read<C: Cloud>(
+        cloud: &Arc<C>,
+        setup: &ClusterSetup,
+        nonces: &Nonces,
+    ) -> Option<Self> {
+        let examine = async |metrics: Vec<Metric>| {
+            let mut controller = ClusterController::new(
+                cloud.clone(),
+                cloud.hooks(),
+                cloud.cluster_settings(),
+                Arc::clone(&setup.spec),
+                Arc::clone(&setup.policy),
+                Duration::ZERO,
+                Arc::clone(nonces),
+            );
+            controller.show(&metrics, Duration::ZERO);
+            let evaluation = controller.examine().await.ok()?;
+            Some(Self::describe(&evaluation, controller.history().0.droplets(), &setup.spec, false))
+        };
+        let (of_status, of_doctor) =
+            tokio::join!(examine(Session::status_metrics()), examine(doctor::metrics()));
+        Some(Self { doctor: of_doctor?.doctor, ..of_status? })
+    }
+
+    /// Returns the first words of the likely cause that a control loop has published.
+    pub fn cause_in(state: &AppState) -> Option<&str> {
+        Some(&state.clusters.first()?.cause()?.summary)
+    }
+
+    fn describe(
+        evaluation: &Evaluation,
+        history: &DropletHistory,
+        spec: &ClusterSpec,
+        scales_here: bool,
+    ) -> Self {
         let Evaluation { observation, findings, policy, .. } = evaluation;
         let assessment = &evaluation.assessment;
         let values = StatusValues {
             evaluation,
-            history: &cluster.history.droplets,
-            spec: &cluster.spec,
+            history,
+            spec,
             policy,
-            usage: state.usage,
+            usage: Usage::default(),
             command_flags: &ClusterFlags::default(),
             certificates: &[],
-            scales_here: cluster.auto,
+            scales_here,
         };
 
         let notes = check_capacity(assessment.harm, findings, observation, policy);
         let mut doctor: Vec<String> = notes.into_iter().map(|note| note.problem).collect();
-        doctor.extend(values.problems().iter().map(|problem| problem.what.clone()));
+        doctor
+            .extend(values.problems().iter().map(|it| format!("{}. {}", it.what, it.consequence)));
 
         let mut warnings_of_down = BTreeMap::new();
         for droplet in observation.members.iter().map(|member| &member.droplet) {
@@ -49,7 +96,7 @@ impl CommandOutputs {
                 warnings_of_down.insert(droplet.name.clone(), warning);
             }
         }
-        Some(Self {
+        Self {
             status: text::status(
                 values,
                 Style { color: false, ascii: false, wide: false, width: None },
@@ -57,6 +104,6 @@ impl CommandOutputs {
             status_json: json::status(values),
             doctor,
             warnings_of_down,
-        })
+        }
     }
 }

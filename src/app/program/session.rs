@@ -213,13 +213,14 @@ impl Session {
         controller.with_cache(cached, Arc::new(save))
     }
 
+    pub fn status_metrics() -> Vec<Metric> {
+        [SCALE_GO_METRICS.map(|(metric, _)| metric), Metric::WATCHED].concat()
+    }
+
     /// Returns a controller that also reads what can be a problem.
     pub fn status_controller(&self) -> ClusterController {
-        let mut metrics = SCALE_GO_METRICS.map(|(metric, _)| metric).to_vec();
-        metrics.extend(Metric::WATCHED);
-
         let mut controller = self.controller_with(CacheUse::Status);
-        controller.show(&metrics, Duration::ZERO);
+        controller.show(&Self::status_metrics(), Duration::ZERO);
         controller
     }
 

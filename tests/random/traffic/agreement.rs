@@ -1,13 +1,13 @@
 //! All outputs tell the same story, and the marks of the ruler hold.
 
 use std::collections::HashSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Mutex;
 
 use dropscale::CommandOutputs;
 use dropscale::tui::fixtures;
 
 use super::day::{Day, Driver, Kind, Rule, Trouble};
-use super::outputs::{Moment, end_without_scaling, moments};
+use super::outputs::{Moment, end_without_scaling, moments, visits};
 use super::random::draw;
 use crate::random::seeds::{chosen_seeds, on_all_cores, try_seeds};
 use crate::sample::sample;
@@ -21,7 +21,11 @@ const ADDITION_MINUTES: u32 = 10;
 const REMOVAL_MINUTES: u32 = 30;
 
 fn contradiction(moment: &Moment) -> Option<String> {
-    let CommandOutputs { status, status_json, doctor, warnings_of_down } = moment.commands();
+    contradiction_with(moment, moment.commands())
+}
+
+pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<String> {
+    let CommandOutputs { status, status_json, doctor, warnings_of_down } = commands;
     let mut screen = moment.screen("");
     let overview = screen.text();
     screen.keys("d");
@@ -48,12 +52,19 @@ fn contradiction(moment: &Moment) -> Option<String> {
     });
     let dialog_overloads = dialog.contains(", overloaded") || dialog.contains("→ overloaded");
 
+    let cause = CommandOutputs::cause_in(&moment.0).unwrap_or_default();
     let checks = [
+        ("cause in the headline", !has_harm || overview.contains(cause)),
+        ("cause in status", status.contains(cause)),
+        ("cause in doctor", doctor.contains(cause)),
         ("healthy during harm", !(has_harm && header.contains('●'))),
         ("harm only in the diagnosis", has_harm || !is_diagnosed || status.contains(" recently")),
         ("slow in status", is_slow == status.contains("Slow responses:")),
         ("slow in doctor", is_slow == doctor.contains("slow responses (")),
-        ("overload in status", is_overloaded == status.contains("Overloaded:")),
+        (
+            "overload in status",
+            is_overloaded == status.lines().any(|line| line.starts_with("Overloaded:")),
+        ),
         ("overload in doctor", is_overloaded == doctor.contains("is overloaded")),
         ("errors in doctor", is_down || has_errors == doctor_has_errors),
         ("room during harm", !(has_harm && status.contains("Room for"))),
@@ -101,16 +112,37 @@ fn settled_day(seed: u64) -> Day {
 
 fn try_outputs(seed: u64) -> Option<String> {
     let day = settled_day(seed);
-    let (moments, _) = moments(&day, true);
-    let fault = moments.iter().step_by(5).find_map(contradiction)?;
+    let mut visits = visits(&day, 9).into_iter();
+    let fault = visits.find_map(|(moment, commands)| contradiction_with(&moment, commands))?;
     Some(format!("seed {seed}: {fault}\n{day:?}"))
 }
 
-fn try_marks(seed: u64) -> Option<String> {
-    let day = settled_day(seed);
-    let (moments, _) = moments(&day, true);
-    let fault = wrong_mark(&day, moments.last().unwrap())?;
-    Some(format!("seed {seed}: {fault}\n{day:?}"))
+/// Numbers of days. The ruler has no mark while something holds both changes back.
+#[derive(Debug, Default)]
+struct MarkScore {
+    right: usize,
+    wrong: usize,
+    without_mark: usize,
+}
+
+fn score_marks(seeds: Vec<u64>) -> MarkScore {
+    let score = Mutex::new(MarkScore::default());
+    on_all_cores(seeds, |seed| {
+        let day = settled_day(seed);
+        let end = moments(&day, true).0.pop().unwrap();
+        if end.marks() == [None; 2] {
+            score.lock().unwrap().without_mark += 1;
+        } else if let Some(fault) = wrong_mark(&day, &end) {
+            println!("seed {seed}: {fault}\n{day:?}");
+            score.lock().unwrap().wrong += 1;
+        } else {
+            score.lock().unwrap().right += 1;
+        }
+    });
+    let score = score.into_inner().unwrap();
+    println!("{score:?}");
+    assert!(score.without_mark * 3 <= score.right, "too few days have a readable mark");
+    score
 }
 
 #[test]
@@ -118,7 +150,7 @@ fn try_marks(seed: u64) -> Option<String> {
 fn along_random_days_the_outputs_agree_and_the_marks_hold() {
     let seeds: Vec<u64> = (1994..2006).collect();
     try_seeds(seeds.clone(), try_outputs, "thousands_of_random_outputs");
-    try_seeds(seeds, try_marks, "the_score_of_the_marks --nocapture");
+    assert_eq!(score_marks(seeds).wrong, 0);
 }
 
 #[test]
@@ -131,18 +163,8 @@ fn thousands_of_random_outputs() {
 #[test]
 #[ignore = "takes many minutes"]
 fn the_score_of_the_marks() {
-    let misses = AtomicUsize::new(0);
-    on_all_cores(chosen_seeds(), |seed| {
-        if let Some(miss) = try_marks(seed) {
-            println!("{miss}");
-            misses.fetch_add(1, Ordering::Relaxed);
-        }
-    });
-
-    let days = chosen_seeds().len();
-    let misses = misses.into_inner();
-    println!("A mark did not lead to its change on {misses} of {days} days");
-    assert!(misses * 20 <= days, "more than 5% of the days have a wrong mark");
+    let MarkScore { right, wrong, .. } = score_marks(chosen_seeds());
+    assert!(wrong * 20 <= right + wrong, "more than 5% of the marks are wrong");
 }
 
 #[test]

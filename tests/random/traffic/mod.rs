@@ -6,16 +6,19 @@
 //! `shared` has bottlenecks that all droplets share. `rivals` has other rules, and `score` compares
 //! them on the random days. `outputs` looks at a day as a person would: `agreement` compares the
 //! outputs with each other, and `capacity` with the truth. `collapse` has outages that last, and
-//! `quiet` has sites with so few requests that chance shapes their metrics.
+//! `quiet` has sites with so few requests that chance shapes their metrics. `incidents` reads what
+//! each bad day tells a person, and `causes` scores that on random days.
 
 mod agreement;
 mod bad;
 mod capacity;
+mod causes;
 mod checker;
 mod collapse;
 pub mod day;
 mod false_alarms;
 mod full;
+mod incidents;
 mod outputs;
 pub mod overload;
 mod quiet;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dropscale::CommandOutputs;
 use dropscale::control::worker::AppState;
 use dropscale::tui::fixtures;
-use tokio::time::sleep;
+use tokio::time::{Instant, interval_at, sleep};
 
 use super::day::Day;
 use super::run::{MINUTE, Outcome, run_with};
@@ -42,7 +42,7 @@ impl Moment {
 pub fn moments(day: &Day, auto: bool) -> (Vec<Moment>, Outcome) {
     let mut moments = Vec::new();
     let outcome = run_with(day, async |stage| {
-        let handle = stage.start(auto);
+        let handle = stage.start_interface(auto);
         sleep(MINUTE / 2).await;
         loop {
             moments.push(Moment(Arc::clone(&handle.state.borrow())));
@@ -50,6 +50,27 @@ pub fn moments(day: &Day, auto: bool) -> (Vec<Moment>, Outcome) {
         }
     });
     (moments, outcome)
+}
+
+/// Every few minutes of a day, opens a new interface and runs the commands. Each reads for itself.
+pub fn visits(day: &Day, interval_minutes: u32) -> Vec<(Moment, CommandOutputs)> {
+    let mut visits = Vec::new();
+    run_with(day, async |stage| {
+        let _service = stage.start_service();
+        // No sample arrives and no refresh starts at this second of a minute.
+        sleep(MINUTE / 3).await;
+        let period = MINUTE * interval_minutes;
+        let mut ticks = interval_at(Instant::now() + period, period);
+        loop {
+            ticks.tick().await;
+            let mut interface = stage.start_interface(false);
+            let commands = CommandOutputs::read(&stage.cloud, &stage.setup, &stage.nonces).await;
+            let state =
+                interface.state.wait_for(|state| state.clusters[0].decision.is_some()).await;
+            visits.push((Moment(Arc::clone(&state.unwrap())), commands.unwrap()));
+        }
+    });
+    visits
 }
 
 /// Returns the end of a day on which nothing scales.

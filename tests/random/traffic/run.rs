@@ -38,6 +38,8 @@ pub struct Minute {
     pub total: f64,
     /// The share of the visitors' requests that failed during the minute.
     pub failed_share: f64,
+    /// Whether any droplet drops requests that have waited for too long.
+    pub drops_requests: bool,
 }
 
 impl Minute {
@@ -134,15 +136,21 @@ impl Stage {
         Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
     }
 
-    /// Starts the control loop, with or without autoscaling.
-    pub fn start(&self, auto: bool) -> Handle {
+    /// Starts a control loop that nobody looks at, so that it only reads what it needs.
+    pub fn start_service(&self) -> Handle {
+        let setup =
+            Setup { focus: None, ..Setup::new(vec![self.setup.clone()], self.nonces.clone()) };
+        start(self.cloud.clone(), self.cloud.hooks(), self.cloud.cluster_settings(), setup)
+    }
+
+    pub fn start_interface(&self, auto: bool) -> Handle {
         let setup =
             Setup::new(vec![ClusterSetup { auto, ..self.setup.clone() }], self.nonces.clone());
         start(self.cloud.clone(), self.cloud.hooks(), self.cloud.cluster_settings(), setup)
     }
 
     async fn run_service(&self) {
-        let mut handle = self.start(true);
+        let mut handle = self.start_service();
         let mut feed = NotificationFeed::default();
         let mut fed_at = None;
         while handle.state.changed().await.is_ok() {
@@ -176,7 +184,7 @@ impl Stage {
 
     /// Keeps the wanted notifications as `event: message`.
     async fn run_and_notify(&self, is_wanted: fn(&str) -> bool) {
-        let handle = self.start(true);
+        let handle = self.start_service();
         let mut feed = NotificationFeed::default();
         for minute in 1..u32::MAX {
             sleep(MINUTE).await;
@@ -312,6 +320,7 @@ fn truth(world: &World, failed_share: f64) -> Minute {
         busiest: demands.iter().copied().fold(0.0, f64::max),
         total: demands.iter().sum(),
         failed_share,
+        drops_requests: world.droplets().any(|droplet| droplet.machine.is_overloaded()),
     }
 }
 

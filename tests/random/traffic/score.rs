@@ -32,8 +32,13 @@ impl Score {
 }
 
 /// Names a day after the trouble that shapes it most.
-fn kind_of(day: &Day) -> &'static str {
+pub fn kind_of(day: &Day) -> &'static str {
     let ranked = day.troubles.iter().map(|trouble| match trouble.kind {
+        Kind::SlowPages(_) => (0, "a quiet site"),
+        Kind::Broken => (0, "one failing droplet"),
+        Kind::OutdatedSnapshot => (0, "an outdated snapshot"),
+        Kind::FullMemory(_) => (0, "a full memory"),
+        Kind::Steal(_) => (0, "steal"),
         Kind::Connections(_) => (0, "a limit of connections"),
         Kind::Throughput { .. } => (1, "a full database"),
         Kind::ThirdParty(_) => (2, "a slow third party"),
@@ -41,7 +46,7 @@ fn kind_of(day: &Day) -> &'static str {
         Kind::Workers(_) => (4, "a limit of workers"),
         Kind::Sticky => (5, "connections stay"),
         Kind::Crash => (6, "a crash"),
-        Kind::FailingDatabase(_) | Kind::SlowDatabase => (7, "a stall"),
+        Kind::FailingDatabase(_) | Kind::SlowDatabase | Kind::LockedDatabase => (7, "a stall"),
         Kind::Bots(_) => (8, "bots"),
         Kind::Job(_) | Kind::Slow(_) | Kind::Backup | Kind::Hang => (9, "one busy droplet"),
         _ => (10, "only traffic"),

@@ -71,6 +71,11 @@ pub struct DoctorArgs {
     notify: bool,
 }
 
+/// Returns the metrics that matter besides those of the policy, because they can be a problem.
+pub(crate) fn metrics() -> Vec<Metric> {
+    [&Metric::WATCHED[..], &[Metric::Cpu]].concat()
+}
+
 pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.rehearse {
         return Box::pin(rehearse::run(args.yes, None, session, console)).await;
@@ -78,8 +83,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
 
     let checks = Checks::start(console);
     let mut controller = session.controller();
-    // Only the metrics of the policy matter here, and those that can be a problem.
-    controller.show(&[&Metric::WATCHED[..], &[Metric::Cpu]].concat(), Duration::ZERO);
+    controller.show(&metrics(), Duration::ZERO);
     let evaluation = match controller.examine().await {
         Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
             drop(checks);

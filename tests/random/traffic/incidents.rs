@@ -1,0 +1,195 @@
+//! What a person is told on each kind of bad day: the headline, the commands and the notifications.
+
+use super::agreement::contradiction_with;
+use super::causes::causes;
+use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
+use super::outputs::{end_without_scaling, moments, visits};
+use super::run::{Outcome, run_with_notifications};
+
+/// Three droplets at 50% CPU.
+fn site(minutes: u32) -> Day {
+    Day { min: 3, max: 8, ..Day::new(3, 50.0, minutes) }
+}
+
+fn soon(kind: Kind) -> Trouble {
+    Trouble::since(kind, 2)
+}
+
+fn collapsing(day: Day) -> Day {
+    day.with(Trouble::always(Kind::Collapse)).with(Trouble::always(Kind::QueuedCheck))
+}
+
+fn notifications<'a>(outcome: &'a Outcome, event: &str) -> Vec<&'a str> {
+    let texts = outcome.statements.iter().map(|statement| statement.text.as_str());
+    texts.filter(|text| text.starts_with(event)).collect()
+}
+
+/// Expects these words on a small screen at the end of a day, and the same cause from the commands.
+#[track_caller]
+fn expect_at_end(day: &Day, words: &[&str]) -> String {
+    let (moment, commands) = visits(day, day.minutes - 1).remove(0);
+    let mut screen = moment.screen("");
+    screen.resize(80, 24);
+    println!("{}\n{}", screen.text(), commands.status);
+    for text in words {
+        screen.expect(text);
+    }
+    let status = commands.status.clone();
+    assert_eq!(contradiction_with(&moment, commands), None);
+    status
+}
+
+fn notified(day: &Day) -> Outcome {
+    let outcome = run_with_notifications(day);
+    println!("{outcome}");
+    outcome
+}
+
+#[test]
+fn full_processors_at_the_maximum_name_the_limits_under_any_rule() {
+    for rule in crate::sample::sample(2, [Rule::DefaultThresholds, Rule::Cpu]) {
+        let day = Day { max: 3, ..site(11) }.by(rule, Driver::Service).with_step(1, 300.0);
+        let status = expect_at_end(&day, &["Full at the maximum of 3", "Raise it with L"]);
+        assert!(status.contains("`dropscale limits --max"), "{status}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn droplets_that_fail_their_check_in_turns_are_one_overload() {
+    let workers = Trouble::always(Kind::Workers(Workers::full_at(0.6)));
+    let outcome =
+        notified(&collapsing(Day { max: 14, ..site(40) }).with(workers).with_step(2, 200.0));
+    assert!(outcome.says("verloaded") && notifications(&outcome, "droplet_failing").len() == 1);
+    assert!(!outcome.says("check itself") && !outcome.says("dropscale replace"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_locked_database_asks_for_no_droplet() {
+    let day = site(16).with(soon(Kind::LockedDatabase));
+    expect_at_end(&day, &["All droplets seem to wait for something"]);
+    for moment in moments(&day, false).0 {
+        moment.screen("").expect_absent("press u");
+    }
+
+    let outcome = notified(&Day { minutes: 30, ..day }.with(Trouble::since(Kind::Flapping, 5)));
+    assert!(outcome.says("such as a database") && !outcome.says("check itself"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_crash_still_doubts_the_health_check() {
+    let outcome = notified(&site(12).with(soon(Kind::Crash)));
+    assert!(outcome.says("the check itself may be wrong") && !outcome.says("database"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_full_database_is_no_reason_to_raise_the_maximum() {
+    let database = Trouble::always(Kind::Throughput { rate: 170.0, timeout_s: 2 });
+    let day = site(30).with(database).with_step(2, 70.0);
+    expect_at_end(&day, &["More droplets did not help"]);
+    let outcome = notified(&collapsing(Day { minutes: 50, ..day }));
+    assert!(!outcome.says("droplets helped") && outcome.says("such as a database"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_droplet_that_only_answers_errors_is_named_and_marked() {
+    let day = site(12).with(soon(Kind::Broken).on("web001"));
+    let status = expect_at_end(&day, &["web001 may be failing: it sends almost nothing"]);
+    assert!(status.lines().any(|row| row.starts_with("web001 ") && row.contains("may be failing")));
+
+    let outcome = notified(&Day { minutes: 30, ..day });
+    assert!(notifications(&outcome, "server_errors")[0].contains("web001 may be failing"));
+    assert!(!outcome.says("database") && !outcome.says("dropscale replace"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn new_clones_that_fail_are_to_be_detached() {
+    let day = site(24).with(soon(Kind::OutdatedSnapshot)).with_step(2, 110.0);
+    let status = expect_at_end(&day, &["Errors began when web003 joined", "D (select web003)"]);
+    assert!(status.contains("which stops growth") && !status.contains("resize"), "{status}");
+    assert!(notified(&day).says("its snapshot may be outdated"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_cause_that_is_found_later_gets_one_more_notification() {
+    let memory = Trouble::between(Kind::FullMemory(0.6), 14, 30).on("web002");
+    let day = site(44).with(Trouble::between(Kind::UsualErrors(0.08), 2, 30)).with(memory);
+    expect_at_end(&Day { minutes: 20, ..day.clone() }, &["web002 is out of memory"]);
+
+    let outcome = notified(&day);
+    let [first, second] = notifications(&outcome, "server_errors")[..] else { panic!("not two") };
+    assert!(first.contains("No cause is known") && second.contains("web002 is out of memory"));
+    let ends = notifications(&outcome, "recovered");
+    assert!(!ends.is_empty() && ends.iter().all(|text| !text.contains('`')));
+}
+
+#[test]
+fn steal_is_no_backup_and_leaves_no_room() {
+    let day = Day { max: 3, ..site(10) }.with(Trouble::always(Kind::Steal(0.47)).on("web001"));
+    let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C (select web001)"]);
+    assert!(!status.contains("backup") && !status.contains("Room for"), "{status}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_errors_of_a_crawler_have_no_known_cause() {
+    let day = site(25).with(soon(Kind::UsualErrors(0.12))).with_step(2, 120.0);
+    let status = expect_at_end(&day, &["No cause is known"]);
+    assert!(!status.contains("database") && !notified(&day).says("database"), "{status}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn droplets_that_only_differ_are_not_accused() {
+    let differences = [
+        Trouble::always(Kind::Backup).on("web-base"),
+        Trouble::always(Kind::Sticky),
+        Trouble::always(Kind::WarmUp(0.6)),
+        Trouble::always(Kind::FullMemory(0.0)).on("web-base"),
+    ];
+    for difference in differences {
+        // The errors are as many as one failing droplet would cause.
+        let errors = Trouble::since(Kind::UsualErrors(0.25), 14);
+        let (causes, _) = causes(&site(32).with(difference).with(errors).with_step(2, 110.0));
+        let causes: Vec<String> = causes.into_iter().flatten().collect();
+        assert!(
+            !causes.is_empty() && causes.iter().all(|it| !it.contains("web")),
+            "{difference:?}: {causes:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn errors_that_have_become_usual_are_not_resolved() {
+    let end = 7 * 60;
+    let outcome =
+        notified(&site(end + 20).with(Trouble::between(Kind::FailingDatabase(0.3), 2, end)));
+    let ends = outcome.statements.iter().filter(|it| it.text.starts_with("recovered"));
+    let minutes: Vec<u32> = ends.map(|statement| statement.minute).collect();
+    assert!(minutes.len() >= 2 && minutes.iter().all(|minute| *minute > end), "{minutes:?}");
+}
+
+#[test]
+fn the_newest_event_knows_that_errors_have_returned() {
+    let errors = Kind::UsualErrors(0.3);
+    let day = site(19).with(Trouble::between(errors, 1, 9)).with(Trouble::since(errors, 15));
+    let end = end_without_scaling(&day);
+    let texts = end.0.clusters[0].events.iter().map(dropscale::worker::Event::text);
+    let about_errors: Vec<String> = texts.filter(|text| text.contains("server errors")).collect();
+    assert!(about_errors.len() == 3 && about_errors[2].contains("30.0%"), "{about_errors:?}");
+}
+
+#[test]
+fn status_keeps_the_last_cpu_usage_during_a_scaling() {
+    let (moments, _) = moments(&Day { min: 4, ..site(2) }, true);
+    let status = moments[1].commands().status;
+    let row = status.lines().find(|row| row.starts_with("web001 ")).unwrap();
+    assert!(row.contains("% (") && row.contains(" ago)"), "{status}");
+}
