@@ -16,7 +16,7 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, Member, Metric, Observation, Reading, Series, seconds_left,
 };
 use crate::model::findings::{Notice, ProblemList};
-use crate::model::policy::{Capacity, Explanation, Policy, ScalingAction, Thresholds};
+use crate::model::policy::{CapacityEstimate, Explanation, Policy, ScalingAction, Thresholds};
 use crate::model::release::{ReleaseProgress, Rollout};
 
 /// The metrics of `scale.go`, with its names.
@@ -142,7 +142,7 @@ pub fn status(values: StatusValues<'_>) -> Value {
     })
 }
 
-fn capacity(capacity: Capacity) -> Option<Value> {
+fn capacity(capacity: CapacityEstimate) -> Option<Value> {
     let rounded = |rate: f64| number((rate * 10.0).round() / 10.0);
     Some(json!({
         "requestsPerSecond": rounded(capacity.traffic.rate),

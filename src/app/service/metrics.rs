@@ -11,7 +11,7 @@ use crate::control::worker::{AppState, ClusterState, ConnectionState};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::findings::Notice;
-use crate::model::policy::{Capacity, Refusal};
+use crate::model::policy::{CapacityEstimate, Refusal};
 
 struct LabelledValue {
     /// The name and the text of each label. A family leaves out that of the cluster.
@@ -154,7 +154,7 @@ const PROBLEMS: Family<usize> = family(
     |count| one(*count as f64),
 );
 
-const CAPACITY: Family<Capacity> = family(
+const CAPACITY: Family<CapacityEstimate> = family(
     "dropscale_capacity_requests_per_second",
     "An estimate of the requests per second that all serving droplets can take.",
     |capacity| known(capacity.credible_total()),

@@ -27,9 +27,9 @@ mod uneven;
 mod unknown_source;
 
 pub(crate) use assessment::{
-    Assessment, Capacity, CapacitySource, CauseKind, Circumstances, CpuLine, CpuPoint, ErrorLevel,
-    Fit, Harm, Hold, HoldEnd, LASTING_SAMPLES, LikelyCause, Ruler, Side, format_estimate,
-    format_rate,
+    Assessment, CapacityEstimate, CapacitySource, CauseKind, Circumstances, CpuLine, CpuPoint,
+    ErrorLevel, Fit, Harm, Hold, HoldEnd, LASTING_SAMPLES, LikelyCause, Ruler, Side,
+    format_estimate, format_rate,
 };
 pub use decide::decide;
 pub(crate) use decide::decide_after;

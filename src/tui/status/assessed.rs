@@ -3,7 +3,7 @@
 use super::stale_for;
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::Metric;
-use crate::model::policy::{Assessment, Capacity, Harm, LikelyCause};
+use crate::model::policy::{Assessment, CapacityEstimate, Harm, LikelyCause};
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
 
@@ -18,7 +18,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the capacity, unless its data is outdated.
-    pub(crate) fn capacity(&self) -> Option<Capacity> {
+    pub(crate) fn capacity(&self) -> Option<CapacityEstimate> {
         let mut capacity = self.current_assessment()?.capacity?;
         capacity.do_visitors_suffer |= self.harm().is_some();
         Some(capacity)

@@ -8,7 +8,7 @@ use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind, Rank};
 use crate::model::policy::{
-    Assessment, Capacity, Decision, Harm, Refusal, ScalingAction, format_rate,
+    Assessment, CapacityEstimate, Decision, Harm, Refusal, ScalingAction, format_rate,
 };
 use crate::model::release::{NextStep, ReleaseProgress, Rollout};
 use crate::util::sort::Sort;
@@ -124,7 +124,7 @@ impl News<'_> {
 
     fn add_capacity(&mut self) {
         let Some(capacity) = self.assessment.capacity else { return };
-        let Capacity { traffic, serving, .. } = capacity;
+        let CapacityEstimate { traffic, serving, .. } = capacity;
 
         let requests = match capacity.credible_total() {
             Some(_) => format!(

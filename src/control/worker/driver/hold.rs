@@ -21,8 +21,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(15);
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The hold of this process.
-pub(crate) struct Hold {
+/// Writes and renews the hold of this process.
+pub(crate) struct HoldWriter {
     cloud: Arc<dyn DynCloud>,
     spec: Arc<ClusterSpec>,
     base: DropletId,
@@ -37,7 +37,7 @@ pub(crate) struct Hold {
 
 impl Driver<'_> {
     /// Returns a hold that is not written yet.
-    pub async fn prepare_hold(&mut self) -> Result<Hold, DriverError> {
+    pub async fn prepare_hold(&mut self) -> Result<HoldWriter, DriverError> {
         let observation = loop {
             if let Some(observation) = self.read_droplets().await? {
                 break observation;
@@ -47,7 +47,7 @@ impl Driver<'_> {
         observation.require_known_tags().map_err(Refusal::from)?;
         let base = observation.require_base(&spec).map_err(Refusal::from)?.droplet.id;
 
-        Ok(Hold {
+        Ok(HoldWriter {
             cloud: Arc::clone(&self.controller.cloud),
             spec,
             base,
@@ -60,7 +60,7 @@ impl Driver<'_> {
     }
 }
 
-impl Hold {
+impl HoldWriter {
     pub fn on_clone(self, clone: DropletId) -> Self {
         Self { clone: Some(clone), ..self }
     }

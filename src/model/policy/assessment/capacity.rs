@@ -40,7 +40,7 @@ pub(crate) enum Fit {
 
 /// A rate is in requests per second, and a load is the rate of each droplet.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Capacity {
+pub(crate) struct CapacityEstimate {
     pub traffic: Traffic,
     pub serving: usize,
     /// The highest rate at which visitors were fine.
@@ -58,7 +58,7 @@ pub(crate) struct Capacity {
     pub(super) busiest: Option<DropletId>,
 }
 
-impl Capacity {
+impl CapacityEstimate {
     pub(super) fn estimate(
         diagnosis: &Diagnosis,
         evidence: Evidence<'_>,

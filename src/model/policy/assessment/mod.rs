@@ -18,7 +18,7 @@ mod ruler;
 mod traffic;
 mod what_if;
 
-pub(crate) use capacity::{Capacity, CapacitySource, Fit};
+pub(crate) use capacity::{CapacityEstimate, CapacitySource, Fit};
 pub(crate) use cause::{CauseKind, Circumstances, LikelyCause};
 pub(crate) use cpu_line::{CpuLine, CpuPoint};
 pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES};
@@ -37,7 +37,7 @@ pub(crate) struct Assessment {
     pub cause: Option<LikelyCause>,
     pub outliers: Outliers,
     /// `None` without request counts, or if the droplets have been too idle to tell.
-    pub capacity: Option<Capacity>,
+    pub capacity: Option<CapacityEstimate>,
     harm_of_responses: Option<Harm>,
     /// For queue workers, full processors are normal.
     has_visitors: bool,
@@ -64,8 +64,12 @@ impl Assessment {
         let harm = Harm::worst(harm_of_responses, overload);
 
         let outliers = Outliers::of(observation, policy).with_busiest(diagnosis);
-        let capacity =
-            Capacity::estimate(diagnosis, evidence, circumstances.stolen_percents, harm.is_some());
+        let capacity = CapacityEstimate::estimate(
+            diagnosis,
+            evidence,
+            circumstances.stolen_percents,
+            harm.is_some(),
+        );
         let cause = LikelyCause::find(harm, diagnosis, evidence, circumstances);
         diagnosis.likely_cause = cause.as_ref().map(|cause| cause.kind);
         Self { harm, cause, outliers, capacity, harm_of_responses, has_visitors }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::what_if::{WhatIf, follows_requests};
-use super::{Capacity, CapacitySource, Hold, HoldEnd, format_rate};
+use super::{CapacityEstimate, CapacitySource, Hold, HoldEnd, format_rate};
 use crate::model::cluster::{Busy, Metric};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 use crate::model::policy::evaluate::PROJECTION_MARGIN;
@@ -74,7 +74,7 @@ impl Side {
 impl Ruler {
     /// Takes a few dozen decisions, so it is not a part of each assessment.
     pub fn new(
-        capacity: Option<&Capacity>,
+        capacity: Option<&CapacityEstimate>,
         decision: &Decision,
         diagnosis: &Diagnosis,
         evidence: Evidence<'_>,
@@ -135,7 +135,12 @@ impl Ruler {
         }
     }
 
-    fn mark_requests(&mut self, capacity: &Capacity, decision: &Decision, evidence: Evidence<'_>) {
+    fn mark_requests(
+        &mut self,
+        capacity: &CapacityEstimate,
+        decision: &Decision,
+        evidence: Evidence<'_>,
+    ) {
         self.metric = None;
         self.now = capacity.traffic.rate;
         // At night, the traffic can be too far below the marks to start there.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::Capacity;
+use super::CapacityEstimate;
 use super::processors::is_settled;
 use super::ruler::Condition;
 use super::traffic::rate_at;
@@ -29,7 +29,7 @@ pub(super) fn follows_requests(metric: Metric) -> bool {
 
 pub(super) struct WhatIf<'a> {
     pub evidence: Evidence<'a>,
-    pub capacity: &'a Capacity,
+    pub capacity: &'a CapacityEstimate,
     /// For how many steps of the metrics the traffic stays.
     pub steps: u32,
     /// The conditions on other metrics that are taken to be met.

@@ -13,7 +13,9 @@ use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Sele
 use crate::model::cluster::{
     Cost, DropletId, Member, Metric, dollars, format_duration, plural, short_list,
 };
-use crate::model::policy::{Capacity, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode};
+use crate::model::policy::{
+    CapacityEstimate, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode,
+};
 use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
 use crate::tui::status::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::view::Context;
@@ -38,7 +40,7 @@ pub struct Text<'a> {
     proposal: &'a Proposal<'a>,
     context: &'a Context<'a>,
     load: Option<LoadEstimate>,
-    capacity: Option<Capacity>,
+    capacity: Option<CapacityEstimate>,
 }
 
 impl<'a> Text<'a> {

@@ -9,7 +9,7 @@ use ratatui::text::{Line, Span};
 use super::Panel;
 use crate::model::cluster::{Busy, Metric, elapsed, format_duration, plural};
 use crate::model::policy::{
-    Capacity, CapacitySource, Decision, Hold, HoldEnd, Ruler, Side, format_estimate,
+    CapacityEstimate, CapacitySource, Decision, Hold, HoldEnd, Ruler, Side, format_estimate,
 };
 use crate::tui::format::clock;
 use crate::tui::status::autoscaling::format_end;
@@ -48,7 +48,7 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     Panel { note, ..Panel::new(&plural(decision.serving, "droplet"), lines) }
 }
 
-fn describe_source(capacity: &Capacity) -> String {
+fn describe_source(capacity: &CapacityEstimate) -> String {
     let serving = capacity.serving;
     let source = capacity.describe_source(serving);
     if capacity.source(serving) == CapacitySource::SharedBottleneck {
@@ -60,7 +60,7 @@ fn describe_source(capacity: &Capacity) -> String {
 struct Scale<'a> {
     context: &'a Context<'a>,
     ruler: &'a Ruler,
-    capacity: Option<Capacity>,
+    capacity: Option<CapacityEstimate>,
     /// The value in the last column.
     end: f64,
     width: usize,

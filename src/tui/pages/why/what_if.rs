@@ -4,7 +4,7 @@
 use ratatui::text::{Line, Span};
 
 use super::Panel;
-use crate::model::policy::{Capacity, Fit, format_estimate, format_rate};
+use crate::model::policy::{CapacityEstimate, Fit, format_estimate, format_rate};
 use crate::tui::format::age;
 use crate::tui::theme::Theme;
 use crate::tui::view::Context;
@@ -46,7 +46,12 @@ pub fn panel(context: &Context, width: u16) -> Panel {
     Panel::new("What if", lines)
 }
 
-fn compare(capacity: &Capacity, rate: f64, droplets: usize, theme: &Theme) -> Span<'static> {
+fn compare(
+    capacity: &CapacityEstimate,
+    rate: f64,
+    droplets: usize,
+    theme: &Theme,
+) -> Span<'static> {
     if droplets == 0 {
         return Span::styled("the site is down", theme.error);
     }
@@ -54,7 +59,7 @@ fn compare(capacity: &Capacity, rate: f64, droplets: usize, theme: &Theme) -> Sp
     fit_span(&format!("{} of {total}", format_rate(rate)), capacity.fit(rate, droplets), theme)
 }
 
-fn at_maximum(capacity: &Capacity, max: usize, theme: &Theme) -> Span<'static> {
+fn at_maximum(capacity: &CapacityEstimate, max: usize, theme: &Theme) -> Span<'static> {
     let total = capacity.total_of(max as f64);
     let fit = match capacity.fit(capacity.traffic.rate, max) {
         Fit::Proven if !capacity.is_tested(total, max) => Fit::Untested,

@@ -6,7 +6,7 @@ use ratatui::text::Span;
 
 use super::Charts;
 use crate::model::cluster::{Busy, Metric};
-use crate::model::policy::{Capacity, format_estimate, format_rate};
+use crate::model::policy::{CapacityEstimate, format_estimate, format_rate};
 use crate::tui::widgets::chart::round_up;
 use crate::tui::widgets::graph::highest;
 use crate::tui::widgets::{Chart, Curve, Heading, end_with, value};
@@ -15,7 +15,7 @@ use crate::tui::widgets::{Chart, Curve, Heading, end_with, value};
 const MAX_LINE_FACTOR: f64 = 3.0;
 
 impl Charts<'_> {
-    pub(super) fn requests(&self, frame: &mut Frame, chart: &Chart, capacity: &Capacity) {
+    pub(super) fn requests(&self, frame: &mut Frame, chart: &Chart, capacity: &CapacityEstimate) {
         let theme = self.context.theme();
         let series = value::total(self.context.cluster, Metric::Requests);
         let rates = self.period.values(&series, chart.capacity(), Busy::High);
@@ -45,7 +45,7 @@ impl Charts<'_> {
     }
 
     /// Returns the capacity along the chart, where it is at most `most`.
-    fn limits(&self, chart: &Chart, capacity: &Capacity, most: f64) -> Vec<Option<f64>> {
+    fn limits(&self, chart: &Chart, capacity: &CapacityEstimate, most: f64) -> Vec<Option<f64>> {
         let mut counts =
             self.period.counts(&self.context.cluster.history.serving, chart.capacity());
         if self.ends_now {
