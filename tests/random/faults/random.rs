@@ -162,11 +162,11 @@ fn try_seed(seed: u64) -> Option<String> {
 fn no_lasting_fault_blocks_growth_or_goes_unreported() {
     // The sample is seed 1, which is far quicker than seed 0.
     let seeds = (1..93).chain([0]);
-    try_seeds(sample(93, seeds).collect(), try_seed, "thousands_of_random_faults");
+    try_seeds(sample(93, seeds).collect(), try_seed, "many_seeds_of_faults");
 }
 
 #[test]
 #[ignore = "takes many minutes"]
-fn thousands_of_random_faults() {
-    try_seeds(chosen_seeds(), try_seed, "thousands_of_random_faults");
+fn many_seeds_of_faults() {
+    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_faults");
 }

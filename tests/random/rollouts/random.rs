@@ -110,7 +110,7 @@ fn try_seed(seed: u64) -> Option<String> {
 
 #[test]
 fn our_own_work_costs_no_request() {
-    try_seeds(sample(43, 0..84).collect(), try_seed, "thousands_of_random_shifts");
+    try_seeds(sample(43, 0..84).collect(), try_seed, "many_seeds_of_rollouts");
 }
 
 /// Droplets had just left, and the readings were still those of the larger cluster.
@@ -140,7 +140,7 @@ fn a_late_list_ends_no_release() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_lasting_overload_of_the_workers_rejects_no_version() {
-    try_seeds(vec![106, 171, 341, 471, 491, 1641, 1791], try_seed, "thousands_of_random_shifts");
+    try_seeds(vec![106, 171, 341, 471, 491, 1641, 1791], try_seed, "many_seeds_of_rollouts");
 }
 
 /// 62% of the requests failed before the canary, and 8% once the surge was over.
@@ -166,11 +166,11 @@ fn a_release_does_not_make_autoscaling_forget_a_failed_removal() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn our_own_work_costs_no_request_with_late_sources() {
-    try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "thousands_of_random_shifts");
+    try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "many_seeds_of_rollouts");
 }
 
 #[test]
 #[ignore = "takes many minutes"]
-fn thousands_of_random_shifts() {
-    try_seeds(chosen_seeds(), try_seed, "thousands_of_random_shifts");
+fn many_seeds_of_rollouts() {
+    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_rollouts");
 }

@@ -149,14 +149,14 @@ fn score_marks(seeds: Vec<u64>) -> MarkScore {
 #[ignore = "slow: .ci/run runs it"]
 fn along_random_days_the_outputs_agree_and_the_marks_hold() {
     let seeds: Vec<u64> = (1994..2006).collect();
-    try_seeds(seeds.clone(), try_outputs, "thousands_of_random_outputs");
+    try_seeds(seeds.clone(), try_outputs, "many_seeds_of_agreement");
     assert_eq!(score_marks(seeds).wrong, 0);
 }
 
 #[test]
 #[ignore = "takes many minutes"]
-fn thousands_of_random_outputs() {
-    try_seeds(chosen_seeds(), try_outputs, "thousands_of_random_outputs");
+fn many_seeds_of_agreement() {
+    try_seeds(chosen_seeds(), try_outputs, "many_seeds_of_agreement");
 }
 
 /// A mark is an estimate, which cannot know of a bottleneck that the site has never reached.

@@ -209,7 +209,7 @@ fn try_seed(seed: u64) -> Option<String> {
 
 #[test]
 fn random_days_have_no_lasting_overload() {
-    try_seeds(sample(42, 1979..2021).collect(), try_seed, "thousands_of_random_days");
+    try_seeds(sample(42, 1979..2021).collect(), try_seed, "many_seeds_of_traffic");
 }
 
 /// Each of these has found a fault in what is learned from the visitors, or in what is said about it.
@@ -220,17 +220,17 @@ fn sensitive_days_have_no_lasting_overload() {
         95, 267, 286, 298, 335, 360, 364, 1007, 1119, 1132, 1156, 1184, 1231, 1265, 1485, 1496,
         1549, 1563, 1630,
     ];
-    try_seeds(seeds, try_seed, "thousands_of_random_days");
+    try_seeds(seeds, try_seed, "many_seeds_of_traffic");
 }
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn late_sources_cause_no_lasting_overload() {
-    try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "thousands_of_random_days");
+    try_seeds((FIRST_SEED..FIRST_SEED + 30).collect(), try_seed, "many_seeds_of_traffic");
 }
 
 #[test]
 #[ignore = "takes many minutes"]
-fn thousands_of_random_days() {
-    try_seeds(chosen_seeds(), try_seed, "thousands_of_random_days");
+fn many_seeds_of_traffic() {
+    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_traffic");
 }
