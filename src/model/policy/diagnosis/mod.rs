@@ -1,17 +1,32 @@
-//! Asks what the load means, before the rule turns it into a number of droplets. The rule believes
-//! that load is traffic and that all droplets are alike. The diagnosis knows when more or fewer
-//! droplets would not help.
+//! Checks whether the number of droplets that the targets ask for would help the visitors.
 //!
-//! `visitors` reads errors and response times, which decide whenever visitors suffer. `spread`
-//! compares the droplets, and `only_droplet` stands in for that if there is just one. `steady` tells
-//! noise from change, and `outage` notices vanished traffic. `health_trial` and `metric_trial` try
-//! one clone where more may not help. `adjust` has the priorities by which all these correct the
-//! rule's count, and `text` and `visitor_text` have the words.
+//! A CPU target assumes that busy processors mean traffic, and that idle ones mean spare droplets.
+//! Both can be wrong. A backup fills a processor without any visitor, and an application with too few
+//! workers fails requests while its processors are half idle. So the diagnosis also reads errors and
+//! response times, compares the droplets with each other, and corrects the count.
 //!
-//! Everything follows from what the API returns now, so a timer decides like the service. The
-//! metrics suggest causes but prove none, and both a missing and a needless droplet can fail
-//! requests. So each hold is as narrow as its evidence, each guess has to prove itself, and no
-//! verdict is final.
+//! For example, three droplets have served 45 requests a second each all morning. At noon each gets
+//! 62, a fifth of the requests time out, and the CPU stays at 50%, so the target asks for nothing.
+//!
+//! 1. The errors are far above the usual ones. While they last, no droplet is removed.
+//! 2. No droplet has served 62 before, so the cluster grows to five.
+//! 3. The errors end. Each droplet had served 50 requests a second while they lasted, which is stored
+//!    as the limit. It keeps the five droplets, although the CPU alone would return to three.
+//!
+//! Had the errors begun at the usual 45, a database would be as likely as the workers. One clone is
+//! then tried, and more follow only if more requests succeed.
+//!
+//! The code uses four terms. The *load* is the requests a second for each droplet. A *trouble* is a
+//! period with unusual errors or slow responses. A *trial* is an addition that may not help, and is
+//! judged afterwards. The *limit* is the load at which the application is full.
+//!
+//! `visitors` has the rules of the example. `spread` compares the droplets, and `only_droplet` stands
+//! in for that if there is just one. `steady` tells noise from change, and `outage` notices vanished
+//! traffic. `health_trial` and `metric_trial` try a clone for failing checks and for memory. `adjust`
+//! has the priorities of all these, and `text` and `visitor_text` have the words.
+//!
+//! Everything follows from what the API returns now, so a timer decides like the service. Both a
+//! missing and a needless droplet can fail requests, so every conclusion ends with its evidence.
 
 mod adjust;
 mod health_trial;

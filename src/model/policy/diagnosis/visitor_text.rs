@@ -13,7 +13,7 @@ use crate::model::policy::{Decision, ForecastMode, Policy};
 /// A load of this many requests per second is given without a decimal.
 const WHOLE_LOAD: f64 = 10.0;
 
-const NEXT_GUESS: &str =
+const NEXT_TRIAL: &str =
     "Autoscaling tries another clone if that changes, or after an hour or more.";
 
 impl Diagnosis {
@@ -117,7 +117,7 @@ impl Diagnosis {
                 "and droplets fail their check in turns",
                 "That looks like overload, so autoscaling adds more.",
             ),
-            VisitorTrial::Useless { .. } => ("and another droplet did not help", NEXT_GUESS),
+            VisitorTrial::Useless { .. } => ("and another droplet did not help", NEXT_TRIAL),
         };
 
         let is_useless = matches!(trial, VisitorTrial::Useless { .. });
@@ -141,7 +141,7 @@ impl Diagnosis {
                 };
                 (describe_backfire(backfire), effect)
             }
-            _ => (describe_plateau(self.visitors.plateau?), NEXT_GUESS),
+            _ => (describe_plateau(self.visitors.plateau?), NEXT_TRIAL),
         };
         Some(Report {
             cause: Cause::Shared,

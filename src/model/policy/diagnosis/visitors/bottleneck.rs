@@ -1,5 +1,5 @@
 //! Signs that the droplets share a bottleneck, such as a database. More of them then serve no more
-//! requests, or even fail some, because each opens connections. A guess that did harm is taken back.
+//! requests, or even fail some, because each opens connections. A harmful trial is taken back.
 
 use super::effect::{Addition, Effect};
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
@@ -59,7 +59,7 @@ pub struct Backfire {
     pub to: usize,
     pub error_share_before: f64,
     pub error_share: f64,
-    /// The count to return to, if the droplets were only a guess.
+    /// The count to return to, if the droplets were only tried.
     pub undone_at: Option<usize>,
     /// Whether the traffic for which they came has gone. The hold would then only keep the errors.
     pub has_traffic_fallen: bool,
@@ -85,7 +85,7 @@ impl Backfire {
                     to: record.to,
                     error_share_before: before.error_share(),
                     error_share: after.error_share(),
-                    undone_at: count_without_guesses(record, after, timeline),
+                    undone_at: count_without_trials(record, after, timeline),
                     has_traffic_fallen: newest.rate * CLEARLY_MORE < before.rate.min(after.rate),
                 });
             }
@@ -137,25 +137,25 @@ fn have_errors_jumped(
     is_quick || (is_within_share && after.p95_ms() <= before.p95_ms().map(|ms| ms * CLEARLY_MORE))
 }
 
-/// Returns the droplets that seem to work, but at least those that were no recent guess.
-fn count_without_guesses(
+/// Returns the droplets that seem to work, but at least those that were not just tried.
+fn count_without_trials(
     record: &ScalingRecord,
     after: &TrafficStep,
     timeline: &Timeline<'_>,
 ) -> Option<usize> {
     let evidence = timeline.evidence;
-    let is_recent_guess = |it: &&ScalingRecord| {
-        let is_guess = is_trial(it) || it.reason == RecordedReason::too_many_requests();
-        is_guess
+    let is_recent_trial = |it: &&ScalingRecord| {
+        let was_tried = is_trial(it) || it.reason == RecordedReason::too_many_requests();
+        was_tried
             && it.to > it.from
             && elapsed(it.at, evidence.observation.at) < evidence.policy.paced(HOUR)
     };
     // With `max_step`, taking them back needs several removals.
     let records = evidence.past.records.iter().rev().skip_while(|it| is_taken_back(it));
-    let first_guess = records.take_while(is_recent_guess).last().filter(|it| it.at <= record.at)?;
+    let first_trial = records.take_while(is_recent_trial).last().filter(|it| it.at <= record.at)?;
 
     let failing = round_up(record.to as f64 * after.error_share() / NOISE).max(1);
-    let count = record.to.saturating_sub(failing).max(first_guess.from);
+    let count = record.to.saturating_sub(failing).max(first_trial.from);
     (count < timeline.present_droplets()).then_some(count)
 }
 
@@ -163,9 +163,9 @@ pub(super) fn is_taken_back(record: &ScalingRecord) -> bool {
     record.reason == RecordedReason::addition_taken_back()
 }
 
-/// Returns true after a guess was taken back, unless as many requests fail without it. After an hour,
+/// Returns true after a trial was taken back, unless as many requests fail without it. After an hour,
 /// any errors are worth the risk again, but slow responses are not.
-pub(super) fn forbids_guess(timeline: &Timeline<'_>) -> bool {
+pub(super) fn forbids_trial(timeline: &Timeline<'_>) -> bool {
     let policy = timeline.evidence.policy;
     let Some(record) = timeline.evidence.past.records.iter().rfind(|it| is_taken_back(it)) else {
         return false;

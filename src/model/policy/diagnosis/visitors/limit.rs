@@ -1,10 +1,10 @@
 //! Keeps the load below the limit at which the application is full. The limit follows from the
-//! stored one and from later lessons, and holds until good samples disprove it. If it simply expired,
+//! stored one and from later overloads, and holds until good samples disprove it. If it simply expired,
 //! requests would fail in the next rush hour. So it is renewed, and probed off-peak.
 
 use std::time::Duration;
 
-use super::lesson::{Lesson, load_of_failed_removal};
+use super::learning::{ObservedLimit, load_of_failed_removal};
 use super::probe::{self, PROBED_SHARE, Probe};
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::{Evidence, MEMORY, Timeline};
@@ -177,7 +177,7 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
         }
         let earlier_steps = &timeline.steps[..trouble.first];
         limit = limit.filter(|limit| !is_disproved(limit, earlier_steps));
-        let Some(lesson) = Lesson::find(trouble, limit.as_ref(), timeline) else {
+        let Some(observed) = ObservedLimit::find(trouble, limit.as_ref(), timeline) else {
             let load = load_of_failed_removal(trouble, timeline);
             if let Some(load) = load
                 && limit.as_ref().is_none_or(|limit| load * NOISE < limit.load)
@@ -188,13 +188,13 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
         };
 
         let is_similar = |other: &LearnedLimit| {
-            other.load.max(lesson.load) <= other.load.min(lesson.load) * SIMILAR
+            other.load.max(observed.load) <= other.load.min(observed.load) * SIMILAR
         };
         let is_repeated = limit.as_ref().is_some_and(is_similar);
         let is_confirmed = is_repeated || trouble.removal.is_some();
-        let certainty = if is_confirmed { Certainty::Confirmed } else { lesson.certainty };
-        let new = LearnedLimit::new(first.at, lifetime, lesson.load, certainty, size);
-        if lesson.is_clear || is_confirmed {
+        let certainty = if is_confirmed { Certainty::Confirmed } else { observed.certainty };
+        let new = LearnedLimit::new(first.at, lifetime, observed.load, certainty, size);
+        if observed.is_clear || is_confirmed {
             limit = Some(new);
         }
     }

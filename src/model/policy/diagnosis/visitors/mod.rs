@@ -4,7 +4,7 @@
 //! `step` joins the responses with the number of droplets, and `trouble` finds the times in which
 //! visitors suffered for more than a `burst`. `effect` judges what added droplets did. The rules build
 //! on those: `overload` returns to a load that was fine, `trial` tries a clone, `bottleneck` takes a
-//! harmful one back, `lesson` learns where the application is full, `limit` stays below that,
+//! harmful one back, `learning` finds out where the application is full, `limit` stays below that,
 //! `probe` tests it, and `removal` keeps each removal near what is known. `collapse` extends the
 //! ceiling and the hold while most requests fail, and `stall` only chooses words.
 
@@ -12,7 +12,7 @@ mod bottleneck;
 mod burst;
 mod collapse;
 mod effect;
-mod lesson;
+mod learning;
 mod limit;
 mod overload;
 mod probe;
@@ -43,14 +43,14 @@ use crate::model::policy::target::round_up;
 /// How long a trouble holds back removals, and the time before it that tells what is usual.
 const MEMORY: Duration = Duration::from_secs(6 * 3600);
 
-/// Troubles that are closer together than this belong to one bad spell, and a guess that did not
+/// Troubles that are closer together than this are related, and a tried clone that did not
 /// help holds the next one back for this long.
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// How long a collapse holds back removals.
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// Additions stop at this multiple of the droplets before a bad spell, unless more requests succeed.
+/// Additions stop at this multiple of the droplets before related troubles, unless more requests succeed.
 /// Retries and bots could otherwise raise the requests, and so the bill, without limit.
 const MAX_GROWTH: f64 = 4.0;
 
@@ -263,7 +263,7 @@ impl<'a> Timeline<'a> {
     /// Returns true if a trouble may get more droplets than the cluster had before it.
     fn may_grow(&self) -> bool {
         let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
-        (!self.evidence.ignores_errors || misses_target) && !bottleneck::forbids_guess(self)
+        (!self.evidence.ignores_errors || misses_target) && !bottleneck::forbids_trial(self)
     }
 
     fn age(&self, step: &TrafficStep) -> Duration {
@@ -314,7 +314,7 @@ impl<'a> Timeline<'a> {
 
         // If droplets were missing at a load that used to be fine, the application has changed.
         for trouble in self.troubles.iter().filter(|trouble| trouble.last < until) {
-            if lesson::disproves_earlier_loads(trouble, self) {
+            if learning::disproves_earlier_loads(trouble, self) {
                 start = start.max(self.steps[trouble.last].at);
             }
         }
@@ -353,7 +353,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// Returns the troubles that lead up to the last one without a long rest, the oldest first.
-    fn spell(&self) -> &[Trouble] {
+    fn related_troubles(&self) -> &[Trouble] {
         let max_gap = self.evidence.policy.paced(HOUR);
         let is_close = |earlier: &Trouble, later: &Trouble| {
             elapsed(self.steps[earlier.last].at, self.steps[later.first].at) <= max_gap
@@ -364,7 +364,7 @@ impl<'a> Timeline<'a> {
     /// Returns the most droplets that the present trouble may get. Retries and bots raise the
     /// requests without limit, but only real visitors raise the successful ones.
     fn most_droplets(&self) -> usize {
-        let Some(first) = self.spell().first() else { return usize::MAX };
+        let Some(first) = self.related_troubles().first() else { return usize::MAX };
         let Some(droplets) = first.droplets_before else { return usize::MAX };
 
         let mut most = droplets * MAX_GROWTH;
@@ -376,7 +376,7 @@ impl<'a> Timeline<'a> {
                 most *= rise;
             }
         }
-        if self.spell().iter().any(|trouble| collapse::has_timed_out(trouble, self)) {
+        if self.related_troubles().iter().any(|trouble| collapse::has_timed_out(trouble, self)) {
             most = most.max(droplets * MAX_GROWTH_AFTER_TIMEOUTS);
         }
         round_up(most)

@@ -2,7 +2,7 @@
 //! The cluster then returns to a load that was fine, whatever the CPU says.
 
 use super::effect::Addition;
-use super::lesson::{is_only_slow, served_load};
+use super::learning::{is_only_slow, served_load};
 use super::limit::PLANNED_SHARE;
 use super::step::{CLEARLY_MORE, LEAST_LOAD};
 use super::trouble::Trouble;

@@ -15,8 +15,8 @@ const PATIENCE_STEPS: usize = 4;
 /// A target for the response time asks for droplets, so only chance has to be ruled out.
 const PATIENCE_STEPS_WITH_TARGET: usize = 2;
 
-/// After this many guesses that did not help, a trouble only gets another if requests queue and fail.
-const MAX_USELESS_GUESSES: usize = 2;
+/// After this many trials that did not help, a trouble only gets another if requests queue and fail.
+const MAX_USELESS_TRIALS: usize = 2;
 
 /// Each count includes the droplets that fail their check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -147,17 +147,18 @@ fn do_droplets_fail_in_turns(trouble: &Trouble, timeline: &Timeline<'_>) -> bool
     is_any_slow && timeline.newly_failing().any(has_passed_since)
 }
 
-/// Returns true unless the guesses of this bad spell say that another clone would be useless.
+/// Returns true unless the clones tried in related troubles show that another would be useless.
 /// Otherwise each stall of a series would add one. No such verdict is final.
 fn may_try(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) -> bool {
-    let additions = timeline.spell().iter().flat_map(|it| Addition::find_all(it, timeline));
-    let is_guess = |it: &Addition<'_>| is_trial(it.record) || it.effect() == Effect::None;
-    let guesses: Vec<Addition<'_>> = additions.filter(is_guess).collect();
-    let Some(last) = guesses.last() else { return true };
+    let additions =
+        timeline.related_troubles().iter().flat_map(|it| Addition::find_all(it, timeline));
+    let was_tried = |it: &Addition<'_>| is_trial(it.record) || it.effect() == Effect::None;
+    let trials: Vec<Addition<'_>> = additions.filter(was_tried).collect();
+    let Some(last) = trials.last() else { return true };
 
     let start = timeline.steps[trouble.first].at;
     let useless =
-        guesses.iter().filter(|it| it.record.at >= start && !it.has_eased_trouble()).count();
+        trials.iter().filter(|it| it.record.at >= start && !it.has_eased_trouble()).count();
     let wait = timeline.evidence.policy.paced(HOUR).mul_f64(useless.max(1) as f64);
     if elapsed(last.record.at.max(start), newest.at) >= wait {
         return true;
@@ -168,7 +169,7 @@ fn may_try(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) -> 
     if do_requests_queue(newest) {
         return !do_requests_queue(last.before) || has_moved(last.before, newest, NOISE);
     }
-    useless < MAX_USELESS_GUESSES && has_moved(last.before, newest, CLEARLY_MORE)
+    useless < MAX_USELESS_TRIALS && has_moved(last.before, newest, CLEARLY_MORE)
 }
 
 /// Returns true if the site serves another amount. While requests fail, traffic alone only moves

@@ -1,5 +1,5 @@
 //! What one trouble says about the load at which the application is full. A stall that ends by
-//! itself must teach nothing, so a lesson needs all of this: added droplets ended the trouble, it
+//! itself must teach nothing, so a new limit needs all of this: added droplets ended the trouble, it
 //! looked like overload, and the load or a removal explains its start.
 
 use super::effect::{Addition, Effect};
@@ -197,14 +197,14 @@ pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>)
 }
 
 /// What one trouble says about the limit.
-pub(super) struct Lesson {
+pub(super) struct ObservedLimit {
     pub load: f64,
     pub certainty: Certainty,
     /// Otherwise it may be a stall in growing traffic, and only counts if it confirms a limit.
     pub is_clear: bool,
 }
 
-impl Lesson {
+impl ObservedLimit {
     pub fn find(
         trouble: &Trouble,
         limit: Option<&LearnedLimit>,
