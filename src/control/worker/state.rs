@@ -302,7 +302,7 @@ impl ClusterState {
     /// Describes a refusal, with the droplets that are its cause.
     pub(crate) fn explain(&self, refusal: &Refusal) -> String {
         if let Refusal::MassFailure(failure) = refusal
-            && self.cause().is_some_and(|cause| cause.kind.explains_failing_checks())
+            && self.cause().is_some_and(|cause| cause.explains_checks)
         {
             return failure.describe_count();
         }

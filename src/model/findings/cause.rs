@@ -40,7 +40,7 @@ impl Notice {
             self.kind = NoticeKind::Explained;
             self.consequence = format!("{}.", cause.statement());
             self.solution.clone_from(&cause.step);
-        } else if self.is_about_checks() && cause.kind.explains_failing_checks() {
+        } else if self.is_about_checks() && cause.explains_checks {
             if let Some(FindingKind::MassFailure(failure)) = self.finding_kind() {
                 self.what = failure.describe_count();
             }

@@ -292,7 +292,7 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     for key in ["i", "w"] {
         screen.keys(key);
         screen.expect("40% of the requests fail; each droplet gets 35/s (44/s was fine)");
-        screen.expect("5h 5");
+        screen.expect("seem to wait for something");
     }
     screen.expect("kept during trouble");
     screen.expect("not while visitors suffer, until");

@@ -21,14 +21,14 @@ fn stall(from: u32, until: u32) -> Trouble {
 
 #[test]
 fn a_stalled_database_keeps_the_droplets_and_gets_one_trial() {
-    let words = "the droplets may be waiting for a database: 40% of the requests fail";
+    let words = "All droplets seem to wait for something, such as a database";
     assert_counts(&Day::new(6, 70.0, 45).with(stall(4, 40)), &[6, 7], words);
 }
 
 #[test]
 fn thresholds_keep_them_too() {
     let day = by(Rule::DefaultThresholds, Day::new(4, 14.0, 25).with(stall(4, 40)));
-    assert_counts(&day, &[4], "waiting for a database");
+    assert_counts(&day, &[4], "such as a database");
 }
 
 #[test]

@@ -69,17 +69,14 @@ fn check_lasting_overload(day: &Day, outcome: &Outcome) -> Option<String> {
     Some(format!("lasting overload: requests fail from {}m to {}m", period.start, period.end))
 }
 
-/// Every stated cause is marked as a guess, and those that warn are true.
+/// What is said of a busy droplet is marked as a guess, and true if it warns. `causes` scores the rest.
 fn check_cause(day: &Day, Statement { minute, level, text }: &Statement) -> Option<String> {
-    let causes: [(&str, IsKind); 6] = [
+    let causes: [(&str, IsKind); 5] = [
         ("other work", |kind| {
             matches!(kind, Kind::Job(_) | Kind::Slow(_) | Kind::Backup | Kind::Hang | Kind::Sticky)
         }),
         ("backup", |kind| matches!(kind, Kind::Backup | Kind::Sticky)),
         ("hanging mount", |kind| kind == Kind::Hang),
-        ("waiting for a database", |kind| {
-            matches!(kind, Kind::FailingDatabase(_) | Kind::SlowDatabase | Kind::Throughput { .. })
-        }),
         ("connections may stay", |kind| kind == Kind::Sticky),
         ("your domain", |kind| {
             matches!(kind, Kind::Backup | Kind::Sticky | Kind::Job(_) | Kind::Hang)

@@ -57,7 +57,7 @@ fn a_droplet_that_the_cpu_needs_stays_and_its_errors_are_sent() {
     let outcome = run_with(&day, Stage::run_with_receiver);
     assert!(outcome.minutes[35..].iter().all(|minute| minute.droplets >= 6), "{outcome}");
     assert!(outcome.says("rose from 0% to 27% as the cluster grew from 4 to 6"), "{outcome}");
-    assert!(outcome.says("connection limit") && outcome.minutes[59].droplets == 6, "{outcome}");
+    assert!(outcome.says("out of connections") && outcome.minutes[59].droplets == 6, "{outcome}");
 }
 
 #[test]

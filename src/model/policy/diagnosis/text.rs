@@ -294,7 +294,13 @@ impl Diagnosis {
             Spread::Uneven(uneven) => (report_uneven(uneven), compare_groups(uneven)),
             Spread::Busiest(busiest) => (self.report_busiest(busiest, decision), compare(busiest)),
         };
-        if self.likely_cause.is_some_and(|it| it.mark().is_some() || it == CauseKind::UnevenWork) {
+        let is_explained =
+            self.likely_cause.is_some_and(|it| it.mark().is_some() || it == CauseKind::UnevenWork);
+        // Droplets that fail in turns differ by chance.
+        let may_be_chance = self.has_harm()
+            && !self.has_overloaded_droplet()
+            && self.busiest().is_some_and(|it| it.burden == Burden::Extra);
+        if is_explained || may_be_chance {
             report.evidence = comparison;
             report.advice.clear();
         }
@@ -440,7 +446,7 @@ impl Diagnosis {
     }
 
     fn report_health_trial(&self, trial: &HealthTrial) -> Report {
-        let advice = if self.likely_cause.is_some_and(CauseKind::explains_failing_checks) {
+        let advice = if self.likely_cause.is_some_and(CauseKind::is_beyond_scaling) {
             ""
         } else {
             "correct the check or the application, or try another clone with `dropscale up`"

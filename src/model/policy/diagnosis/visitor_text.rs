@@ -8,7 +8,7 @@ use super::{Cause, Diagnosis};
 use crate::model::cluster::{Metric, plural};
 use crate::model::policy::explain::first_fitting;
 use crate::model::policy::forecast::planned_limit;
-use crate::model::policy::{Decision, ForecastMode, Policy};
+use crate::model::policy::{CauseKind, Decision, ForecastMode, Policy};
 
 /// A load of this many requests per second is given without a decimal.
 const WHOLE_LOAD: f64 = 10.0;
@@ -140,6 +140,10 @@ impl Diagnosis {
                     None => "Autoscaling only removes droplets again once the traffic falls.",
                 };
                 (describe_backfire(backfire), effect)
+            }
+            // The cause has the numbers.
+            _ if self.likely_cause == Some(CauseKind::Bottleneck) => {
+                ("autoscaling cannot end the errors".to_owned(), NEXT_TRIAL)
             }
             _ => (describe_plateau(self.visitors.plateau?), NEXT_TRIAL),
         };

@@ -41,11 +41,6 @@ pub(crate) enum CauseKind {
 }
 
 impl CauseKind {
-    /// Returns true if it makes sound droplets fail their health check.
-    pub fn explains_failing_checks(self) -> bool {
-        matches!(self, Self::Overload | Self::AtLimit | Self::Waiting | Self::Bottleneck)
-    }
-
     /// Returns true if a person should not be asked for more droplets.
     pub fn is_beyond_scaling(self) -> bool {
         matches!(self, Self::Waiting | Self::Bottleneck | Self::NewClones)
@@ -71,6 +66,8 @@ pub(crate) struct LikelyCause {
     /// The evidence, or what may be behind it. It can be empty, and so can the step.
     pub detail: String,
     pub step: String,
+    /// Whether it makes sound droplets fail their health check.
+    pub explains_checks: bool,
 }
 
 /// What the search for a cause reads besides the evidence of the diagnosis.
@@ -115,7 +112,7 @@ impl LikelyCause {
             return Some(cause);
         }
         if let Some(cause) = shared::find(&signs, harm) {
-            return Some(cause);
+            return Some(Self { explains_checks: signs.do_checks_fail(), ..cause });
         }
 
         let is_explained = matches!(harm?, Harm::Down | Harm::Overloaded { .. })
@@ -147,7 +144,14 @@ impl LikelyCause {
     }
 
     fn of_cluster(kind: CauseKind, summary: &str, detail: String, step: String) -> Self {
-        Self { kind, suspects: Vec::new(), summary: summary.to_owned(), detail, step }
+        Self {
+            kind,
+            suspects: Vec::new(),
+            summary: summary.to_owned(),
+            detail,
+            step,
+            explains_checks: false,
+        }
     }
 
     /// Returns the cause with its evidence.

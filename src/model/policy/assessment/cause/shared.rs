@@ -3,7 +3,7 @@
 
 use super::signs::Signs;
 use super::{CauseKind, LikelyCause, SUMMARY_OF_LOGS};
-use crate::model::cluster::plural;
+use crate::model::cluster::{Metric, plural};
 use crate::model::policy::diagnosis::Evidence;
 use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
@@ -12,6 +12,8 @@ use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
 /// health checks, or visitors who give up, can explain the first, but not the second.
 const LESS_WORK: f64 = 0.85;
 const HARDLY_ANY_WORK: f64 = 0.35;
+
+const ALL_FAIL: f64 = 0.99;
 
 pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause> {
     let do_requests_queue = signs.is_slow || signs.do_checks_fail();
@@ -31,7 +33,8 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
     }
 
     // Quick errors are those of bots, of a bug or of a crash just as well.
-    if !signs.has_errors || !do_requests_queue || !signs.was_slow {
+    let are_working = work_share(signs).is_some_and(|share| share >= HARDLY_ANY_WORK);
+    if !signs.has_errors || !do_requests_queue || !(signs.was_slow() || are_working) {
         return None;
     }
     if let Some(detail) = evidence_of_bottleneck(signs) {
@@ -56,15 +59,33 @@ pub(super) fn has_work_fallen(signs: &Signs<'_>) -> bool {
     work_share(signs).is_some_and(|share| share < LESS_WORK)
 }
 
+fn was_slow_while_idle(signs: &Signs<'_>) -> bool {
+    let percent = signs.last_slow_at.and_then(|at| signs.cpu_percent_at(at));
+    percent.zip(signs.cpu_percent_before()).is_some_and(|(then, before)| then < before * LESS_WORK)
+}
+
+/// Returns false if half of the older droplets do their share as ever. The others may be failing.
+fn do_most_work_less(signs: &Signs<'_>) -> bool {
+    let share = signs.count_before() as f64 / signs.droplets.len() as f64;
+    let unchanged = signs.droplets.iter().filter(|member| {
+        let percents = signs.now(member, Metric::Cpu).zip(signs.before(member, Metric::Cpu));
+        percents.is_some_and(|(now, before)| now >= before * share * LESS_WORK)
+    });
+    unchanged.count() * 2 < signs.count_before()
+}
+
 fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
     let percent = signs.cpu_percent()?;
     // An application that has crashed is idle too, and so is one whose health check is wrong.
-    if signs.evidence.observation.mass_failure().is_some() && !signs.was_slow {
+    let may_be_down =
+        signs.evidence.observation.mass_failure().is_some() || signs.error_share > ALL_FAIL;
+    if may_be_down && !was_slow_while_idle(signs) {
         return None;
     }
 
     let is_nearly_idle = work_share(signs).is_some_and(|share| share < HARDLY_ANY_WORK);
-    if is_nearly_idle || (signs.diagnosis.is_stall() && has_work_fallen(signs)) {
+    let is_stall = signs.diagnosis.is_stall() && has_work_fallen(signs);
+    if (is_nearly_idle || is_stall) && do_most_work_less(signs) {
         return Some(format!("CPU fell from {:.0}% to {percent:.0}%", signs.cpu_percent_before()?));
     }
 
@@ -72,7 +93,7 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
     let is_load_usual = visitors.known_good_load.is_some() && !visitors.has_load_risen;
     let is_only_slow = signs.is_slow && !signs.has_errors && percent < BUSY_PERCENT;
     // Until a clone has been tried, the workers of the application may just be full.
-    if is_only_slow && is_load_usual && signs.count_measured() > signs.count_before() {
+    if is_only_slow && is_load_usual && signs.count_settled() > signs.count_before() {
         return Some(format!("they are slow at a usual load, with CPU {percent:.0}%"));
     }
     None
@@ -98,7 +119,7 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
             plateau.fewer_droplets, plateau.droplets
         ));
     }
-    if signs.count_measured() >= before * 2 && is_each_idler && !visitors.has_load_risen {
+    if signs.count_settled() >= before * 2 && is_each_idler && signs.are_settled_ones_enough() {
         return Some(format!("requests still fail after the growth from {before} to {now}"));
     }
     None
@@ -111,6 +132,9 @@ fn is_overloaded(signs: &Signs<'_>) -> bool {
         .cpu_percent()
         .zip(signs.cpu_percent_before())
         .is_some_and(|(now, before)| now * CLEARLY_MORE >= before);
+    if signs.do_checks_fail() && signs.was_slow() && !signs.are_settled_ones_enough() {
+        return true;
+    }
     (visitors.has_load_risen || visitors.show_overload())
         && (is_each_as_busy || signs.do_checks_fail())
 }

@@ -24,11 +24,12 @@ pub(super) struct Signs<'a> {
     pub started_at: Timestamp,
     /// That of the newest sample.
     pub error_share: f64,
-    /// These two say what any of the last samples has shown.
+    /// Whether any of the last samples has errors.
     pub has_errors: bool,
+    /// Whether the newest response time is far above the usual one.
     pub is_slow: bool,
-    /// Whether any sample of the trouble was slow. A load balancer without healthy droplets is quick.
-    pub was_slow: bool,
+    /// The time of the trouble's last slow sample. A load balancer without healthy droplets is quick.
+    pub last_slow_at: Option<Timestamp>,
 }
 
 impl<'a> Signs<'a> {
@@ -57,8 +58,11 @@ impl<'a> Signs<'a> {
             started_at,
             error_share,
             has_errors: recent.iter().any(|step| step.error_share() > HARMLESS_ERROR_SHARE),
-            is_slow: last(during, LASTING_SAMPLES).iter().any(is_slow),
-            was_slow: during.iter().any(is_slow),
+            is_slow: last(during, LASTING_SAMPLES)
+                .iter()
+                .rfind(|it| it.p95_ms.is_some())
+                .is_some_and(is_slow),
+            last_slow_at: during.iter().rfind(|step| is_slow(step)).map(|step| step.at),
         }
     }
 
@@ -88,6 +92,15 @@ impl<'a> Signs<'a> {
         quantile(self.droplets.iter().filter_map(|it| self.now(it, Metric::Cpu)), 50)
     }
 
+    pub fn cpu_percent_at(&self, at: Timestamp) -> Option<f64> {
+        let samples = self.droplets.iter().flat_map(|member| self.samples(member, Metric::Cpu));
+        quantile(samples.filter(|sample| sample.at == at).map(|sample| sample.value), 50)
+    }
+
+    pub fn was_slow(&self) -> bool {
+        self.last_slow_at.is_some()
+    }
+
     pub fn cpu_percent_before(&self) -> Option<f64> {
         quantile(self.droplets.iter().filter_map(|it| self.before(it, Metric::Cpu)), 50)
     }
@@ -114,9 +127,21 @@ impl<'a> Signs<'a> {
         self.droplets.iter().filter(|it| it.droplet.created_at < self.started_at).count().max(1)
     }
 
-    /// Returns how many droplets the newest samples show.
-    pub fn count_measured(&self) -> usize {
-        self.droplets.iter().filter(|it| self.now(it, Metric::Cpu).is_some()).count()
+    /// Returns how many droplets have had their share for long enough to end an overload.
+    pub fn count_settled(&self) -> usize {
+        self.droplets
+            .iter()
+            .filter(|it| self.samples(it, Metric::Cpu).len() >= LASTING_SAMPLES)
+            .count()
+    }
+
+    /// Returns true if these droplets alone would have a load that was fine before.
+    pub fn are_settled_ones_enough(&self) -> bool {
+        let visitors = &self.diagnosis.visitors;
+        let (Some(harm), Some(good_load)) = (&visitors.harm, visitors.known_good_load) else {
+            return false;
+        };
+        harm.load * self.droplets.len() as f64 <= good_load * self.count_settled() as f64
     }
 
     /// Returns the last responses before a time.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::signs::Signs;
 use super::{CauseKind, LikelyCause, SUMMARY_OF_LOGS};
 use crate::model::cluster::{DropletId, Member, Metric, Role, elapsed, quantile, short_list};
-use crate::model::policy::diagnosis::Evidence;
+use crate::model::policy::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
 use crate::model::policy::explain::NAME_WIDTH;
 use crate::model::policy::{Decision, ErrorLevel, ScalingAction};
 use crate::util::advice;
@@ -67,7 +67,7 @@ impl<'a> Suspects<'a> {
         step: String,
     ) -> LikelyCause {
         let suspects = self.0.iter().map(|member| member.droplet.id).collect();
-        LikelyCause { kind, suspects, summary, detail, step }
+        LikelyCause { kind, suspects, summary, detail, step, explains_checks: false }
     }
 }
 
@@ -167,6 +167,11 @@ fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
     };
     let suspects = Suspects::of(measured.iter().copied().filter(is_silent))?;
 
+    // Several may be resting from an overload, which the health checks only show later.
+    if suspects.0.len() > 1 && signs.was_slow() && !suspects.0.iter().all(|it| is_new(it, signs)) {
+        return None;
+    }
+
     // The newest clones may serve already, well or badly, without a sample of their own.
     let count = suspects.0.len() as f64;
     let least = count / signs.droplets.len() as f64 / SHARE_TOLERANCE;
@@ -189,7 +194,9 @@ fn harmful_addition<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
 fn blame_new_clones(clones: &Suspects<'_>, signs: &Signs<'_>, decision: &Decision) -> LikelyCause {
     let Evidence { observation, spec, policy, .. } = signs.evidence;
     let first = clones.0[0];
-    let had_errors = signs.started_at < first.droplet.created_at;
+    let had_errors = signs
+        .responses_before(first.droplet.created_at)
+        .is_some_and(|it| it.error_share() > HARMLESS_ERROR_SHARE);
     let summary = format!(
         "Errors {} when {} joined",
         if had_errors { "rose" } else { "began" },

@@ -23,11 +23,7 @@ fn a_stall_keeps_all_droplets_although_the_requests_fall() {
 
     let story = story.scaled_to(7, RecordedReason::trial_for_visitors()).stalled(12, 130.0, 0.4);
     assert_eq!(story.desired(), 7);
-    assert_eq!(
-        story.cause(),
-        "the droplets may be waiting for a database: 40% of the requests fail; each droplet gets \
-         19/s (55/s was fine). Each request takes less CPU"
-    );
+    assert_eq!(story.cause(), "40% of the requests fail; each droplet gets 19/s (55/s was fine)");
 }
 
 #[test]
@@ -311,7 +307,7 @@ fn a_clone_that_was_taken_back_in_vain_is_tried_again() {
 fn a_droplet_of_a_person_is_named_and_stays_until_the_traffic_falls() {
     let story = Story::new(4).fine(30, 220.0).scaled_to(5, RecordedReason::word("manual"));
     let story = story.with_samples(3, 220.0, 0.12, 100.0);
-    assert!(story.desired() == 5 && story.says("connection limit"));
+    assert!(story.desired() == 5 && story.says("errors rose from"));
     assert_eq!(
         Story { ignores_errors: true, ..story }.with_samples(10, 150.0, 0.12, 100.0).desired(),
         4
