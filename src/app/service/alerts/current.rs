@@ -13,9 +13,7 @@ use crate::model::cluster::{
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, Notice, NoticeKind, ProblemList, ReleaseFinding, STATUS_PAGE,
 };
-use crate::model::policy::{
-    CauseKind, Decision, LikelyCause, Reason, Refusal, ScalingAction, Topic,
-};
+use crate::model::policy::{Decision, LikelyCause, Reason, Refusal, ScalingAction, Topic};
 use crate::model::release::{remark_on_share, remark_on_times};
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
@@ -190,13 +188,6 @@ impl CurrentAlerts {
                 reports.iter().find(|it| it.topic == Topic::Trial).or(reports.first())
         {
             match &evaluation.assessment.cause {
-                Some(cause) if cause.kind == CauseKind::Bottleneck && report.advice.is_empty() => {
-                    self.add_with_cause(
-                        NO_HELP,
-                        "autoscaling cannot end the errors".to_owned(),
-                        Some(cause),
-                    );
-                }
                 Some(cause) if report.advice.is_empty() => {
                     self.add_with_cause(NO_HELP, report.evidence.clone(), Some(cause));
                 }

@@ -14,7 +14,7 @@ use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
 use self::outage::{Fall, Suffering};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{DropletId, Health, Problem, Work, elapsed, short_list};
+use crate::model::cluster::{DropletId, Health, Member, Problem, Work, elapsed, short_list};
 use crate::model::findings::{FindingKey, GONE, Level, Notice, NoticeKind, RESOLVED};
 use crate::model::policy::{CauseKind, ErrorLevel, LikelyCause};
 use crate::util::text::clean;
@@ -203,6 +203,30 @@ impl Alerts {
         }
     }
 
+    /// Once one alert has explained the failing checks, it stands for all droplets until the trouble
+    /// ends. Otherwise each would be reported and resolved as they fail in turns.
+    fn merge_failing_checks(
+        &mut self,
+        current: &mut BTreeMap<AlertKey, CurrentAlert>,
+        cluster: &ClusterState,
+    ) {
+        let Some(observation) = &cluster.observation else { return };
+        let is_explained = self
+            .known
+            .get(&FAILING_CHECKS)
+            .is_some_and(|alert| alert.is_open && !alert.named_causes.is_empty());
+        if !is_explained || self.suffering.is_none() {
+            return;
+        }
+
+        let is_of_check = |key: &AlertKey| {
+            let member = key.subject.and_then(|id| observation.member(DropletId(id)));
+            key.event == AlertEvent::DropletFailing && member.is_some_and(Member::is_in_rotation)
+        };
+        current.retain(|key, _| !is_of_check(key));
+        self.known.retain(|key, _| !is_of_check(key));
+    }
+
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         self.metrics_outage.clone_from(&cluster.metrics_outage);
@@ -218,7 +242,8 @@ impl Alerts {
             has_unread_lasted,
         };
         let problems = cluster.problems(&self.certificates);
-        let current = CurrentAlerts::find(cluster, &problems, known);
+        let mut current = CurrentAlerts::find(cluster, &problems, known);
+        self.merge_failing_checks(&mut current, cluster);
         let current_mistakes = mistakes(&problems);
         self.reopen_for_new_mistake(current_mistakes);
         for (key, alert) in current {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::current::CurrentAlert;
-use super::{AlertKey, Alerts, DAY, NO_HELP};
+use super::{AlertKey, Alerts, DAY, FAILING_CHECKS, NO_HELP};
 use crate::config::AlertEvent;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::{Responses, elapsed};
@@ -15,8 +15,10 @@ use crate::model::policy::{Harm, LostTraffic};
 
 const TRAFFIC_LOST: AlertKey = AlertKey::of(AlertEvent::TrafficLost);
 
-/// These end whenever autoscaling tries something else or gives up, which resolves nothing.
-const ALERTS_OF_SUFFERING: [AlertKey; 2] = [NO_HELP, AlertKey::of(AlertEvent::AtMaximum)];
+/// These end whenever autoscaling tries something else or gives up, or a droplet gets a rest, which
+/// resolves nothing.
+const ALERTS_OF_SUFFERING: [AlertKey; 3] =
+    [NO_HELP, FAILING_CHECKS, AlertKey::of(AlertEvent::AtMaximum)];
 
 /// No trouble becomes usual sooner. A shorter one has really ended, on a site where bots always fail.
 const USUAL_AFTER: Duration = Duration::from_secs(6 * 3600);

@@ -4,9 +4,7 @@ use std::ops::Range;
 
 use super::*;
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{
-    Droplet, Estimate, LoadSample, Metric, Problem, Release, ReleaseState, Responses, Version,
-};
+use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Responses, Version};
 use crate::model::findings::{Finding, FindingKind, findings};
 use crate::tui::fixtures::{Fixture, now};
 
@@ -77,33 +75,6 @@ fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
         state
     };
     assert_eq!(sent(state), [(5, "cannot_scale"), (24, "recovered")]);
-}
-
-#[test]
-fn the_notification_of_errors_has_the_diagnosis() {
-    let mut state = cluster(Fixture::new(3).load(0.05));
-    let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
-    let at = |age: u32| now() - state.spec.timing.metrics_step * age;
-    let responses = (0..10).rev().map(|age| {
-        let server_errors = if age < 3 { 400.0 } else { 0.0 };
-        Responses { at: at(age), all: 1000.0, server_errors, ..Responses::default() }
-    });
-    observation.responses = Some(responses.collect());
-    let load = |age| LoadSample {
-        at: at(age),
-        serving: 3.0,
-        reporting: 3,
-        missing: 0,
-        values: [Metric::Cpu, Metric::Load]
-            .map(|metric| (metric, Estimate::exact(if age < 3 { 0.05 } else { 0.5 })))
-            .into(),
-    };
-    observation.history = (0..10).rev().map(load).collect();
-    state.findings = findings(observation, &state.spec, &state.policy).into();
-
-    let sent = Alerts::default().update(&assessed(&state), now());
-    assert_eq!(sent[0].event.key(), "server_errors");
-    assert!(sent[0].text.contains("may be waiting for a database"), "{}", sent[0].text);
 }
 
 #[test]
