@@ -52,6 +52,8 @@ pub struct Graph {
     /// What sets the area off from its upper edge, for colours without a vivid variant.
     fill: Modifier,
     shades: Shades,
+    /// The steps at the top that stay empty.
+    gap_steps: usize,
 }
 
 impl Graph {
@@ -62,7 +64,13 @@ impl Graph {
             && area.height >= MIN_HEIGHT_WITH_FILL
             && options.theme.border != Style::new();
         let fill = if may_dim { Modifier::DIM } else { Modifier::empty() };
-        Self { area, is_braille, fill, shades: Shades::of(&options.theme) }
+        Self { area, is_braille, fill, shades: Shades::of(&options.theme), gap_steps: 0 }
+    }
+
+    /// Keeps a full sparkline from merging with the one in the row above.
+    #[must_use]
+    pub fn with_gap_above(self) -> Self {
+        if self.area.height == 1 { Self { gap_steps: 2, ..self } } else { self }
     }
 
     pub fn values_per_column(self) -> u16 {
@@ -92,7 +100,7 @@ impl Graph {
     }
 
     fn steps(self) -> usize {
-        usize::from(self.area.height) * self.steps_per_row()
+        usize::from(self.area.height) * self.steps_per_row() - self.gap_steps
     }
 
     pub fn draw(self, buffer: &mut Buffer, curve: &Curve) {

@@ -3,6 +3,7 @@
 use ratatui::text::Line;
 
 use super::autoscaler::titled_line;
+use super::headline::INDENT;
 use super::release::{is_overload_to_blame, rollback_advice};
 use crate::model::policy::{CauseKind, Harm, LikelyCause};
 use crate::tui::status::health::is_release_in_doubt;
@@ -76,11 +77,16 @@ impl HarmNews {
         if fits(&with_evidence) {
             return vec![with_evidence, step.into()];
         }
-        let with_summary = first_row(cause.summary.clone());
-        if fits(&with_summary) {
-            return vec![with_summary, format!("{}. {step}", capitalize(&cause.detail)).into()];
+
+        let mut with_summary = first_row(cause.summary.clone());
+        if !fits(&with_summary) && self.start.spans.len() > 1 {
+            // The header and the charts have the harm's number too.
+            with_summary.spans.remove(1);
         }
-        vec![first_row(step), cause.summary.clone().into()]
+        let rest = Line::from(format!("{}. {step}", capitalize(&cause.detail)));
+        let has_room =
+            rest.width() + usize::from(INDENT) <= width.into() && !cause.detail.is_empty();
+        vec![with_summary, if has_room { rest } else { step.into() }]
     }
 }
 

@@ -11,7 +11,7 @@ use super::{Autoscaler, indented, wrap};
 use crate::tui::view::Context;
 
 /// What the first row is wider than the others.
-const INDENT: u16 = 2;
+pub(super) const INDENT: u16 = 2;
 
 /// Returns the rows of the headline on a page.
 pub fn headline_rows(page: Rect) -> u16 {

@@ -93,7 +93,7 @@ async fn the_snapshot_is_the_first_step_and_nothing_advises_against_the_release(
     detach_base(&bench).await;
     let mut overview = Watcher::open(&bench, "").await;
     let mut page = Watcher::open(&bench, "R").await;
-    overview.screen.expect(":attach");
+    overview.screen.expect("(select web-base)");
 
     let _deploy = snapshot_elsewhere(&bench).await;
     sleep(REFRESH).await;
@@ -102,7 +102,10 @@ async fn the_snapshot_is_the_first_step_and_nothing_advises_against_the_release(
             assert!(frame.contains("Taking a snapshot of web-base"), "{frame}");
             assert!(frame.contains("● Snapshot  ○ Canary  ○ Attach  ○ Replace"), "{frame}");
             let headline = frame.split('╭').next().unwrap();
-            assert!(!headline.contains(":attach") && !headline.contains("Press N"), "{frame}");
+            assert!(
+                !headline.contains("(select web-base)") && !headline.contains("Press N"),
+                "{frame}"
+            );
         }
     }
     page.screen.expect("3m so far");
@@ -123,7 +126,7 @@ async fn a_snapshot_that_was_never_requested_stops_being_shown() {
         world.tag_droplet(&tag, id).unwrap();
     });
     overview.frames_until("● Snapshot").await;
-    assert!(overview.frames_until(":attach web-base").await.len() <= 5);
+    assert!(overview.frames_until("(select web-base)").await.len() <= 5);
     overview.screen.expect_absent("● Snapshot");
 }
 

@@ -38,9 +38,6 @@ use crate::tui::view::{Context, Target};
 /// A filter leaves the table this many rows, so that the page stands still while it is typed.
 const KEPT_BY_FILTER: usize = 8;
 
-/// The share of its row that a full sparkline takes. Otherwise full ones would merge.
-const MAX_ROW_SHARE: f64 = 0.75;
-
 const MAX_VALUE_WIDTH: u16 = 10;
 
 /// In a lower terminal, the border would take two droplets' rows.
@@ -433,7 +430,7 @@ impl<'a> DropletTable<'a> {
         let mut charts = Vec::new();
         let mut peak = 0.0_f64;
         for (place, member) in places.zip(members) {
-            let graph = Graph::new(place, context.options);
+            let graph = Graph::new(place, context.options).with_gap_above();
             let live_values = self.live_values(member, metric, graph);
             let is_live = live_values.is_some();
             if let Some(values) =
@@ -449,7 +446,6 @@ impl<'a> DropletTable<'a> {
             Some(gauge) if has_live_charts && gauge.is_percent() => 100.0,
             _ => MetricLimits::new(metric, &context.cluster.policy).top(peak),
         };
-        let top = top / MAX_ROW_SHARE;
         for DropletChart { graph, values, is_live } in charts {
             // The API's charts cover another period than live ones, so they must not look alike.
             let is_muted = has_live_charts && !is_live;
