@@ -332,6 +332,10 @@ impl Day {
         self.troubles.iter().any(|trouble| is_kind(trouble.kind) && trouble.touches(from, until))
     }
 
+    pub fn can_collapse(&self) -> bool {
+        self.has(|kind| kind == Kind::Collapse, 0, 0)
+    }
+
     pub fn scenario(&self) -> Scenario {
         let Self { size, rate, night, past_hours, history_minutes, .. } = self;
         let reports = self.reports.settings();

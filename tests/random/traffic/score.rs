@@ -1,15 +1,23 @@
-//! How good the decisions are: failed requests and droplet-hours on random days, beside those with
-//! `scale_on_errors = false` and those of Kubernetes' rule.
+//! How good the decisions are: failed requests, droplet-hours and notifications on random days, beside
+//! those with `scale_on_errors = false` and those of Kubernetes' rule.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::{env, fs};
+
+use serde::{Deserialize, Serialize};
 
 use super::checker::check;
 use super::day::{Day, Kind, Rule};
-use super::random::draw;
+use super::random::{FIRST_COLLAPSING_SEED, draw, draw_quiet};
 use super::rivals::run_kubernetes;
 use super::run::{Outcome, run};
 use crate::random::seeds::{chosen_seeds, on_all_cores};
+
+/// A quiet day has 24 hours, so only every so many seeds have one.
+const QUIET_INTERVAL: u64 = 20;
+
+const STORED_SCORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/random/traffic/score.json");
 
 struct Score {
     seed: u64,
@@ -54,6 +62,23 @@ pub fn kind_of(day: &Day) -> &'static str {
     ranked.min().map_or("only traffic", |(_, name)| name)
 }
 
+/// Thresholds are left out. They never scale on errors, and aim at another CPU usage than the rivals.
+fn days_of(seed: u64) -> Vec<Day> {
+    let mut days = vec![draw(seed)];
+    days.retain(|day| day.rule != Rule::DefaultThresholds);
+    if seed.is_multiple_of(QUIET_INTERVAL) {
+        days.push(draw_quiet(seed));
+    }
+    days
+}
+
+/// Servers that collapse only get rows of their own where overload is the subject.
+fn row_of(day: &Day) -> String {
+    let kind = kind_of(day);
+    let has_limit = day.has(|it| matches!(it, Kind::Workers(_) | Kind::Throughput { .. }), 0, 0);
+    if has_limit && day.can_collapse() { format!("{kind}, collapsing") } else { kind.to_owned() }
+}
+
 fn print_row(kind: &str, scores: &[Score]) {
     let cells = [0, 1, 2].map(|rule| {
         let outcomes = || scores.iter().map(|score| &score.outcomes[rule]);
@@ -64,10 +89,12 @@ fn print_row(kind: &str, scores: &[Score]) {
     let worst = |measure: fn(&Score) -> f64| {
         scores.iter().max_by(|left, right| measure(left).total_cmp(&measure(right))).unwrap()
     };
+    let notifications: usize =
+        scores.iter().map(|score| score.outcomes[0].notifications.len()).sum();
     let failing = worst(Score::loss_points);
     let costly = worst(Score::cost_factor);
     println!(
-        "| {kind} | {} | {} | {}: {:+.1} | {}: {:.1}× |",
+        "| {kind} | {} | {notifications} | {} | {}: {:+.1} | {}: {:.1}× |",
         scores.len(),
         cells.join(" | "),
         failing.seed,
@@ -81,29 +108,78 @@ fn print_row(kind: &str, scores: &[Score]) {
 #[test]
 #[ignore = "takes many minutes"]
 fn the_score_of_random_days() {
-    let scores: Mutex<BTreeMap<&str, Vec<Score>>> = Mutex::default();
+    let scores: Mutex<BTreeMap<String, Vec<Score>>> = Mutex::default();
     let faults = Mutex::new(Vec::new());
     let play = |seed| {
-        let day = draw(seed);
-        // Thresholds never scale on errors, and aim at another CPU usage than Kubernetes' rule.
-        if day.rule != Rule::DefaultThresholds {
+        for day in days_of(seed) {
             let ignoring = Day { ignores_errors: true, ..day.clone() };
             let outcomes = [run(&day), run(&ignoring), run_kubernetes(&day)];
             faults
                 .lock()
                 .unwrap()
                 .extend(check(&day, &outcomes[0]).into_iter().map(|it| (seed, it)));
-            scores.lock().unwrap().entry(kind_of(&day)).or_default().push(Score { seed, outcomes });
+            scores.lock().unwrap().entry(row_of(&day)).or_default().push(Score { seed, outcomes });
         }
     };
     on_all_cores(chosen_seeds(), play);
 
     println!(
-        "| kind of day | days | default | `scale_on_errors = false` | Kubernetes | most failures | highest bill |"
+        "| kind of day | days | notifications | default | `scale_on_errors = false` | Kubernetes | most failures | highest bill |"
     );
-    println!("|---|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|");
     for (kind, scores) in scores.into_inner().unwrap() {
-        print_row(kind, &scores);
+        print_row(&kind, &scores);
     }
     assert_eq!(faults.into_inner().unwrap(), []);
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Totals {
+    days: usize,
+    failed_thousands: f64,
+    droplet_hours: f64,
+    notifications: usize,
+}
+
+impl Totals {
+    /// Any change of the timing moves a score a little.
+    fn is_clearly_worse_than(&self, stored: &Self) -> bool {
+        self.failed_thousands > stored.failed_thousands * 1.2 + 5.0
+            || self.droplet_hours > stored.droplet_hours * 1.1 + 1.0
+            || self.notifications > stored.notifications + stored.notifications.div_ceil(3)
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn no_kind_of_day_scores_clearly_worse_than_stored() {
+    let by_row: Mutex<BTreeMap<String, Totals>> = Mutex::default();
+    on_all_cores((FIRST_COLLAPSING_SEED..FIRST_COLLAPSING_SEED + 40).collect(), |seed| {
+        for day in days_of(seed) {
+            let outcome = run(&day);
+            assert_eq!(check(&day, &outcome), [""; 0], "seed {seed}\n{outcome}");
+
+            let mut by_row = by_row.lock().unwrap();
+            let totals = by_row.entry(row_of(&day)).or_default();
+            totals.days += 1;
+            totals.failed_thousands += (outcome.failed_requests / 1000.0).round();
+            totals.droplet_hours += outcome.droplet_hours.round();
+            totals.notifications += outcome.notifications.len();
+        }
+    });
+
+    let by_row = by_row.into_inner().unwrap();
+    if env::var_os("DROPSCALE_WRITE_SCORE").is_some() {
+        fs::write(STORED_SCORE, serde_json::to_string_pretty(&by_row).unwrap() + "\n").unwrap();
+    }
+    let stored: BTreeMap<String, Totals> =
+        serde_json::from_str(&fs::read_to_string(STORED_SCORE).unwrap()).unwrap();
+    assert!(by_row.keys().eq(stored.keys()), "the seeds draw other days now");
+    for (row, totals) in &by_row {
+        assert!(
+            !totals.is_clearly_worse_than(&stored[row]),
+            "{row}: {totals:?} instead of {:?}",
+            stored[row]
+        );
+    }
 }
