@@ -26,6 +26,8 @@ pub enum Joined {
     /// With a remark if its health is unknown.
     Serving(Option<String>),
     Unconfirmed,
+    /// It is not confirmed, but stays because most droplets fail their check.
+    Kept,
 }
 
 pub async fn join(
@@ -143,11 +145,19 @@ impl<'a> Patience<'a> {
         };
 
         let started_at = Instant::now();
-        let is_slow_source = |reading: &HealthReading| {
-            matches!(reading, HealthReading::Late) && started_at.elapsed() >= timing.health
-        };
-        let mut reading =
-            wait.poll(timing.health_known().min(self.time_left()), is_slow_source).await?;
+        let longest = timing.health_known().min(self.time_left());
+        let is_allowance_over =
+            |reading: &HealthReading| reading.is_open() && started_at.elapsed() >= timing.health;
+        let mut reading = wait.poll(longest, is_allowance_over).await?;
+
+        // An overload overruns each new clone. Waiting for it would hold up the next addition.
+        if reading.is_open() && !work.run.options.is_confirmed && join::is_mass_failure(work).await
+        {
+            return Ok(Joined::Kept);
+        }
+        if matches!(reading, HealthReading::Undecided) && started_at.elapsed() < longest {
+            reading = wait.poll(longest.saturating_sub(started_at.elapsed()), |_| false).await?;
+        }
 
         // A clone that fails like most other droplets is kept anyway.
         let fails_alone =

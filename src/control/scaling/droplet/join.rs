@@ -137,8 +137,15 @@ async fn boot_and_join(
 
     let joined = Box::pin(Form::of(spec).join(work, &droplet, &observation)).await;
     let joined = joined.map_err(|stop| blame_cloud_init(stop, cloud_init_remark.as_deref()))?;
-    let Joined::Serving(join_remark) = joined else {
-        return Ok(Done::new(&clone.name, UNCONFIRMED).and(cloud_init_remark));
+    let (result, join_remark) = match joined {
+        Joined::Serving(remark) => (SERVING, remark),
+        Joined::Kept => (
+            KEPT,
+            Some("it is not confirmed yet, but most droplets fail the health check".to_owned()),
+        ),
+        Joined::Unconfirmed => {
+            return Ok(Done::new(&clone.name, UNCONFIRMED).and(cloud_init_remark));
+        }
     };
 
     let project_remark = match intake.project(spec) {
@@ -148,7 +155,7 @@ async fn boot_and_join(
     let remark = join_remark.or(project_remark);
 
     finish_addition(work, clone).await;
-    Ok(Done::new(&clone.name, SERVING).and(cloud_init_remark).and(remark))
+    Ok(Done::new(&clone.name, result).and(cloud_init_remark).and(remark))
 }
 
 /// Returns a remark if that fails, unless the project is only that of the load balancer.
