@@ -234,7 +234,7 @@ fn spawn_cluster_task(
         inspected: None,
         queued: None,
         resize: ResizeQueue::default(),
-        awaited: Vec::new(),
+        pending_additions: Vec::new(),
         replacement: None,
         has_requested_release: false,
     };

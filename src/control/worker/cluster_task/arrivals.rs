@@ -5,7 +5,7 @@ use super::ClusterTask;
 use crate::control::scaling::{Kind, OperationKind, OperationState, Outcome};
 use crate::model::cluster::{Arrival, DropletId, Observation};
 
-pub(in crate::control::worker) struct AwaitedAddition {
+pub(in crate::control::worker) struct PendingAddition {
     clones: Vec<DropletId>,
     /// Whether the result of a scale-up depends on them.
     decides_result: bool,
@@ -20,23 +20,23 @@ impl ClusterTask<'_> {
         }
         let decides_result = operation.kind.id() == Kind::Up
             && operation.outcome.as_ref().is_some_and(Outcome::is_done);
-        self.inbox.awaited.push(AwaitedAddition { clones, decides_result });
+        self.inbox.pending_additions.push(PendingAddition { clones, decides_result });
         decides_result
     }
 
-    pub(super) fn awaited_clones(&self) -> Vec<DropletId> {
-        self.inbox.awaited.iter().flat_map(|addition| addition.clones.clone()).collect()
+    pub(super) fn pending_clones(&self) -> Vec<DropletId> {
+        self.inbox.pending_additions.iter().flat_map(|addition| addition.clones.clone()).collect()
     }
 
     pub(super) fn count_arrivals(&mut self, observation: &Observation) {
         if self.is_observation_outdated() {
             return;
         }
-        for addition in std::mem::take(&mut self.inbox.awaited) {
+        for addition in std::mem::take(&mut self.inbox.pending_additions) {
             let arrivals: Vec<Arrival> =
                 addition.clones.iter().map(|id| observation.arrival(*id)).collect();
             if arrivals.contains(&Arrival::Pending) {
-                self.inbox.awaited.push(addition);
+                self.inbox.pending_additions.push(addition);
             } else if addition.decides_result {
                 let counter = (OperationKind::UP.key, !arrivals.contains(&Arrival::Failed));
                 *self.state.operation_counts.entry(counter).or_default() += 1;

@@ -15,7 +15,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrivals::AwaitedAddition;
+use arrivals::PendingAddition;
 use fast_path::FastPath;
 use futures::future::OptionFuture;
 use operations::mark_crashed;
@@ -60,7 +60,7 @@ pub(super) struct Inbox {
     /// A confirmed operation that waits for another one.
     pub queued: Option<Operation>,
     pub resize: ResizeQueue,
-    pub awaited: Vec<AwaitedAddition>,
+    pub pending_additions: Vec<PendingAddition>,
     pub replacement: Option<RunningReplacement>,
     /// Whether a person has started or rolled back a release here. Then it continues without
     /// autoscaling, too.

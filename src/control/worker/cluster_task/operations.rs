@@ -232,7 +232,7 @@ impl ClusterTask<'_> {
     }
 
     fn requested_goals(&self, observation: &Observation) -> Vec<Goal> {
-        let mut goals = vec![Goal::Arrival(self.awaited_clones())];
+        let mut goals = vec![Goal::Arrival(self.pending_clones())];
 
         if let Some(last_operation) = &self.state.operation {
             let mut unfinished = Vec::new();

@@ -73,11 +73,11 @@ impl ClusterTask<'_> {
 
     /// Starts the release, unless another one has taken its place.
     pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, String>) {
-        let is_awaited = self
+        let is_pending = self
             .awaiting_snapshot
             .as_ref()
-            .is_some_and(|awaited| awaited.deployment.snapshot == name);
-        if !is_awaited {
+            .is_some_and(|pending| pending.deployment.snapshot == name);
+        if !is_pending {
             return;
         }
         let Some(mut confirmed) = self.awaiting_snapshot.take() else { return };
