@@ -59,7 +59,7 @@ create_disk() (
   cp ../key.pub root/.ssh/authorized_keys
   cp ../shop.{crt,key} etc/ssl
   cp -r "$HERE/guest" sbin
-  cp "$HERE/../../docs/preparing.md" sbin
+  cat "$HERE"/../../docs/{preparing,moving-data,web-servers}.md > sbin/remedies.md
   # certbot finds its libraries with this.
   ln -s /usr/sbin/ldconfig sbin
 )

@@ -47,7 +47,8 @@ impl Topic {
         }
     }
 
-    /// Returns the part of the manual with the remedies.
+    /// Returns the part of the manual with the remedies. Released versions print these links too,
+    /// so the page has to keep its headings.
     pub fn link(self) -> String {
         let heading = match self {
             Self::Droplet => "the-survey",

@@ -433,6 +433,7 @@ fn each_remedy_has_its_section() {
         Snapshot,
         Firewalls,
         Databases,
+        Connections,
     ] {
         assert!(
             page.contains(&topic.link().replace(&format!("{REMEDIES_PAGE}#"), "\n##-")),
