@@ -445,9 +445,20 @@ sockets ESTAB 10.116.0.2:40001 10.116.0.9:5432 \
 # Finds: found 1 connection to a managed database at 10.116.0.10:25060, so the maximum of 10 droplets would open about 10
 # Finds: found 1 connection to MySQL at [fd00::9]:3306, so the maximum of 10 droplets would open about 10
 
-## Connections to shared pools, and a closed one
+## Connections to shared pools
 sockets ESTAB 10.116.0.2:40001 10.116.0.9:6432 ESTAB 10.116.0.2:40002 10.116.0.9:25061 \
-    TIME-WAIT 10.116.0.2:40003 10.116.0.9:5432
+    TIME-WAIT 10.116.0.2:40003 10.116.0.9:6432
+
+## A connection for each request, between two requests
+sockets TIME-WAIT 10.116.0.2:40001 10.116.0.9:5432 TIME-WAIT 10.116.0.2:40002 10.116.0.9:5432
+# Finds: found recently closed connections to PostgreSQL at 10.116.0.9:5432, so the maximum of 10 droplets may open one for each request in progress
+
+## A connection for each request, during a request
+sockets TIME-WAIT 10.116.0.2:40001 10.116.0.9:3306 ESTAB 10.116.0.2:40002 10.116.0.9:3306
+# Finds: found 1 connection to MySQL at 10.116.0.9:3306, so the maximum of 10 droplets would open about 10, plus short-lived ones
+
+## Closed connections to a local database, and from a visitor
+sockets TIME-WAIT 127.0.0.1:40001 127.0.0.1:5432 TIME-WAIT 10.116.0.2:80 203.0.113.7:25060 LISTEN '*:80' '*:*'
 
 ## Connections to databases on the droplet and in its container
 sockets ESTAB 127.0.0.1:40001 127.0.1.1:5432 ESTAB '[::1]:40002' '[::1]:5432' \

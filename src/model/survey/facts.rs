@@ -66,6 +66,13 @@ pub struct Listener {
     pub port: u16,
 }
 
+#[derive(Debug, Default)]
+pub struct Connections {
+    pub open: usize,
+    /// Whether any was closed in the last minute.
+    pub has_closed: bool,
+}
+
 #[derive(Debug)]
 pub struct Unit {
     pub is_enabled: bool,
@@ -247,8 +254,8 @@ pub struct Facts {
     pub(super) processes: BTreeMap<Pid, Process>,
     pub(super) listeners: Vec<Listener>,
     pub(super) containers: Vec<Container>,
-    /// How many connections are open to each database server on another host.
-    pub(super) database_connections: BTreeMap<SocketAddr, usize>,
+    /// The connections to each database server on another host.
+    pub(super) database_connections: BTreeMap<SocketAddr, Connections>,
 
     pub(super) units: BTreeMap<String, Unit>,
     pub(super) enabled_services: BTreeSet<String>,
@@ -343,7 +350,12 @@ impl Facts {
             }
             "connections" => {
                 let server = SocketAddr::new(fields.value()?, fields.value()?);
-                self.database_connections.insert(server, fields.value()?);
+                let open = fields.value()?;
+                self.database_connections.entry(server).or_default().open = open;
+            }
+            "closed-connections" => {
+                let server = SocketAddr::new(fields.value()?, fields.value()?);
+                self.database_connections.entry(server).or_default().has_closed = true;
             }
             "container" => self.containers.push(fields.container()?),
 
