@@ -5,7 +5,8 @@
 root='' port=80 SITE=http:80 ADDRESS=10.116.0.2 HEALTH_PATH=/health
 SHOP='listen 80; server_name shop.example.com;'
 PASS='proxy_pass http://127.0.0.1:8000;'
-ZONE='limit_req_zone $binary_remote_addr zone=one:10m rate=5r/s;'
+ZONE='limit_req_zone $binary_remote_addr zone=one:10m rate=5r/s; limit_req_status 429; limit_conn_status 429;'
+KEY_ZONE='limit_req_zone $http_x_api_key zone=key:1m rate=5r/s;'
 OFFICE='location /admin/ { allow 203.0.113.7; deny all; }'
 CLOUDFLARE='set_real_ip_from 173.245.48.0/20; real_ip_header CF-Connecting-IP;'
 TO_HTTPS='RewriteRule ^ https://%{HTTP_HOST}%{REQUEST_URI} [R=301,L]'
@@ -125,6 +126,7 @@ nginx 'map $request_method $key { default ""; POST $binary_remote_addr; } limit_
 server { $SHOP return 301 https://a; }
 server { listen 443; server_name shop.example.com; limit_conn c 2; location / { $PASS } }"
 # Finds: nginx has a limit for each address, in main
+# Finds: nginx's `limit_conn` answers with a server error, in main
 
 ## Only other proxies are trusted
 nginx "$ZONE limit_req zone=one; set_real_ip_from 173.245.48.0/20; set_real_ip_from 172.17.0.0/16;
@@ -147,6 +149,21 @@ geo $outside { default 1; 10.0.0.0/8 0; } map $outside $key { 0 ""; 1 $binary_re
 limit_conn_zone $key zone=c:1m;'"
 server { $SHOP limit_req zone=all; limit_req zone=header; limit_conn c 1;
 location /a { limit_req zone=one; limit_req_dry_run on; } }"
+
+## A limit answers 503 by default, also if the visitor's address is restored
+nginx "$KEY_ZONE set_real_ip_from 10.0.0.0/8; real_ip_header X-Forwarded-For; limit_req zone=key;
+server { $SHOP error_page 503 /busy.html; location /a { limit_req_status 429; } location / { $PASS } }"
+# Finds: nginx's `limit_req` answers with a server error, in main
+
+## A location goes back to a server error
+nginx "$KEY_ZONE limit_req_status 429; server { $SHOP location /a { limit_req zone=key; limit_req_status 509; } }"
+# Finds: nginx's `limit_req` answers with a server error, in main
+
+## Limits that answer with a client error, are dry, protect the whole site, or are on another port
+nginx "$KEY_ZONE"' limit_req_zone $server_name zone=all:1m rate=9r/s;'"
+server { $SHOP limit_req zone=all; location /a { limit_req zone=key; limit_req_status 429; }
+location /b { limit_req zone=key; error_page 503 =429 /busy.html; }
+location /c { limit_req zone=key; limit_req_dry_run on; } } server { listen 8080; limit_req zone=key; }"
 
 ## A jail on the web ports
 fail2ban '[nginx-botsearch]\nenabled = true\n[shop]\nenabled: yes\nlogpath = /var/www/SECRET.log\n'

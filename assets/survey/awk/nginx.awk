@@ -77,7 +77,12 @@ function directive(name, value, file,    i) {
         read_access_rule(name, value, file)
     } else if (name == "return") {
         read_return(value, word[3], file)
-    } else if (name ~ /^(root|satisfy|limit_(req|conn)_dry_run)$/) set(name, value)
+    } else if (name == "error_page") {
+        set(name, 1)
+        if (word[words - 1] ~ /^=[0-9]/) {
+            for (i = 2; i < words - 1; i++) new_status[block, word[i]] = substr(word[words - 1], 2)
+        }
+    } else if (name ~ /^(root|satisfy|limit_(req|conn)_(dry_run|status))$/) set(name, value)
 }
 function zone_of(text) { sub(/^zone=/, "", text); sub(/:.*/, "", text); return text }
 function set(name, value) { setting[block, name] = value; is_set[block, name] = 1 }
@@ -97,6 +102,21 @@ function report_limits(at, name,    zones, i) {
     if (get(at, name "_dry_run") == "on") return
     for (i = split(get(at, name), zones, " "); i > 0; i--) {
         if (is_shared(key[zones[i]])) fact("site-limit " server[at] " " limit_file[level(at, name), zones[i]])
+    }
+}
+function refusal_status(at, name,    status, pages) {
+    status = get(at, name "_status")
+    if (status == "") status = 503
+    pages = level(at, "error_page")
+    if ((pages, status) in new_status) return new_status[pages, status]
+    return status
+}
+function report_limit_status(at, name,    zones, i) {
+    if (get(at, name "_dry_run") == "on" || refusal_status(at, name) !~ /^5/) return
+    for (i = split(get(at, name), zones, " "); i > 0; i--) {
+        # A limit for the whole site says that the droplet is full, and more droplets do help.
+        if (key[zones[i]] ~ /^\$(server_name|host)$/) continue
+        fact("site-limit-error " server[at] " " name " " limit_file[level(at, name), zones[i]])
     }
 }
 function report_application(at,    name, source, file) {
@@ -144,6 +164,8 @@ BEGIN {
         if (at in script_folder) add_folder(server[at], script_folder[at])
         report_redirect(at)
         report_visitors(at)
+        report_limit_status(at, "limit_req")
+        report_limit_status(at, "limit_conn")
     }
     if (default_site) reach[default_site] = "default"
     finish()

@@ -118,7 +118,7 @@ impl Survey {
     /// Notes how many database connections this many copies of the droplet would open.
     pub fn estimate_connections(&mut self, max_droplets: usize) {
         if let Some(facts) = &self.facts {
-            self.report.notes = connection_notes(facts, max_droplets);
+            self.report.notes.extend(connection_notes(facts, max_droplets));
         }
     }
 

@@ -41,7 +41,7 @@ fn evidence(output: &str) -> Vec<String> {
     let lines = format!("{}health-is-front-page\n{output}", read("tests/surveys/stateless.txt"));
     let facts = Facts::parse(lines.lines());
     let report = judge_base(&facts, &Droplet::example(1, "web-1"), Some(&forwarding));
-    let notes = connection_notes(&facts, 10);
+    let notes = report.notes.into_iter().chain(connection_notes(&facts, 10));
     report.findings.into_iter().chain(notes).map(|finding| finding.evidence).collect()
 }
 

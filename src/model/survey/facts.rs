@@ -151,9 +151,9 @@ pub struct AccessRule {
     pub file: String,
 }
 
-/// A setting that nginx only accepts once in a block.
+/// A setting of nginx, and where it is.
 #[derive(Debug)]
-pub struct RepeatedSetting {
+pub struct Directive {
     pub name: String,
     pub file: String,
 }
@@ -176,6 +176,8 @@ pub struct Site {
     pub scheme_files: Vec<String>,
     /// The files in which it limits requests by the address of the connection.
     pub limit_files: Vec<String>,
+    /// The rate limits that refuse a request with a server error.
+    pub limits_with_errors: Vec<Directive>,
     /// Whether it takes the visitor's address from the load balancer.
     pub sees_visitors: bool,
     /// Whether one of its names matches the droplet's address, which the health check asks for.
@@ -280,7 +282,8 @@ pub struct Facts {
     pub(super) first_boot_scripts: Vec<String>,
 
     pub(super) sites: BTreeMap<u32, Site>,
-    pub(super) repeated_settings: Vec<RepeatedSetting>,
+    /// The repetitions of settings that nginx only accepts once in a block.
+    pub(super) repeated_settings: Vec<Directive>,
     /// The domains in the configurations and certificates of the web servers.
     pub(super) configured_names: BTreeSet<String>,
     /// The jails of fail2ban that close the visitors' port.
@@ -395,7 +398,7 @@ impl Facts {
                 self.sites.insert(fields.value()?, fields.site()?);
             }
             keyword if keyword.starts_with("site-") => self.read_site_detail(keyword, fields)?,
-            "repeated" => self.repeated_settings.push(fields.repeated_setting()?),
+            "repeated" => self.repeated_settings.push(fields.directive()?),
             "name" => {
                 self.configured_names.insert(fields.rest());
             }
@@ -442,6 +445,7 @@ impl Facts {
             "site-rule" => site.access_rules.push(fields.access_rule()?),
             "site-scheme" => site.scheme_files.push(fields.rest()),
             "site-limit" => site.limit_files.push(fields.rest()),
+            "site-limit-error" => site.limits_with_errors.push(fields.directive()?),
             "site-gets-check" => site.gets_check = true,
             "site-sees-visitors" => site.sees_visitors = true,
             _ => return None,
@@ -569,6 +573,7 @@ impl<'a> Fields<'a> {
             access_rules: Vec::new(),
             scheme_files: Vec::new(),
             limit_files: Vec::new(),
+            limits_with_errors: Vec::new(),
             sees_visitors: false,
             gets_check: false,
         })
@@ -584,8 +589,8 @@ impl<'a> Fields<'a> {
         Some(AccessRule { kind, file: self.rest() })
     }
 
-    fn repeated_setting(&mut self) -> Option<RepeatedSetting> {
-        Some(RepeatedSetting { name: self.value()?, file: self.rest() })
+    fn directive(&mut self) -> Option<Directive> {
+        Some(Directive { name: self.value()?, file: self.rest() })
     }
 
     fn visit(&mut self) -> Option<Visit> {

@@ -2,7 +2,8 @@
 //!
 //! `facts` parses that output. `data`, `http`, `names`, `visitors`, `start`, `network`, `once` and
 //! `changes` judge it, `sites` finds the web server's site for a request, and `report` holds the
-//! results. A finding is a guess, so it never prevents anything. `connections` only adds notes.
+//! results. A finding is a guess, so it never prevents anything. `connections` and `rate_limits`
+//! only add notes.
 
 mod changes;
 mod connections;
@@ -12,6 +13,7 @@ mod http;
 mod names;
 mod network;
 mod once;
+mod rate_limits;
 mod report;
 mod sites;
 mod start;
@@ -58,6 +60,7 @@ pub(crate) fn judge_base(facts: &Facts, base: &Droplet, forwarding: Option<&Forw
     if let Some(forwarding) = forwarding {
         http::judge(facts, forwarding, &mut report);
         visitors::judge(facts, forwarding, &mut report);
+        rate_limits::judge(facts, &mut report);
     }
     report
 }

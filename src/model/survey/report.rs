@@ -27,6 +27,7 @@ pub enum Topic {
     Firewalls,
     Databases,
     Connections,
+    RateLimits,
 }
 
 impl Topic {
@@ -44,6 +45,7 @@ impl Topic {
             Self::Firewalls => "Firewalls",
             Self::Databases => "Databases",
             Self::Connections => "Connections",
+            Self::RateLimits => "Rate limits",
         }
     }
 
@@ -62,6 +64,7 @@ impl Topic {
             Self::Snapshot => "take-a-new-snapshot",
             Self::Firewalls | Self::Databases => "firewalls-and-databases",
             Self::Connections => "database-connections",
+            Self::RateLimits => "rate-limits",
         };
         format!("{REMEDIES_PAGE}#{heading}")
     }

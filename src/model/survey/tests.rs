@@ -434,6 +434,7 @@ fn each_remedy_has_its_section() {
         Firewalls,
         Databases,
         Connections,
+        RateLimits,
     ] {
         assert!(
             page.contains(&topic.link().replace(&format!("{REMEDIES_PAGE}#"), "\n##-")),
@@ -443,6 +444,7 @@ fn each_remedy_has_its_section() {
 }
 
 const ANY_LINE: &str = "(user|done|process|label|size|listener|unit|ufw|cron|visit|health|files|sqlite|layer\
+    |connections|closed-connections|site-limit-error\
     |site|site-name|site-source|site-limit|other|name|jail|pm2|code|site-rule|site-redirect|site-folder|repeated|changed)\
     ( (0|10|20|301|4294967295|own|other|private-site|visitors|shop.service|/|/uploads|https://é|\\*:80|\\PC{0,4})){0,6}";
 

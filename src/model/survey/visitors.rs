@@ -1,6 +1,6 @@
 //! Finds what tells visitors apart by their address, which the load balancer replaces with its own.
 
-use super::facts::{Facts, RepeatedSetting, RuleKind, Section, Site};
+use super::facts::{Directive, Facts, RuleKind, Section, Site};
 use super::network::server_on;
 use super::report::{Report, Risk, Topic};
 use super::{Forwarding, sites};
@@ -34,7 +34,7 @@ pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut Report) {
     let visited: Vec<&Site> = sites::visited(facts).collect();
     let server = server_on(facts, endpoint.port);
 
-    for RepeatedSetting { name, file } in &facts.repeated_settings {
+    for Directive { name, file } in &facts.repeated_settings {
         let evidence = format!("{server} has `{name}` twice, the second time in {file}");
         report.add(&INVALID_CONFIGURATION, evidence);
     }

@@ -237,6 +237,7 @@ fn the_flag_chooses_the_user_and_a_refused_login_is_not_repeated() {
 }
 
 const CONNECTED: &str = "user 0\nconnections 10.116.0.9 5432 5";
+const THROTTLED: &str = "site 1 default\nsite-limit-error 1 limit_req /etc/nginx/nginx.conf";
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
@@ -253,12 +254,14 @@ fn init_notes_the_database_connections_of_the_chosen_maximum() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn the_doctor_notes_database_connections_once_and_keeps_its_exit_code() {
+fn the_doctor_notes_connections_and_rate_limits_once_and_keeps_its_exit_code() {
     let fleet = Fleet::start(1);
-    answer(&fleet, "base", CONNECTED);
-    answer(&fleet, "web001", CONNECTED);
+    for droplet in ["base", "web001"] {
+        answer(&fleet, droplet, &format!("{CONNECTED}\n{THROTTLED}"));
+    }
     let (code_without_login, ..) = fleet.run(&["doctor"]);
     let (code, out, _) = fleet.run(&["doctor", "--ssh"]);
     assert_eq!(code, code_without_login, "{out}");
     assert_eq!(out.matches("found 5 connections to PostgreSQL").count(), 1, "{out}");
+    assert_eq!(out.matches("limit_req_status 429").count(), 1, "{out}");
 }
