@@ -288,7 +288,10 @@ pub(super) fn after_ready(command: &str) -> String {
 fn explain_failed_login(lines: &[String]) -> SshError {
     let mentions = |text| lines.iter().any(|line| line.contains(text));
 
-    let refusal = if mentions("Permission denied") || mentions("Too many authentication failures") {
+    let refusal = if mentions("Too many authentication failures") {
+        "too many authentication failures, because ssh offered too many keys. Set IdentityFile and \
+         `IdentitiesOnly yes` in ~/.ssh/config, and check the setting ssh_user"
+    } else if mentions("Permission denied") {
         "permission denied. Check the setting ssh_user, and add your key with ssh-add"
     } else if mentions("Password change required") || mentions("password has expired") {
         "the password has expired, as on droplets that are created without a key. Set \

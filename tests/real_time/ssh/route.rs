@@ -1,9 +1,10 @@
-//! `hosts --format ssh-config` with a real `ssh`.
+//! The user's configuration of a real `ssh`, and `hosts --format ssh-config`.
 
 use std::fs;
 use std::process::Command;
 
-use super::fleet::Fleet;
+use super::fleet::{Fleet, Running};
+use crate::poll;
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
@@ -40,4 +41,32 @@ fn the_file_alone_takes_the_same_route_as_dropscale() {
         assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), host, "{file}{output:?}");
         assert_eq!(fleet.count_connections(super::fleet::LATER), jumps);
     }
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn an_agent_with_many_keys_gets_advice_that_works() {
+    let fleet = Fleet::start(0);
+    let socket = fleet.path("agent");
+    let mut agent = Command::new("ssh-agent");
+    agent.arg("-Da").arg(&socket);
+    let _agent = Running::start(agent);
+
+    let mut add = Command::new("ssh-add");
+    add.env("SSH_AUTH_SOCK", &socket);
+    for number in 0..6 {
+        let key = format!("other-key-{number}");
+        fleet.create_key(&key);
+        add.arg(fleet.path(&key));
+    }
+    poll::until("agent", || add.output().unwrap().status.success());
+    fleet.configure("base", &format!("IdentityAgent {}", socket.display()));
+
+    let (code, out, _) = fleet.run(&["run", "--", "true"]);
+    assert!(code == 1 && out.contains("too many authentication failures"), "{out}");
+    assert!(out.contains("IdentitiesOnly yes") && !out.contains("ssh-add"), "{out}");
+
+    fleet.configure("base", "IdentitiesOnly yes");
+    let (code, out, _) = fleet.run(&["run", "--", "true"]);
+    assert_eq!(code, 0, "{out}");
 }
