@@ -78,6 +78,22 @@ fn every_limit_counts_as_the_maximum() {
     check(&json!({ "interval": "1m", "input_series": input, "alert_rule_test": expected }));
 }
 
+#[test]
+#[cfg_attr(not(has_promtool), ignore = "needs promtool")]
+fn an_outage_fires_until_a_droplet_serves_again() {
+    let input = [
+        series("dropscale_droplets_serving", "down", "3x4 0x4 1x4"),
+        series("dropscale_droplets_serving", "rebooted", "1x4 0x1 1x7"),
+        series("dropscale_droplets_serving", "unknown", "3x4 stale"),
+    ];
+    let mut expected = Vec::new();
+    for minute in 0..15 {
+        let clusters: &[&str] = if (7..10).contains(&minute) { &["down"] } else { &[] };
+        expected.push(firing("NoDropletServes", minute, clusters));
+    }
+    check(&json!({ "interval": "1m", "input_series": input, "alert_rule_test": expected }));
+}
+
 fn single_values() -> Vec<Value> {
     let text = fs::read_to_string(project("assets/grafana.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&text).unwrap();
