@@ -56,6 +56,7 @@ pub use app::commands::outputs::CommandOutputs;
 pub use app::service::NotificationFeed;
 #[doc(hidden)]
 pub use compat::commands as cli;
+pub use compat::glossary;
 pub use compat::{commands, observe, policy, scaling, setup, worker};
 #[doc(hidden)]
 pub use control::recording;
@@ -64,4 +65,3 @@ pub use io::{cloud, logs, ssh, trace};
 #[doc(hidden)]
 pub use io::{hook, live};
 pub use model::{cluster, findings, release};
-pub use util::glossary;

@@ -2,7 +2,6 @@
 //! zones.
 
 pub(crate) mod advice;
-pub mod glossary;
 pub(crate) mod hang;
 pub(crate) mod input;
 pub(crate) mod message;

@@ -101,14 +101,12 @@ fn row(field: &FieldInfo) -> String {
 
 #[test]
 fn the_interface_page_contains_every_key_and_term() {
-    let mut terms = String::from("| term | meaning |\n|---|---|\n");
+    assert_generated("docs/interface.md", &[("keys", &Keymap::default().markdown())]);
+
+    let page = fs::read_to_string(project("docs/interface.md")).unwrap();
     for (term, meaning) in glossary::TERMS {
-        let _ = writeln!(terms, "| {term} | {meaning} |");
+        assert!(page.contains(&format!("| {term} | {meaning} |")), "{term}");
     }
-    assert_generated(
-        "docs/interface.md",
-        &[("keys", &Keymap::default().markdown()), ("terms", &terms)],
-    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Explains the terms that dropscale uses, for the help and the documentation.
+//! The basic terms of dropscale. The manual's `docs/interface.md` has the whole glossary.
 
 pub const TITLE: &str = "Terms";
 
