@@ -157,6 +157,8 @@ pub struct Context<'a> {
     pub live: Option<&'a Live>,
     /// What was recorded of the cluster.
     pub recorded: Option<&'a RecordedPast>,
+    /// Whether the recordings of configured clusters are read.
+    pub(crate) expects_past: bool,
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
     pub(crate) parse_command: CommandParser,
@@ -170,6 +172,11 @@ pub struct Context<'a> {
 impl<'a> Context<'a> {
     pub fn theme(&self) -> &'a Theme {
         &self.options.theme
+    }
+
+    pub(crate) fn is_loading_past(&self) -> bool {
+        let is_configured = self.settings.cluster < self.state.clusters.len();
+        self.expects_past && is_configured && self.recorded.is_none()
     }
 
     pub(crate) fn review(&self) -> Option<&'a Review> {

@@ -12,6 +12,12 @@ use crate::tui::tab::Tab;
 pub(super) struct Present(pub Option<Live>);
 
 impl App {
+    /// Says that [`Self::set_past`] will be called.
+    #[doc(hidden)]
+    pub fn expect_past(&mut self) {
+        self.shared.expects_past = true;
+    }
+
     /// Shows a newer state of the recording.
     #[doc(hidden)]
     pub fn set_past(&mut self, past: RecordedPast) {
@@ -32,6 +38,7 @@ impl App {
         let settings = &self.shared.settings;
         ReplayRequest {
             cluster: settings.cluster,
+            is_observed: self.latest.cluster(settings.cluster).observation.is_some(),
             range: settings.range,
             moment: moment.map(jiff::Timestamp::as_second),
         }

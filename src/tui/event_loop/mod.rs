@@ -93,6 +93,9 @@ pub(crate) fn show(
 
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
     let mut event_loop = EventLoop { appearance, replay, ..event_loop };
+    if event_loop.replay.is_some() {
+        event_loop.app.expect_past();
+    }
     let exit = runtime.block_on(event_loop.run(&mut input, control, reviews, config))?;
     Ok(event_loop.close(exit, &mut input))
 }

@@ -36,6 +36,8 @@ const AFTER_S: i64 = 240;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplayRequest {
     pub cluster: usize,
+    /// The recording can only be found once the cluster has been read.
+    pub is_observed: bool,
     pub range: Duration,
     /// The second around which live samples are wanted.
     pub moment: Option<i64>,

@@ -221,3 +221,17 @@ fn advice_is_in_the_headline_and_not_among_the_events() {
         screen.expect_absent("Autoscaling is off here");
     }
 }
+
+#[test]
+fn the_page_says_that_the_past_is_loading_until_it_arrives() {
+    let mut screen = Screen::with(Fixture::new(2).build(), fixtures::options(), (120, 36));
+    screen.app.expect_past();
+    screen.keys("e");
+    screen.expect("Loading the past");
+    assert!(!screen.text().contains("Nothing"), "{}", screen.text());
+
+    screen.app.set_past(RecordedPast::default());
+    screen.resize(120, 36);
+    screen.expect("Nothing was recorded yet");
+    assert!(!screen.text().to_lowercase().contains("loading"), "{}", screen.text());
+}

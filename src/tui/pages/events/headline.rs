@@ -16,6 +16,10 @@ pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'
         return Some(Line::from(vec![title, format!("  {}", incident.story).into()]));
     }
 
+    if context.is_loading_past() {
+        return Some(Line::from("Loading the past …".bold()));
+    }
+
     let past = context.recorded?;
     let Some([first, _]) = past.replay.covered.first() else {
         let why =

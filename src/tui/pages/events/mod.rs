@@ -18,7 +18,7 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 use serde_json::json;
 
 use self::headline::headline;
-use self::recorded::{all_events, last_events};
+use self::recorded::{all_events, is_count_change, last_events};
 use self::rows::{EventRow, Place, fold, join_operations};
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::recording::{Incident, Playback};
@@ -55,7 +55,13 @@ struct CachedRows {
 
 impl CachedRows {
     fn new(context: &Context) -> Self {
-        let mut rows = join_operations(all_events(context));
+        let mut events = all_events(context);
+        if context.is_loading_past() {
+            // The recording is about to replace these with the operations behind them.
+            events.retain(|event| !is_count_change(event));
+        }
+
+        let mut rows = join_operations(events);
         if context.filter.trim().is_empty() {
             rows = fold(rows, incidents(context));
         } else {
@@ -469,6 +475,7 @@ impl View for EventsPage {
             format!("Events matching {filter:?}")
         };
         let count = match incidents(context).len() {
+            _ if context.is_loading_past() => "loading".to_owned(),
             count @ 1.. if filter.is_empty() => plural(count, "incident"),
             _ => rows.len().to_string(),
         };
@@ -483,7 +490,7 @@ impl View for EventsPage {
                 frame.buffer_mut().set_style(place, theme.selected);
             }
         }
-        if rows.is_empty() {
+        if rows.is_empty() && !context.is_loading_past() {
             let text = if filter.is_empty() { NO_EVENTS } else { "No event matches the filter" };
             frame.render_widget(Line::styled(text, theme.label).centered(), inner);
         }

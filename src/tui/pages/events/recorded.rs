@@ -58,9 +58,13 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     events
 }
 
+pub fn is_count_change(event: &Event) -> bool {
+    matches!(event.kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. })
+}
+
 /// Returns true for a change of the droplet count that a recorded operation already explains.
 fn repeats_operation(event: &Event, starts: &[i64]) -> bool {
-    if !matches!(event.kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. }) {
+    if !is_count_change(event) {
         return false;
     }
     let at = event.at.as_second();
