@@ -9,6 +9,7 @@ pub fn describe_wait(context: &Context) -> String {
             let time = clock(until, &context.options.zone);
             format!("The token's API requests are used up. Waiting until {time}")
         }
+        _ if context.state.demo => "Simulating the cluster's past …".to_owned(),
         _ => "Waiting for droplets and metrics from DigitalOcean's API …".to_owned(),
     }
 }

@@ -438,7 +438,7 @@ pub fn with_config(config: &Config, options: Options) -> Options {
 }
 
 /// The runtime of the control loop. One thread is enough, since the control loop mostly waits for
-/// the API.
+/// the API. The demo relies on there being no second one.
 pub fn runtime() -> Result<Runtime, Failure> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

@@ -223,11 +223,21 @@ fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
 }
 
 #[test]
-fn a_night_that_is_interrupted_before_it_opens_leaves_no_file() {
+fn the_night_opens_while_it_is_loading_and_leaves_no_file_if_that_is_interrupted() {
     let (mut pty, folder) = start_night();
     let files = || std::fs::read_dir(folder.path()).unwrap().count();
-    pty.wait_for("the night starts", |_| files() > 0);
+    pty.wait_for("the first frame", |pty| pty.since(0).contains("Loading"));
+    assert_eq!(files(), 1);
+
     pty.keys("\x03");
-    pty.wait_for_end();
+    assert_eq!(pty.wait_for_end(), 0);
+    pty.assert_restored();
     assert_eq!(files(), 0);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_default_demo_runs_without_a_folder_for_its_recording() {
+    let mut pty = Pty::run(demo(&[]).env("TMPDIR", "/nonexistent"), (120, 36));
+    pty.expect("web001");
 }

@@ -16,7 +16,6 @@ use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
 use crate::app::program::session::random_nonces;
-use crate::app::program::signals::Signals;
 use crate::config::keymap::PageName;
 use crate::config::{self, Environment};
 use crate::control::worker::{AccountSetup, ClusterSetup, Command, DemoCommand, Setup};
@@ -26,7 +25,9 @@ use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{ClusterSpec, DropletId, Image, Timing};
 use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
-use prologue::{DemoHooks, DemoRecording, NIGHT, SHOP, recording_settings};
+use prologue::{
+    DemoHooks, DemoRecording, NIGHT, PendingPast, SHOP, cannot_simulate, recording_settings,
+};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = simulate::scenario_list(|name| WORTH_WATCHING.contains(&name)))]
@@ -60,14 +61,7 @@ pub fn run(
 ) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
     let mut cluster = cluster(&scenario)?;
-    let (recording, world) = prepare(args, &scenario, &mut cluster, console)?;
-    let recorder = recording.as_ref().map(|recording| Arc::new(recording.recorder("interface")));
-    let hooks: Arc<dyn Hooks> = match recorder.clone() {
-        Some(recorder) => Arc::new(DemoHooks { world: world.clone(), recorder }),
-        None => Arc::new(Processes),
-    };
-    let settings =
-        if recorder.is_some() { recording_settings(&cluster) } else { SharedSettings::none() };
+    let (world, past) = prepare(args, &scenario, &mut cluster)?;
 
     let runtime = interface::runtime()?;
     let (listener, port) = runtime.block_on(simulate::listen(0))?;
@@ -77,7 +71,7 @@ pub fn run(
 
     let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
     let timing = cluster.spec.timing.clone();
-    let clusters = if scenario.watched { Vec::new() } else { vec![cluster] };
+    let clusters = if scenario.watched { Vec::new() } else { vec![cluster.clone()] };
     let setup = Setup {
         account: Some(AccountSetup { timing, group: None }),
         read_only: global.flags.read_only,
@@ -102,11 +96,36 @@ pub fn run(
         options = interface::with_config(&config, options);
     }
 
+    let (options_sender, options) = watch::channel(options);
+
+    // The folder comes last, because a signal leaves it behind until the interface is open.
+    let recording = match DemoRecording::new() {
+        Err(error) if args.scenario == NIGHT_SCENARIO => return Err(cannot_simulate(&error)),
+        recording => recording.ok(),
+    };
+    match (past, &recording) {
+        (Some(past), Some(recording)) => {
+            let interface_closed = async move { options_sender.closed().await };
+            let simulation = past.simulate(recording, interface_closed)?;
+            // This blocks the runtime's only thread, so the control loop starts after the prologue.
+            runtime.spawn(async move { simulation.join() });
+        }
+        (Some(past), None) => past.skip(),
+        (None, _) => {}
+    }
+
+    let recorder = recording.as_ref().map(|recording| Arc::new(recording.recorder("interface")));
+    let hooks: Arc<dyn Hooks> = match recorder.clone() {
+        Some(recorder) => Arc::new(DemoHooks { world: world.clone(), recorder }),
+        None => Arc::new(Processes),
+    };
+    let settings =
+        if recorder.is_some() { recording_settings(&cluster) } else { SharedSettings::none() };
+
     let mut sources = interface::start(&runtime, Arc::new(client), hooks, settings, setup, None);
     let (sender, commands) = mpsc::channel(sources.handle.commands.max_capacity());
     let control_loop = std::mem::replace(&mut sources.handle.commands, sender);
     runtime.spawn(handle_commands(world, commands, control_loop));
-    let (_sender, options) = watch::channel(options);
     let exit = interface::show(runtime, sources, options, detected.appearance, recorder.clone());
     if let Some(recorder) = recorder {
         // The recording's folder is about to be deleted, and a later write would create it again.
@@ -123,47 +142,22 @@ fn connect(scenario: &Scenario, port: u16) -> Result<Client, Failure> {
     Ok(Client::new(options)?)
 }
 
-/// Returns the recording, and the world at the moment at which the demo opens.
+/// Returns the world, and what has to happen in it before the demo starts.
 fn prepare(
     args: &DemoArgs,
     scenario: &Scenario,
     cluster: &mut ClusterSetup,
-    console: Console,
-) -> Result<(Option<DemoRecording>, SharedWorld), Failure> {
-    let failure = |error| Failure::new(Exit::Failed, format!("cannot simulate the past: {error}"));
-    let without_past =
-        |recording| Ok((recording, SharedWorld::new(scenario, args.seed, Arc::new(SystemClock))?));
-
+) -> Result<(SharedWorld, Option<PendingPast>), Failure> {
     let prologue = match &*args.scenario {
-        NIGHT_SCENARIO => NIGHT,
+        NIGHT_SCENARIO => {
+            prologue::adjust_to_night(Arc::make_mut(&mut cluster.policy));
+            NIGHT
+        }
         DEFAULT_SCENARIO => SHOP,
-        _ => return without_past(DemoRecording::new().ok()),
+        _ => return Ok((SharedWorld::new(scenario, args.seed, Arc::new(SystemClock))?, None)),
     };
-    let is_night = args.scenario == NIGHT_SCENARIO;
-    if is_night {
-        console.note("Simulating the night");
-        prologue::adjust_to_night(Arc::make_mut(&mut cluster.policy));
-    }
-
-    let virtual_time = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .start_paused(true)
-        .build()
-        .map_err(failure)?;
-    virtual_time.block_on(async {
-        // A signal would otherwise leave the recording's folder behind.
-        let mut signals = Signals::listen()?;
-        let recording = match DemoRecording::new() {
-            Ok(recording) => recording,
-            Err(error) if is_night => return Err(failure(error)),
-            Err(_) => return without_past(None),
-        };
-
-        let recorder = Arc::new(recording.recorder("service").lossless());
-        let past = prologue.simulate(scenario, args.seed, cluster.clone(), recorder, &mut signals);
-        let world = Box::pin(past).await?;
-        Ok((Some(recording), world))
-    })
+    let past = prologue.prepare(scenario, args.seed, cluster.clone())?;
+    Ok((past.world(), Some(past)))
 }
 
 fn address(port: u16) -> Result<ApiUrl, Failure> {

@@ -3,17 +3,19 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tempfile::TempDir;
+use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
 
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::random_nonces;
-use crate::app::program::signals::Signals;
 use crate::control::recording::{FinalLogs, Recorder, RecordingLimits, record_live, record_state};
 use crate::control::worker::{self, ClusterSetup, Setup};
 use crate::io::cloud::{Clock, SystemClock};
@@ -76,29 +78,22 @@ impl DemoRecording {
 }
 
 impl Prologue {
-    /// Returns the world as the prologue has left it, with the system's clock.
-    pub async fn simulate(
-        &self,
+    pub fn prepare(
+        self,
         scenario: &Scenario,
         seed: u64,
         cluster: ClusterSetup,
-        recorder: Arc<Recorder>,
-        signals: &mut Signals,
-    ) -> Result<SharedWorld, Failure> {
+    ) -> Result<PendingPast, Failure> {
+        let virtual_time = Builder::new_current_thread()
+            .enable_all()
+            .start_paused(true)
+            .build()
+            .map_err(|error| cannot_simulate(&error))?;
         let end = SystemClock.now();
-        let world = self.create_world(scenario, seed, end)?;
-
-        tokio::select! {
-            () = self.serve(&world, cluster, Arc::clone(&recorder), end) => {}
-            () = signals.receive() => {}
-        }
-        // After a signal the recording's folder is deleted, and a later write would create it
-        // again.
-        recorder.finish();
-        if signals.was_received {
-            return Err(Failure::new(Exit::Failed, "stopped"));
-        }
-        Ok(world.with_clock(Arc::new(SystemClock)))
+        let world = virtual_time.block_on(async { self.create_world(scenario, seed, end) })?;
+        let start = self.start_before(end, scenario);
+        let clock = Arc::new(ClockAfterPrologue { start, is_running: AtomicBool::new(false) });
+        Ok(PendingPast { prologue: self, virtual_time, world, cluster, end, clock })
     }
 
     /// Returns the world at the start of the prologue, in virtual time.
@@ -165,6 +160,75 @@ impl Prologue {
         }
         handle.stop(Duration::ZERO).await;
     }
+}
+
+/// A prologue that has yet to run. That takes seconds in a debug build, so the interface opens first.
+pub struct PendingPast {
+    prologue: Prologue,
+    virtual_time: Runtime,
+    world: SharedWorld,
+    cluster: ClusterSetup,
+    end: Timestamp,
+    clock: Arc<ClockAfterPrologue>,
+}
+
+impl PendingPast {
+    /// Returns the world for the demo itself.
+    pub fn world(&self) -> SharedWorld {
+        self.world.clone().with_clock(self.clock.clone())
+    }
+
+    pub fn skip(self) {
+        self.clock.release();
+    }
+
+    /// Runs the prologue on a thread of its own, until it ends or `stop` resolves.
+    pub fn simulate(
+        self,
+        recording: &DemoRecording,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<JoinHandle<()>, Failure> {
+        let Self { prologue, virtual_time, world, cluster, end, clock } = self;
+        let recorder = Arc::new(recording.recorder("service").lossless());
+        let run = move || {
+            virtual_time.block_on(async {
+                tokio::select! {
+                    () = prologue.serve(&world, cluster, Arc::clone(&recorder), end) => {}
+                    () = stop => {}
+                }
+            });
+            // If the demo has ended, its folder is deleted, and a later write would create it again.
+            recorder.finish();
+            clock.release();
+        };
+        thread::Builder::new()
+            .name("prologue".to_owned())
+            .spawn(run)
+            .map_err(|error| cannot_simulate(&error))
+    }
+}
+
+/// The system's clock. It stays in the past during the prologue, so that reading the world does not
+/// advance it to the present.
+struct ClockAfterPrologue {
+    start: Timestamp,
+    is_running: AtomicBool,
+}
+
+impl ClockAfterPrologue {
+    fn release(&self) {
+        self.is_running.store(true, Ordering::SeqCst);
+    }
+}
+
+impl Clock for ClockAfterPrologue {
+    fn now(&self) -> Timestamp {
+        if self.is_running.load(Ordering::SeqCst) { SystemClock.now() } else { self.start }
+    }
+}
+
+pub fn cannot_simulate(error: &io::Error) -> Failure {
+    Failure::new(Exit::Failed, format!("cannot simulate the past: {error}"))
 }
 
 /// Makes the demo's policy fit DigitalOcean's speed, and lets it replace clones.
