@@ -46,7 +46,8 @@ pub struct Prologue {
 
 pub const NIGHT: Prologue = Prologue {
     tick: MINUTE,
-    length: 56,
+    // The last clone of the rush has left by then.
+    length: 59,
     runaway_at: 19,
     errors_at: 22,
     unhealthy_at: 30,
