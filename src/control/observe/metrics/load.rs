@@ -37,6 +37,7 @@ pub fn calculate(
         records: if observation.load_balancer.is_some() { records } else { &[] },
         members: members.collect(),
         healthy_counts: samples.checks.count_healthy(),
+        preparation_time: observation.preparation_time(),
         step,
     };
 
@@ -84,6 +85,7 @@ struct Past<'a> {
     members: Vec<CheckedMember<'a>>,
     /// The number of healthy droplets at each time, including those that were deleted since.
     healthy_counts: BTreeMap<Timestamp, usize>,
+    preparation_time: Duration,
     step: Duration,
 }
 
@@ -385,7 +387,7 @@ impl Past<'_> {
             return member.droplet.created_at;
         }
         let booted_at = observation.booted_at(member);
-        booted_at.checked_add(observation.preparation_time() + self.step).unwrap_or(booted_at)
+        booted_at.checked_add(self.preparation_time + self.step).unwrap_or(booted_at)
     }
 }
 

@@ -230,8 +230,17 @@ impl Samples {
     /// Returns the times of all samples after `since`, up to `until`.
     pub(crate) fn times(&self, since: Timestamp, until: Timestamp) -> BTreeSet<Timestamp> {
         let droplets = self.droplets.values().flat_map(BTreeMap::values);
-        let samples = droplets.chain(self.balancer.values()).flat_map(|series| series.after(since));
-        samples.map(|sample| sample.at).filter(|at| *at <= until).collect()
+        let mut times = BTreeSet::new();
+        let mut previous: &[Sample] = &[];
+        for series in droplets.chain(self.balancer.values()) {
+            let samples = series.after(since);
+            // Most series have the same times, and comparing them is cheaper than sorting them.
+            let known = samples.iter().zip(previous).take_while(|(new, old)| new.at == old.at);
+            let new = &samples[known.count()..];
+            times.extend(new.iter().map(|sample| sample.at).filter(|at| *at <= until));
+            previous = samples;
+        }
+        times
     }
 
     /// Returns the recent mean of each metric of a droplet.

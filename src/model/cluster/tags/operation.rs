@@ -7,11 +7,15 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::fields::parse_unix_seconds;
+use super::table::{OWNERSHIP, UNCONFIRMED};
 use super::tag::{BINDING, Tag, TagValue};
 
 /// Parses only tags that can decide a droplet's stage, which each frame asks for.
 pub(crate) fn binding_value(tag: &str) -> Option<TagValue<'_>> {
-    if tag.starts_with(BINDING) { Some(Tag::parse(tag)?.value) } else { None }
+    if !tag.starts_with(BINDING) || tag.starts_with(OWNERSHIP) {
+        return None;
+    }
+    Some(Tag::parse(tag)?.value)
 }
 
 /// The random id of an operation: 16 hexadecimal digits.
@@ -114,10 +118,13 @@ impl OperationTag {
 
     /// The tag of a clone that the load balancer has to confirm by this time.
     pub(crate) fn unconfirmed(&self) -> String {
-        format!("dropscale-unconfirmed:{}:{}", self.at.as_second(), self.nonce)
+        format!("{UNCONFIRMED}{}:{}", self.at.as_second(), self.nonce)
     }
 
     pub(crate) fn parse_unconfirmed(tag: &str) -> Option<Self> {
+        if !tag.starts_with(UNCONFIRMED) {
+            return None;
+        }
         if let TagValue::Unconfirmed(wait) = Tag::parse(tag)?.value { Some(wait) } else { None }
     }
 

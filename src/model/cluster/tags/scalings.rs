@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use super::fields::{host_label, parse_unix_seconds};
+use super::table::SCALING_RECORD;
 use crate::model::cluster::{Busy, Metric, Tag, TagValue, elapsed};
 use crate::util::sort::Sort;
 
@@ -256,6 +257,9 @@ impl ScalingRecord {
 
     /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
+        if !tag.starts_with(SCALING_RECORD) {
+            return None;
+        }
         if let TagValue::ScalingRecord(record) = Tag::of(prefix, tag)?.value {
             Some(record)
         } else {
@@ -283,7 +287,7 @@ impl ScalingRecord {
 
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, from, to, reason, host } = self;
-        format!("dropscale-log:{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
+        format!("{SCALING_RECORD}{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
     }
 
     /// Returns the entries that are no longer needed. The newest one comes last.

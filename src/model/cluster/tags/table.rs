@@ -47,6 +47,11 @@ pub const DETACHED_TAG: &str = "dropscale-detached";
 /// The tag of a base droplet that a release has taken out of the load balancer.
 pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
 
+/// The starts by which frequent searches skip a tag without parsing it.
+pub(super) const OWNERSHIP: &str = "dropscale:clone:";
+pub(super) const UNCONFIRMED: &str = "dropscale-unconfirmed:";
+pub(super) const SCALING_RECORD: &str = "dropscale-log:";
+
 /// The first row that can read a tag counts, so the backoff of a release precedes that of the
 /// cluster.
 pub(super) const SECTIONS: &[(&str, &[TagKind])] = &[
@@ -59,7 +64,7 @@ pub(super) const SECTIONS: &[(&str, &[TagKind])] = &[
 
 const MEMBERSHIP: &[TagKind] = &[
     TagKind {
-        start: "dropscale:clone:",
+        start: OWNERSHIP,
         scope: TagScope::Clones,
         fields: "<cluster tag>:<prefix>",
         read: |fields| {
@@ -192,7 +197,7 @@ const OPERATIONS: &[TagKind] = &[
         signs: &[],
     },
     TagKind {
-        start: "dropscale-unconfirmed:",
+        start: UNCONFIRMED,
         scope: TagScope::Droplet,
         fields: "<until>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Unconfirmed),
@@ -540,7 +545,7 @@ const AUTOSCALING: &[TagKind] = &[
 
 const RECORDS: &[TagKind] = &[
     TagKind {
-        start: "dropscale-log:",
+        start: SCALING_RECORD,
         scope: TagScope::Prefix,
         fields: "<time>:<from>:<to>:<reason>:<host>",
         read: |fields| ScalingRecord::from_fields(fields).map(TagValue::ScalingRecord),
