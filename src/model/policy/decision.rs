@@ -342,8 +342,10 @@ impl Decision {
                 let need = self.named_need(need);
                 // A value below its target would read like a reason against adding droplets.
                 if self.wanted == ScalingAction::Up && need.looks_low(self) {
-                    let word = if need.forecast.is_some() { "forecast" } else { "more-reserve" };
-                    return RecordedReason::word(word);
+                    if need.forecast.is_some() {
+                        return RecordedReason::word("forecast");
+                    }
+                    return RecordedReason::word("more-reserve");
                 }
                 RecordedReason::Target(
                     need.metric,

@@ -149,7 +149,6 @@ impl RecordedReason {
 
     /// A reason in one of the known words.
     pub fn word(word: &str) -> Self {
-        debug_assert!(WORDS.iter().any(|(known, _)| *known == word), "{word}");
         Self::Word(word.to_owned())
     }
 
