@@ -48,7 +48,7 @@ pub fn auto_hint(cluster: &ClusterState) -> Hint {
     let label = match Autoscaling::of(cluster) {
         _ if stops_without_asking(cluster) => "stop auto",
         Autoscaling::Paused { .. } => "resume auto",
-        state if state.is_on() => "pause auto",
+        _ if other_scaler(cluster).is_some() => "pause auto",
         _ => "start auto",
     };
     (KeyAction::ToggleAuto, label)
@@ -135,7 +135,7 @@ impl AutoDialog {
         let state = Autoscaling::of(context.cluster);
         if matches!(state, Autoscaling::Paused { .. }) {
             choices.push(Choice::Resume);
-        } else if state.is_on() {
+        } else if state.is_on() || other_scaler(context.cluster).is_some() {
             choices.push(Choice::Pause);
         }
         choices

@@ -97,6 +97,8 @@ fn a_single_run_says_when_it_was_and_is_not_on() {
     screen.expect("a pause auto");
     screen.keys("a");
     screen.expect("bastion ran dropscale auto 1m ago");
+    let tasks = screen.keys("p");
+    assert!(format!("{tasks:?}").contains("Pause(Some("), "{tasks:?}\n{}", screen.text());
 }
 
 #[test]
