@@ -192,6 +192,8 @@ fn a_learned_limit_moves_the_marks_and_warns_of_a_removal() {
     assert!(end.commands().status.contains("of about 130/s, by the learned limit"));
     assert!(end.commands().warnings_of_down["web004"].contains("4 droplets can take about 100/s"));
 
+    end.screen(":forget").expect("asks first");
+
     let dialog = end.screen("dd");
     dialog.expect("of about 78/s, overloaded");
     let green = fixtures::options().theme.ok.fg;

@@ -82,6 +82,8 @@ fn a_limit_of_workers_is_untested_until_it_has_been_learned() {
 
     let capacity = &moments.last().unwrap().commands().status_json["capacity"];
     assert_eq!(capacity["source"], "learned_limit", "{outcome}");
+    let [_, addition] = moments.last().unwrap().marks();
+    assert!(addition <= capacity["fullAt"].as_f64(), "{addition:?}");
     let serving = outcome.minutes.last().unwrap().serving as f64;
     compare(
         "a learned limit of workers",

@@ -86,6 +86,18 @@ fn ssh_chooses_the_droplet_that_status_names() {
 }
 
 #[test]
+fn status_doctor_and_ssh_name_the_droplet_that_only_answers_errors() {
+    let site = site(scenario(3, 0.4), 60, |world, _| {
+        let newest = world.droplets().map(|droplet| droplet.id).max().unwrap();
+        world.set_errors(newest, true);
+    });
+
+    site.run("status -o text", 0).says("web003 may be failing");
+    site.run("doctor -o text", 1).says("web003 may be failing");
+    site.run("ssh --dry-run -o text", 0).says("Connecting to web003");
+}
+
+#[test]
 fn a_learned_limit_counts_in_status_plans_and_backtests() {
     let site = site(scenario(2, 0.4), 60, |_, _| {});
     let backtest = || site.run("backtest --targets 60 --capacity 100 -o json", 0).document;

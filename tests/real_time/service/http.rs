@@ -306,7 +306,9 @@ fn the_status_names_no_limit_that_a_reload_has_made_it_ignore() {
     service.signal(super::Signal::HUP);
     service.wait_for("Reloaded the configuration");
 
-    let status = status();
-    assert!(status.contains("dropletMetrics") && !status.contains("seems full"), "{status}");
+    poll::until("the next evaluation", || {
+        let status = status();
+        status.contains("dropletMetrics") && !status.contains("seems full")
+    });
     service.stop();
 }

@@ -441,3 +441,10 @@ fn every_size_and_every_kind_of_character_can_be_drawn() {
         }
     }
 }
+
+#[test]
+fn a_removal_is_estimated_from_the_live_cpu() {
+    let mut screen = page(6, |story| story.run("convert", 50.0, -200));
+    screen.keys("d");
+    screen.expect("overloaded");
+}

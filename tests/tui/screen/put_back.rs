@@ -132,3 +132,11 @@ fn a_doubled_or_stray_key_does_not_lose_the_clone() {
         assert_eq!(session.type_keys(keys, 150).changes(), put_back(&[3]), "{keys}");
     }
 }
+
+#[test]
+fn a_clone_that_autoscaling_drains_has_to_be_protected() {
+    let mut screen = draining_after("");
+    screen.keys("GA");
+    screen.expect("web003 is about to be deleted");
+    screen.expect("dropscale:protect");
+}
