@@ -349,6 +349,43 @@ fn a_log_in_json_is_read_line_by_line_and_so_has_no_largest_size() {
 }
 
 #[test]
+fn a_request_with_several_lines_counts_once() {
+    for lines in [
+        [
+            "%FT%T.120000+00:00 lb haproxy[81]: Proxy front started",
+            r#"%FT%T.170000+00:00 lb haproxy[81]: 192.0.2.1:4 [%d/%b/%Y:%T.100] a b/c 0/0/1/9/10 200 5 - - ---- 1/1/0/0/0 0/0 "GET / HTTP/1.1""#,
+        ],
+        ["%FT%T.120+00:00 cache miss", "%FT%T.170+00:00 GET /item 200"],
+        ["[%FT%T.798Z] [INFO] cache miss", "[%FT%T.798Z] [INFO] GET /item 200 11 ms"],
+        [
+            r#"{"level":30,"time":%s100,"req":{"method":"GET","url":"/"},"msg":"arrived"}"#,
+            r#"{"level":30,"time":%s170,"res":{"statusCode":200},"msg":"answered"}"#,
+        ],
+    ] {
+        assert_eq!(rates(&read(&log_of(&lines.join("\n"))).unwrap()), [1.0; 2], "{lines:?}");
+    }
+}
+
+#[test]
+fn a_format_of_nginx_needs_no_status() {
+    for format in [
+        r#"192.0.2.1 - - [%d/%b/%Y:%T +0000] "GET / HTTP/1.1""#,
+        "shop.example [%d/%b/%Y:%T +0000] /cart",
+        r#"shop.example 192.0.2.1 [%FT%T+00:00] "GET / HTTP/1.1" "curl""#,
+    ] {
+        assert_eq!(rates(&read(&log_of(format)).unwrap()), [1.0; 2], "{format}");
+    }
+}
+
+#[test]
+fn an_access_log_of_an_unknown_format_is_called_that() {
+    for format in ["time:%FT%TZ\tmethod:GET\turi:/\tstatus:200", "%F %T ::1 GET / - 80 - 200 0"] {
+        let refusal = refusal(&log_of(format));
+        assert!(refusal.contains("access log, but its format is unknown"), "{refusal}");
+    }
+}
+
+#[test]
 fn a_log_without_a_zone_takes_the_option() {
     let time_zone = Some(TimeZone::fixed(jiff::tz::offset(1)));
     let options = TraceOptions { time_zone, ..TraceOptions::default() };

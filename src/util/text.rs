@@ -169,6 +169,14 @@ pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
     text.as_bytes().windows(wanted.len()).position(is_match)
 }
 
+/// Formats a number such as `13,410`.
+pub fn group_digits(number: usize) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", group_digits(thousands), number % 1000),
+    }
+}
+
 /// Starts a sentence.
 pub fn capitalize(text: &str) -> String {
     let mut characters = text.chars();

@@ -1,4 +1,4 @@
-//! How programs write times, levels, HTTP statuses and stack traces. Each row is a pattern and an
+//! How programs write times, levels, requests and stack traces. Each row is a pattern and an
 //! example, which the tests read.
 
 use std::borrow::Cow;
@@ -88,6 +88,24 @@ pub static STATUSES: Formats = Formats::new(&[
     ),
 ]);
 
+/// The methods and targets of requests. Each example has `PUT /cart`.
+pub static TARGETS: Formats = Formats::new(&[
+    (r#"\b{method} +\\?"?(?<target>/[^\s"\\]*)"#, r#"| PUT      "/cart""#),
+    (
+        r#"\bmethod[=:]"?{method}\b.*?\b(?:path|ur[il])[=:]"?(?<target>/[^\s"]*)"#,
+        r#"method=PUT host=shop path="/cart""#,
+    ),
+]);
+
+/// How long an application took to respond. Each example has 2 ms.
+pub static DURATIONS: Formats = Formats::new(&[
+    (r" (\d+(?:\.\d+)? ?(?:msecs|[mun]?s|\xC2\xB5s))\b", "Completed 200 OK in 2ms (Views: 1ms)"),
+    (
+        r#" (?:duration|latency|elapsed|service|took)="?(\d+(?:\.\d+)?(?:[mun]?s|\xC2\xB5s))\b"#,
+        "connect=1ms service=2ms",
+    ),
+]);
+
 /// Lines inside a stack trace, which belong to the entry above them.
 pub static TRACE_LINES: Formats = Formats::new(&[
     (
@@ -107,6 +125,7 @@ pub const LEVEL_NAMES: [&str; 3] = [
      ALERT|EMERG|EMERGENCY|PANIC|DPANIC",
 ];
 
+const METHOD: &str = "(?<method>GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS)";
 const WEEKDAY: &str = "(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? )?";
 const CLOCK: &str = concat!(
     r"(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?",
@@ -158,6 +177,7 @@ fn compile(pattern: &str) -> Regex {
     let months = crate::util::month::short_names().collect::<Vec<_>>().join("|");
     let pattern = pattern
         .replace("{clock}", CLOCK)
+        .replace("{method}", METHOD)
         .replace("{weekday}", WEEKDAY)
         .replace("{month}", &format!("(?<month>{months})"))
         .replace("{LEVEL}", &LEVEL_NAMES.join("|"));
@@ -167,6 +187,9 @@ fn compile(pattern: &str) -> Regex {
 /// Removes colour codes, also as JSON and rsyslog write them.
 pub fn without_colors(text: &str) -> Cow<'_, str> {
     static COLOR: LazyLock<Regex> = LazyLock::new(|| compile(r"(?:\x1b|\\u001b|#033)\[[\d;:]*m"));
+    if !text.contains('\x1b') && !text.contains('\\') && !text.contains('#') {
+        return text.into();
+    }
     match COLOR.replace_all(text.as_bytes(), b"") {
         Cow::Borrowed(_) => text.into(),
         Cow::Owned(bytes) => String::from_utf8_lossy(&bytes).into_owned().into(),

@@ -16,6 +16,7 @@ mod merge;
 mod notice;
 mod parse;
 mod remote;
+mod request;
 mod script;
 mod severity;
 mod stream;
@@ -30,8 +31,8 @@ pub(crate) use final_logs::{FetchedFinalLogs, fetch_final_logs};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 pub use notice::LogNotice;
+pub(crate) use request::{find_target, find_time_after, read_request};
 pub use severity::Severity;
-pub(crate) use time::request_time;
 use tokio::sync::mpsc;
 
 use crate::model::cluster::{Droplet, DropletId, LogSource};

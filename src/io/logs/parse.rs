@@ -291,6 +291,9 @@ fn field_text(value: &Value) -> Cow<'_, str> {
 }
 
 fn printable(text: &str) -> String {
+    if text.len() <= MAX_LINE_CHARS && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return text.to_owned();
+    }
     let text = escape(text);
     match text.char_indices().nth(MAX_LINE_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),

@@ -6,6 +6,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, TRACE_LINES, without_colors};
+use super::request::read_stock_line;
 
 /// How serious a line is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -52,7 +53,7 @@ struct Wrapper {
 }
 
 /// Returns the innermost line of a record, or `None` if the text is no wrapper.
-fn wrapped_line(text: &str) -> Option<String> {
+pub(super) fn wrapped_line(text: &str) -> Option<String> {
     let is_candidate =
         text.starts_with('{') && (text.contains(r#""log":"#) || text.contains(r#""MESSAGE""#));
     if !is_candidate {
@@ -76,7 +77,14 @@ fn decode_rsyslog(text: &str) -> Cow<'_, str> {
 
 /// Returns true for a line inside a stack trace, whose words say nothing about its entry's level.
 pub(super) fn is_inside_trace(text: &str) -> bool {
-    TRACE_LINES.find(text).next().is_some()
+    read_stock_line(text).is_none() && TRACE_LINES.find(text).next().is_some()
+}
+
+/// Returns false if the fields that follow the status in an access log cannot have a level.
+fn may_state_level(text: &str) -> bool {
+    let is_level_key =
+        |before: &str| ["level", "lvl", "severity", "at"].iter().any(|key| before.ends_with(key));
+    text.contains('{') || text.split('=').any(is_level_key)
 }
 
 impl Severity {
@@ -91,6 +99,12 @@ impl Severity {
 
     /// Judges a line by its stated level and its HTTP status, or else by its words.
     pub(crate) fn of_text(text: &str) -> Self {
+        if let Some((_, status)) = read_stock_line(text)
+            && !may_state_level(text)
+        {
+            return if status >= 500 { Self::Error } else { Self::Info };
+        }
+
         let wrapped = wrapped_line(text);
         let decoded = decode_rsyslog(wrapped.as_deref().map_or(text, str::trim_end));
         let plain = without_colors(&decoded);

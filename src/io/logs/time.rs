@@ -5,7 +5,8 @@ use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
 use regex::bytes::Captures;
 
-use super::formats::{BEFORE_TIME, STATUSES, TIME_KEYS, TIMES, without_colors};
+use super::formats::{BEFORE_TIME, TIME_KEYS, TIMES, without_colors};
+use super::request::read_stock_line;
 use crate::util::zone::split_zone;
 
 /// What a year of two digits lacks.
@@ -14,6 +15,10 @@ const CENTURY: i16 = 2000;
 /// Returns the time of a line, and the line without a time stamp at its start. `zone` applies if
 /// the line names none.
 pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str)> {
+    if let Some((at, _)) = read_stock_line(line) {
+        return Some((at, line));
+    }
+
     let plain = without_colors(line);
     let Some(found) = find_time(&plain, now, zone) else {
         return Some((find_named_time(&plain, now, zone)?, line));
@@ -26,12 +31,6 @@ pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp
         return Some((found.at, rest.strip_prefix(' ').unwrap_or(rest)));
     }
     Some((found.at, line))
-}
-
-/// Returns the time of a line that reports the status of a response.
-pub fn request_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
-    STATUSES.find(&without_colors(line)).next()?;
-    split_time(line, now, zone).map(|(at, _)| at)
 }
 
 /// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have
@@ -216,7 +215,7 @@ fn read_clock(found: &Captures<'_>) -> Option<Time> {
 }
 
 /// Parses seconds since 1970, or thousandths, millionths or billionths of them.
-fn parse_unix(text: &str) -> Option<Timestamp> {
+pub(super) fn parse_unix(text: &str) -> Option<Timestamp> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     if !matches!(digits, 10 | 13 | 16 | 19) {
         return None;

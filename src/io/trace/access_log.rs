@@ -1,20 +1,17 @@
-//! Counts the requests in an access log. The standard formats of nginx, Apache and Caddy cannot be
-//! anything else, and are read without patterns. All others are those of `io::logs`, whose lines
-//! could also be the rows of a report.
+//! Counts the requests in an access log, whose lines `io::logs` reads.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use jiff::tz::{Offset, TimeZone};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
-use serde_json::Number;
+use jiff::tz::Offset;
 
 use super::options::{TraceError, TraceOptions};
-use super::{MAX_LINE_MIB, Trace, TraceUnit, TraceZone};
-use crate::io::logs::request_time;
+use super::source::LineCounts;
+use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
+use crate::io::logs::{find_target, find_time_after, read_request};
 use crate::model::cluster::Sample;
 use crate::util::input::LimitedReader;
 
@@ -26,81 +23,15 @@ const MAX_SILENT_MINUTES: i64 = 7 * 24 * 60;
 /// Ten years.
 const MAX_MINUTES: usize = 5_000_000;
 
-/// A record of Caddy, which writes the time as a number.
-#[derive(Deserialize)]
-struct CaddyRecord {
-    #[serde(rename = "ts")]
-    time: Number,
-    /// Reports also have numbers as times, but no object that describes a request.
-    #[serde(rename = "request")]
-    #[expect(clippy::zero_sized_map_values, reason = "a set would be read from a list")]
-    _request: BTreeMap<String, IgnoredAny>,
-}
-
-/// Returns true for a log in a standard format, whose lines can be JSON objects.
-pub fn is_standard(head: &str) -> bool {
-    // A log in JSON may start with any number of other messages of the server.
-    let lines_to_try = if head.starts_with('{') { usize::MAX } else { 10 };
-    head.lines().take(lines_to_try).any(|line| request_minute(line).is_some())
-}
-
-/// Returns the minute since 1970 in which a request was logged. `None` for any other line.
-fn request_minute(line: &str) -> Option<i64> {
-    let second =
-        if line.starts_with('{') { second_of_record(line) } else { find_second(line, '[') };
-    Some(second?.div_euclid(60))
-}
-
-fn second_of_record(line: &str) -> Option<i64> {
-    let request_keys = ["\"request\"", "\"uri\"", "\"request_uri\""];
-    let is_request =
-        line.contains("\"status\"") && request_keys.iter().any(|key| line.contains(key));
-    if !is_request || is_repetition(line) {
-        return None;
-    }
-    second_of_caddy(line).or_else(|| find_second(line, '"'))
-}
-
-/// Caddy logs a request that has failed twice.
-fn is_repetition(line: &str) -> bool {
-    line.contains("http.log.error")
-}
-
-fn second_of_caddy(line: &str) -> Option<i64> {
-    const DIGITS_OF_SECONDS: usize = 10;
-
-    if !line.contains("\"ts\"") {
-        return None;
-    }
-    let record: CaddyRecord = serde_json::from_str(line).ok()?;
-    // Milliseconds and nanoseconds start with the same digits.
-    record.time.to_string().get(..DIGITS_OF_SECONDS)?.parse().ok()
-}
-
-/// Finds a time after this character, as in `[02/Mar/2026:13:05:00 +0100]` or in a string of JSON.
-fn find_second(line: &str, start: char) -> Option<i64> {
-    let parse = |part: &str| {
-        let time = part.split(']').next()?;
-        Timestamp::strptime("%d/%b/%Y:%H:%M:%S %z", time).or_else(|_| time.parse()).ok()
-    };
-    line.split(start).skip(1).find_map(parse).map(Timestamp::as_second)
-}
-
-/// Returns the requests in each minute. Lines without a time are no requests.
-pub fn read_standard(reader: impl Read) -> Result<Trace, TraceError> {
-    count_lines(reader, request_minute)?.into_trace(TraceZone::Known)
-}
-
-/// A log in another format.
-pub struct OtherLog<'a> {
+/// A file in which lines have a time and a request.
+pub struct AccessLog<'a> {
     pub first_request: &'a str,
     names_zone: bool,
     /// Completes dates without a year.
     now: Timestamp,
 }
 
-impl<'a> OtherLog<'a> {
-    /// Returns `None` unless a line has a time and the status of a response.
+impl<'a> AccessLog<'a> {
     pub fn find(head: &'a str) -> Option<Self> {
         let now = Timestamp::now();
         let in_utc = |line| request_time(line, now, Offset::UTC);
@@ -109,41 +40,74 @@ impl<'a> OtherLog<'a> {
         Some(Self { first_request, names_zone, now })
     }
 
-    pub fn read(&self, reader: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
-        let zone = match &options.time_zone {
-            Some(zone) if !self.names_zone => zone.clone(),
-            _ => TimeZone::UTC,
-        };
-        let requests = count_lines(reader, |line| self.request_minute(line, &zone))?;
-
-        let is_zone_known = self.names_zone || options.time_zone.is_some();
-        requests.into_trace(if is_zone_known { TraceZone::Known } else { TraceZone::Assumed })
+    /// Returns true for the formats of web servers and proxies. The lines of all others could also
+    /// be the rows of a report.
+    pub fn is_unmistakable(&self) -> bool {
+        let line = self.first_request;
+        if !line.starts_with('{') {
+            let is_of_server = read_request(line).is_some_and(|it| it.has_server_format);
+            return is_of_server || find_time_after('[', line).is_some();
+        }
+        let has_uri = line.contains("\"uri\"") || line.contains("\"request_uri\"");
+        line.contains("\"request\"") || (has_uri && find_time_after('"', line).is_some())
     }
 
-    fn request_minute(&self, line: &str, zone: &TimeZone) -> Option<i64> {
-        if is_repetition(line) {
-            return None;
+    /// Returns the requests in each minute.
+    pub fn read(
+        &self,
+        reader: impl Read,
+        options: &TraceOptions,
+    ) -> Result<(Trace, TraceSource), TraceError> {
+        let mut reader = BufReader::new(LimitedReader::new(reader, usize::MAX, MAX_LINE_MIB));
+        let mut requests = RequestCounts::default();
+        let mut lines = LineCounts::default();
+        let mut bytes = Vec::new();
+        while reader.read_until(b'\n', &mut bytes)? > 0 {
+            // The strict conversion is several times quicker.
+            let line = match str::from_utf8(&bytes) {
+                Ok(line) => Cow::Borrowed(line),
+                Err(_) => String::from_utf8_lossy(&bytes),
+            };
+            lines.all += 1;
+            if let Some(minute) = self.request_minute(&line, options) {
+                lines.requests += 1;
+                requests.add(minute);
+            }
+            bytes.clear();
         }
-        let as_utc = request_time(line.trim_end(), self.now, Offset::UTC)?;
-        let at = zone.to_timestamp(Offset::UTC.to_datetime(as_utc)).ok()?;
+
+        let is_zone_known = self.names_zone || options.time_zone.is_some();
+        let zone = if is_zone_known { TraceZone::Known } else { TraceZone::Assumed };
+        Ok((requests.into_trace(zone)?, TraceSource::of_log(lines)))
+    }
+
+    /// Returns the minute since 1970 in which a request was logged. `None` for any other line.
+    fn request_minute(&self, line: &str, options: &TraceOptions) -> Option<i64> {
+        let mut at = request_time(line, self.now, Offset::UTC)?;
+        if let Some(zone) = &options.time_zone
+            && !self.names_zone
+        {
+            at = zone.to_timestamp(Offset::UTC.to_datetime(at)).ok()?;
+        }
         Some(at.as_second().div_euclid(60))
     }
 }
 
-fn count_lines(
-    reader: impl Read,
-    minute_of: impl Fn(&str) -> Option<i64>,
-) -> Result<RequestCounts, TraceError> {
-    let mut requests = RequestCounts::default();
-    let mut reader = BufReader::new(LimitedReader::new(reader, usize::MAX, MAX_LINE_MIB));
-    let mut line = Vec::new();
-    while reader.read_until(b'\n', &mut line)? > 0 {
-        if let Some(minute) = minute_of(&String::from_utf8_lossy(&line)) {
-            requests.add(minute);
-        }
-        line.clear();
+fn request_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
+    let line = line.trim_ascii();
+    read_request(line)?.time(line, now, zone)
+}
+
+/// Returns an error if most lines name a request. A hint about columns or dates would mislead.
+pub fn unknown_format(head: &str) -> Option<TraceError> {
+    let requests = head.lines().filter(|line| find_target(line).is_some()).count();
+    if requests * 2 <= head.lines().count() {
+        return None;
     }
-    Ok(requests)
+    Some(TraceError::new(
+        "this looks like an access log, but its format is unknown. Convert it to the combined \
+         format, or to CSV with the columns time and path, and times such as 2026-01-31T12:00:00Z",
+    ))
 }
 
 /// The number of requests in each minute since 1970.

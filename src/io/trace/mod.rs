@@ -25,7 +25,7 @@ use std::fmt;
 use std::io::Read;
 use std::time::Duration;
 
-use access_log::OtherLog;
+use access_log::AccessLog;
 use jiff::civil::Date;
 use jiff::tz::Offset;
 pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
@@ -35,6 +35,7 @@ use table::Separators;
 
 use crate::model::cluster::{Sample, elapsed, format_duration};
 use crate::util::input::{LimitedReader, decode};
+use crate::util::text::group_digits;
 
 /// The largest CSV file, and the longest line. An access log can be larger, because it is only
 /// counted.
@@ -87,23 +88,28 @@ pub(crate) fn read_with_source(
     options: &TraceOptions,
 ) -> Result<(Trace, TraceSource), TraceError> {
     let text = decode(input)?;
-    if access_log::is_standard(&text.head) {
-        return Ok((access_log::read_standard(text.reader)?, TraceSource::default()));
+    let head = &text.head;
+    match AccessLog::find(head) {
+        Some(log) if log.is_unmistakable() => log.read(text.reader, options),
+        log if report::is_json(head) => read_json(text.reader, head, log, options),
+        Some(log) if !is_csv(head, options) => log.read(text.reader, options),
+        _ => read_csv(text.reader, head, options).map_err(|error| explain_refusal(error, head)),
     }
-    if report::is_json(&text.head) {
-        return read_json(text.reader, &text.head, options);
-    }
-    if let Some(log) = OtherLog::find(&text.head)
-        && !is_csv(&text.head, options)
-    {
-        return Ok((log.read(text.reader, options)?, TraceSource::default()));
-    }
-    read_csv(text.reader, &text.head, options)
 }
 
-/// A table with numbers is no log even if it is refused.
+fn explain_refusal(error: TraceError, head: &str) -> TraceError {
+    if !error.choices.is_empty() || Separators::find(head).has_data(head) {
+        return error;
+    }
+    access_log::unknown_format(head).unwrap_or(error)
+}
+
+/// A table with numbers is no log even if it is refused. Lines that start with a time can pass for
+/// a table of one column, in which all of them would count.
 fn is_csv(head: &str, options: &TraceOptions) -> bool {
-    Separators::find(head).has_data(head) || read_csv(head.as_bytes(), head, options).is_ok()
+    Separators::find(head).has_data(head)
+        || read_csv(head.as_bytes(), head, options)
+            .is_ok_and(|(_, source)| !source.has_counted_all_rows())
 }
 
 fn read_csv(
@@ -126,22 +132,29 @@ fn read_csv(
 fn read_json(
     mut input: impl Read,
     head: &str,
+    log: Option<AccessLog>,
     options: &TraceOptions,
 ) -> Result<(Trace, TraceSource), TraceError> {
     let mut start = Vec::new();
     input.by_ref().take(report::MAX_JSON_BYTES + 1).read_to_end(&mut start)?;
     let table = read_json_table(&start, options);
 
-    // If an option would decide, the user has to.
-    let is_no_table = table.as_ref().is_err_and(|error| error.choices.is_empty());
-    if is_no_table
-        && let Some(log) = OtherLog::find(head)
-        && report::is_one_request(log.first_request)
-        && !starts_as_report(head, options)
-    {
-        return Ok((log.read(start.chain(input), options)?, TraceSource::default()));
+    let Some(log) = log.filter(|log| report::is_one_request(log.first_request)) else {
+        return table;
+    };
+    match table {
+        // As a table, the lines that are no requests have counted too.
+        Ok((_, as_table)) if as_table.has_counted_all_rows() => {
+            let (trace, mut source) = log.read(&*start, options)?;
+            source.ignored_numbers = as_table.ignored_numbers;
+            Ok((trace, source))
+        }
+        // If an option would decide, the user has to.
+        Err(error) if error.choices.is_empty() && !starts_as_report(head, options) => {
+            log.read(start.chain(input), options)
+        }
+        table => table,
     }
-    table
 }
 
 fn starts_as_report(head: &str, options: &TraceOptions) -> bool {
@@ -263,11 +276,4 @@ fn unit_name(time: Duration) -> Option<&'static str> {
         .into_iter()
         .find(|(seconds, _)| Duration::from_secs(*seconds) == time)
         .map(|(_, name)| name)
-}
-
-fn group_digits(number: usize) -> String {
-    match number / 1000 {
-        0 => number.to_string(),
-        thousands => format!("{},{:03}", group_digits(thousands), number % 1000),
-    }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::group_digits;
 use super::request_table::RequestTable;
 use super::table::{Columns, TraceTable};
 use super::totals::RowFilter;
@@ -22,9 +23,27 @@ pub(crate) struct TraceSource {
     pub ignored_numbers: Option<String>,
     /// How many cells were empty while another series had a number.
     pub(super) missing_numbers: usize,
+    /// `None` unless the file is a log.
+    lines: Option<LineCounts>,
+}
+
+/// How many lines of a log are requests.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct LineCounts {
+    pub requests: usize,
+    pub all: usize,
 }
 
 impl TraceSource {
+    pub(super) fn of_log(lines: LineCounts) -> Self {
+        Self { lines: Some(lines), ..Self::default() }
+    }
+
+    /// Returns true if the rows of a table were counted without choosing among them.
+    pub(super) fn has_counted_all_rows(&self) -> bool {
+        self.has_counted_lines() && self.filter.is_none()
+    }
+
     pub(super) fn of_lines(
         table: &TraceTable,
         requests: &RequestTable,
@@ -72,6 +91,10 @@ impl TraceSource {
 
 impl fmt::Display for TraceSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(LineCounts { requests, all }) = self.lines {
+            let [requests, all] = [requests, all].map(group_digits);
+            return write!(f, "Counted {requests} of {all} lines as requests");
+        }
         match &self.values[..] {
             [] => f.write_str("Counted each line as one request")?,
             [value] => write!(f, "Read the requests from {value}")?,

@@ -1,0 +1,133 @@
+use proptest::prelude::*;
+
+use super::*;
+use crate::io::logs::Severity;
+
+const START: &str = "192.0.2.7 - - [05/Dec/2026:04:12:45 +0100]";
+
+/// Returns the fields that a line has. `@` stands for the start of the common format.
+fn fields(line: &str) -> Option<String> {
+    let line = line.replace('@', START);
+    let request = read_request(&line)?;
+    let status = request.status.map(|status| status.to_string().into());
+    let duration = request.duration_ms.map(|ms| format!("{ms:.0}ms").into());
+    let Request { method, target, agent, address, forwarded_for, .. } = request;
+    let all = [method, target, status, duration, agent, address, forwarded_for];
+    Some(all.into_iter().flatten().collect::<Vec<_>>().join(" "))
+}
+
+#[test]
+fn each_format_reads_its_example() {
+    for line in STATUSES.examples() {
+        assert_eq!(read_request(line).unwrap().status, Some(503), "{line}");
+    }
+    for line in TARGETS.examples() {
+        assert_eq!(find_target(line), Some(("PUT", "/cart")), "{line}");
+    }
+    for line in DURATIONS.examples() {
+        assert_eq!(parse_duration_ms(DURATIONS.first(line).unwrap().1), Some(2.0), "{line}");
+    }
+}
+
+#[test]
+fn the_fields_of_text_are_read() {
+    for (line, expected) in [
+        (r#"@ "GET /a?b HTTP/1.1" 200 5 "-" "curl/8""#, "GET /a?b 200 curl/8 192.0.2.7"),
+        (r#"shop:80 @ "GET /\" 200 HTTP/1.1" 502 5"#, r#"GET /\" 502 192.0.2.7"#),
+        (
+            r#"@ "GET / HTTP/2.0" 499 0 "-" "a" "::1" 2.75 rt=1.500"#,
+            "GET / 499 1500ms a 192.0.2.7 ::1",
+        ),
+        (r#"@ "GET / HTTP/1.1" 200 5 "-" "a 9.000" 7 3ms"#, "GET / 200 3ms a 9.000 192.0.2.7"),
+        (r#"@ "\x16\x03" 400 5"#, "400 192.0.2.7"),
+        (r#"@ "GET / HTTP/1.1""#, "GET /"),
+        (r#"[2026-12-05T04:12:45+01:00] "GET / HTTP/1.1""#, "GET /"),
+        (
+            r#"haproxy[8]: 192.0.2.7:4 [05/Dec/2026:04:12:45.100] a b/c 0/0/1/-1/10 504 2 - - sH-- 1/1/0/0/0 0/0 "PUT /a HTTP/1.1""#,
+            "PUT /a 504 10ms 192.0.2.7:4",
+        ),
+        (r#"[GIN] 2026/12/05 - 04:12:45 | 502 |  900µs | ::1 | GET    "/a""#, "GET /a 502 1ms"),
+        ("\x1b[0mGET /a \x1b[31m502\x1b[0m 4.1 ms - 90", "GET /a 502 4ms"),
+    ] {
+        assert_eq!(fields(line).as_deref(), Some(expected), "{line}");
+    }
+}
+
+#[test]
+fn the_fields_of_json_are_read() {
+    for (line, expected) in [
+        (
+            r#"{"request":"GET /a HTTP/1.1","status":"502","request_time":"0.020"}"#,
+            "GET /a 502 20ms",
+        ),
+        (
+            r#"caddy-1 | {"request":{"uri":"/a","headers":{"User-Agent":["b"]}},"duration":0.5,"status":0}"#,
+            "/a 0 500ms b",
+        ),
+        (
+            r#"{"DownstreamStatus":200,"Duration":3000000,"RequestPath":"/a","cut":"of"#,
+            "/a 200 3ms",
+        ),
+        (
+            r#"{"req":{"url":"/a","headers":{"status":"500","user-agent":"b"}},"res":{"statusCode":200}}"#,
+            "/a 200 b",
+        ),
+        (r#"{"log":"@ \"GET /a HTTP/1.1\" 502 9\n"}"#, "GET /a 502 192.0.2.7"),
+    ] {
+        assert_eq!(fields(line).as_deref(), Some(expected), "{line}");
+    }
+}
+
+#[test]
+fn other_lines_are_no_requests() {
+    for line in [
+        "[2026-12-05T04:12:45Z] [INFO] loading item 200",
+        "[2026-12-05T04:12:45Z] [INFO] starting GET /cart",
+        "[05/Dec/2026 04:12:45] job done",
+        r#"[error] 7#7: refused, request: "GET / HTTP/1.1", referrer: "@""#,
+        r#"{"req":{"method":"GET","url":"/"},"msg":"arrived"}"#,
+        r#"{"msg":"job done","status":0}"#,
+    ] {
+        assert_eq!(fields(line), None, "{line}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn no_target_or_agent_changes_the_other_fields(
+        target in r"/[!#-\[\]-~é]{0,30}",
+        agent in r"[ !#-\[\]-~é]{0,30}",
+        status in 100..600_u16,
+    ) {
+        let text = format!(r#"{START} "GET {target} HTTP/1.1" {status} 5 "-" "{agent}""#);
+        let json = serde_json::json!({ "uri": target, "agent": agent, "status": status });
+        for line in [text, json.to_string()] {
+            let request = read_request(&line).unwrap();
+            prop_assert_eq!((request.status, request.duration_ms), (Some(status), None));
+            prop_assert_eq!(request.target.as_deref(), Some(&*target));
+            prop_assert_eq!(request.agent.as_deref(), Some(&*agent));
+        }
+    }
+
+    #[test]
+    fn the_shortcut_for_the_stock_format_agrees_with_the_patterns(
+        second in 0..4_000_000_000_i64,
+        rest in r#""GET /(error|\?level=warn|[ -~]{0,9}) HTTP/1\.1" [1-5]0[0-4] 5 "-" "(FATAL|b)""#,
+    ) {
+        let at = Timestamp::from_second(second).unwrap();
+        let stock = format!("::1 - - [{} -0330] {rest}", at.strftime("%d/%b/%Y:%T"));
+        let with_user = stock.replacen("- -", "- ada", 1);
+        let read = |line| {
+            (split_time(line, at, Offset::UTC).map(|(at, _)| at), Severity::of_text(line))
+        };
+        prop_assert_eq!(read(&stock), read(&with_user));
+    }
+
+    #[test]
+    fn a_damaged_line_has_no_impossible_status(place in 0..70_usize, damage in r#"[\[\]"\\{} é9]{0,3}"#) {
+        let mut line = format!(r#"{START} "GET / HTTP/1.1" 200 5 "-" "curl" 0.100"#);
+        line.replace_range(place..=place, &damage);
+        let status = read_request(&line).and_then(|request| request.status);
+        prop_assert!(status.is_none_or(|status| status < 600));
+    }
+}
