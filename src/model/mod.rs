@@ -3,6 +3,7 @@
 
 pub mod cluster;
 pub mod findings;
+pub(crate) mod log_summary;
 pub mod policy;
 pub mod release;
 pub(crate) mod survey;

@@ -24,7 +24,7 @@ use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext, released};
 use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, cluster_flag};
-use crate::io::logs::LogBatch;
+use crate::io::logs::ParsedBatch;
 use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
 use crate::model::findings::{Level, Notice, ProblemList};
 
@@ -124,7 +124,7 @@ pub trait View {
     }
 
     /// Receives the logs that were read for it.
-    fn add_logs(&mut self, _batch: LogBatch) {}
+    fn add_logs(&mut self, _batch: ParsedBatch) {}
 
     /// The texts that can be copied, each with a label.
     fn copy(&self, _context: &Context) -> Vec<(&'static str, String)> {

@@ -42,6 +42,10 @@ pub(crate) enum KeyAction {
     OnlyErrors,
     /// Chooses the droplet of the log page.
     LogDroplet,
+    /// Moves the focus between the lines of the logs and their summary.
+    LogSummary,
+    /// Gives the lines the whole page.
+    LogLines,
     Up,
     Down,
     Left,

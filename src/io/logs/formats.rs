@@ -106,6 +106,15 @@ pub static DURATIONS: Formats = Formats::new(&[
     ),
 ]);
 
+/// What stands before the message in a line. Each example has the message `no stock`.
+pub static MESSAGE_STARTS: Formats = Formats::new(&[
+    (r"^\[\w+\] \d+#\d+: (?:\*\d+ )?([!-~])", "[error] 7#7: *9 no stock"),
+    (
+        r"^(?:[A-Z], )?\[[^\]]*\d[^\]]*\] +(?:\[[^\]]*\] +)*([!-~])",
+        "[Sat Dec 05 04:12:45 2026] [php:error] [pid 7] no stock",
+    ),
+]);
+
 /// Lines inside a stack trace, which belong to the entry above them.
 pub static TRACE_LINES: Formats = Formats::new(&[
     (

@@ -5,15 +5,20 @@
 //! tables in `formats`. The [`Collector`] has a reader for each droplet, and `merge` puts their
 //! lines in order. A `notice` explains every line that is missing.
 //!
+//! For the summary, `request` and `facts` find what a line reports, and `digest` adds that up.
+//!
 //! The script exits when its input closes, so nothing stays behind if dropscale is killed. Every
 //! queue is bounded: a frozen terminal stops the readers, and excess lines are then skipped and
 //! counted.
 
 mod collector;
+mod digest;
+mod facts;
 mod final_logs;
 mod formats;
 mod merge;
 mod notice;
+mod notices;
 mod parse;
 mod remote;
 mod request;
@@ -27,11 +32,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 pub use collector::{Collector, LogBatch};
+pub(crate) use digest::{Digest, ParsedBatch, ParsedLine};
+pub(crate) use facts::BalancerTraits;
 pub(crate) use final_logs::{FetchedFinalLogs, fetch_final_logs};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 pub use notice::LogNotice;
-pub(crate) use request::{find_target, find_time_after, read_request};
+pub(crate) use notices::{Caveat, Notices};
+pub(crate) use remote::WithWebLogs;
+pub(crate) use request::{abridge_request, find_target, find_time_after, read_request};
 pub use severity::Severity;
 use tokio::sync::mpsc;
 

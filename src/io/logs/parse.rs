@@ -42,6 +42,8 @@ pub struct LineParser {
     origin: Arc<LogOrigin>,
     /// The time of the connection, by the droplet's clock.
     pub connected_at: Timestamp,
+    /// Whether the script says where the past ends.
+    pub is_past_marked: bool,
     started: Instant,
     zone: Offset,
     /// The path of the file that `tail` is printing.
@@ -87,6 +89,7 @@ impl LineParser {
             source,
             origin,
             connected_at,
+            is_past_marked: false,
             started: Instant::now(),
             zone,
             file: String::new(),
@@ -154,6 +157,7 @@ impl LineParser {
                     return Ok(vec![self.parse_text(Some(path), text)]);
                 }
             }
+            "web" => return Ok(Vec::from_iter(self.parse_web_line(value))),
             "sample" if is_before_first_file => self.sample = Some(String::new()),
             "changed" => {
                 if let Some(notice) = self.finish_sample(value) {
@@ -163,6 +167,20 @@ impl LineParser {
             _ => {}
         }
         Ok(Vec::new())
+    }
+
+    /// Parses a line of a stock log, which starts with a path such as `nginx/error.log:`.
+    fn parse_web_line(&mut self, path_and_text: &str) -> Option<LogLine> {
+        let (path, text) = path_and_text.split_once(':')?;
+        let (server, file) = path.split_once('/')?;
+        let line = self.parse_text(Some(path), text);
+
+        // The script can start in the middle of an old entry, whose rest would look new.
+        let is_rest_of_entry = file.contains("error") && self.has_times.get(path) == Some(&false);
+        if text.is_empty() || is_rest_of_entry {
+            return None;
+        }
+        Some(LogLine { source: printable(server), ..line })
     }
 
     /// Ends the sample of a file. Returns a notice if the file has its own time zone.
@@ -329,6 +347,13 @@ mod tests {
         let expected =
             ["7 app Error ERROR x", "7 app Info   at y", "600 other Info due 1999-01-01 00:00:00"];
         assert_eq!(parse(LogSource::Files(Vec::new()), output), expected);
+    }
+
+    #[test]
+    fn a_stock_error_log_starts_with_its_first_whole_entry() {
+        let lines = ["old error", "1970/01/01 00:00:07 [error] new"];
+        let output = lines.map(|text| format!("{MARK}web nginx/error.log:{text}")).join("\n");
+        assert_eq!(parse(LogSource::default(), &output), ["7 nginx Error [error] new"]);
     }
 
     /// Returns the severities in the output of a command, without those that are no problem.

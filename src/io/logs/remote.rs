@@ -13,11 +13,34 @@ use crate::model::cluster::{Droplet, LogSource, owning_cluster};
 
 impl LogReader for Ssh {
     fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
-        Box::pin(read_with_retries(self.clone(), droplet, query, sink))
+        Box::pin(read_with_retries(self.clone(), droplet, query, sink, WebLogs::Ignored))
     }
 }
 
-async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink: LogSink) {
+/// Also reads the stock logs of nginx and Apache, unless the query names a source.
+pub(crate) struct WithWebLogs(pub Ssh);
+
+impl LogReader for WithWebLogs {
+    fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
+        let is_default = query.source == LogSource::default();
+        let web_logs = if is_default { WebLogs::Read } else { WebLogs::Ignored };
+        Box::pin(read_with_retries(self.0.clone(), droplet, query, sink, web_logs))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WebLogs {
+    Read,
+    Ignored,
+}
+
+async fn read_with_retries(
+    ssh: Ssh,
+    droplet: Droplet,
+    mut query: LogQuery,
+    sink: LogSink,
+    web_logs: WebLogs,
+) {
     let is_clone = droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
     if is_clone {
         // Earlier lines came with its snapshot.
@@ -26,7 +49,7 @@ async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink
 
     let mut reconnect = Reconnect::default();
     loop {
-        let end = match read(&ssh, &droplet, &mut query, &sink).await {
+        let end = match read(&ssh, &droplet, &mut query, &sink, web_logs).await {
             Ok(code) => LogNotice::Exited(code),
             Err(error) => LogNotice::Unreachable(error),
         };
@@ -56,14 +79,20 @@ async fn read(
     droplet: &Droplet,
     query: &mut LogQuery,
     sink: &LogSink,
+    web_logs: WebLogs,
 ) -> Result<i32, SshError> {
-    let mut process = ssh.start_stream(droplet, &script::command(query)).await?;
+    let command = match web_logs {
+        WebLogs::Read => script::command_with_web_logs(query),
+        WebLogs::Ignored => script::command(query),
+    };
+    let mut process = ssh.start_stream(droplet, &command).await?;
     let first_line = timeout(PAST_TIMEOUT, process.output.next()).await.ok().flatten();
     let parser = first_line
         .and_then(|line| LineParser::new(query.source.clone(), Arc::clone(&sink.origin), &line));
-    let Some(parser) = parser else {
+    let Some(mut parser) = parser else {
         return Err(SshError::Connection("cannot run `sh` and `date` there".to_owned()));
     };
+    parser.is_past_marked = web_logs == WebLogs::Read;
     sink.notify(LogNotice::Connected).await;
 
     let mut stream = LogStream { output: &mut process.output, parser, query, sink, newest: None };

@@ -12,6 +12,11 @@ pub const JOURNAL_DENIED: &str = "dropscale-journal-denied";
 /// Starts a line of the script itself: a word and its value.
 pub const MARK: &str = "dropscale-says ";
 
+/// The line after the past, if the logs of web servers are read.
+pub const PAST_ENDS: &str = "dropscale-says past ends";
+
+const WEB_LOGS: &str = include_str!("../../../assets/web_logs.sh");
+
 const COMPRESSED: &str = "*.gz|*.bz2|*.xz|*.zst|*.lz4|*.zip";
 
 /// The most lines of a droplet that are searched for a text or a moment.
@@ -27,13 +32,44 @@ pub fn command(query: &LogQuery) -> String {
     // One extra line shows whether the limit was exceeded.
     let lines = past_lines_to_read(query) + 1;
     let body = match &query.source {
-        LogSource::Journal(units) => journal(units, query, lines),
+        LogSource::Journal(units) => {
+            let JournalScript { past, follow } = journal(units, query, lines);
+            format!("{CHECK_JOURNAL} || exit; {past}; {follow}")
+        }
         LogSource::Files(paths) => files(paths, query, lines),
         LogSource::Command(command) => {
             format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command))
         }
     };
     exec_until_input_closes(&format!("date '+%s %z %N'; {body}"))
+}
+
+/// Returns the command for the whole journal, and the stock logs of nginx and Apache.
+pub fn command_with_web_logs(query: &LogQuery) -> String {
+    /// The search for a moment in a file can end this far behind it.
+    const SPARE_LINES: usize = 1000;
+
+    let lines = past_lines_to_read(query) + 1;
+    let JournalScript { past, follow } = journal(&[], query, lines);
+    let end = match query.end {
+        LogEnd::At(at) => (at.as_second() + 1).to_string(),
+        LogEnd::Now | LogEnd::Never => String::new(),
+    };
+    let since = query.since.as_second();
+
+    let mut steps = vec![
+        "date '+%s %z %N'".to_owned(),
+        format!("since={since} end={end} lines={} mark='{MARK}'", lines + SPARE_LINES),
+        WEB_LOGS.to_owned(),
+        format!("if {CHECK_JOURNAL}; then {past}; fi; print_web_logs; echo {PAST_ENDS}"),
+    ];
+    if query.end == LogEnd::Never {
+        // `grep` writes whole lines, so that those of the journal and the files do not mix.
+        steps.push(format!(
+            "follow_web_logs; {{ {follow} || echo {MARK}exit $?; }} | grep -a --line-buffered ''; wait"
+        ));
+    }
+    exec_until_input_closes(&steps.join("\n"))
 }
 
 fn exec_until_input_closes(script: &str) -> String {
@@ -124,9 +160,17 @@ fn follow_files(patterns: &str, lines: usize) -> String {
     )
 }
 
+const CHECK_JOURNAL: &str = "journalctl --version >/dev/null";
+
+struct JournalScript {
+    past: String,
+    /// Empty if the query has an end.
+    follow: String,
+}
+
 /// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means
 /// together with `--since`.
-fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
+fn journal(units: &[String], query: &LogQuery, lines: usize) -> JournalScript {
     let units = unit_options(units);
     let read = format!(
         "journalctl -q --all -o json --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER {units}"
@@ -138,12 +182,11 @@ fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
     };
     let since = query.since.as_second().max(0);
 
-    let check_installed = "journalctl --version >/dev/null || exit";
     let check_access =
         format!(r#"[ -n "$(journalctl -q --system -n 1 2>/dev/null)" ] || echo {JOURNAL_DENIED}"#);
     let newest_first = format!("{read} -r --since @{since} --until @$until || echo {MARK}exit $?");
     let past = format!("[ {since} -gt $until ] || {{ {newest_first}; }} | head -n {lines} | tac");
-    format!("{check_installed}; {check_access}; until={until}; {past}; {follow}")
+    JournalScript { past: format!("{check_access}; until={until}; {past}"), follow }
 }
 
 fn unit_options(units: &[String]) -> String {

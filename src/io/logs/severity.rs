@@ -112,6 +112,11 @@ impl Severity {
         Self::of_plain_text(plain.strip_prefix(r#"{"log":""#).unwrap_or(&plain))
     }
 
+    /// Returns true if a line is an error by its level, and not only by its status.
+    pub(super) fn states_error(text: &str) -> bool {
+        LEVELS.first(text).is_some_and(|(_, level)| Self::of_level(level) == Self::Error)
+    }
+
     fn of_plain_text(text: &str) -> Self {
         let stated = LEVELS.first(text).map(|(_, level)| Self::of_level(level));
         let status = STATUSES.first(text);

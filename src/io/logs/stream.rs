@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use tokio::time::{Instant, timeout_at};
 
 use super::parse::{FILE_HEADING, LineParser, message};
-use super::script::past_lines_to_read;
+use super::script::{PAST_ENDS, past_lines_to_read};
 use super::{LogEnd, LogLine, LogNotice, LogQuery, LogReport, LogSink, MAX_LINES_PER_SECOND};
 use crate::io::ssh::{LineReader, SshError};
 use crate::model::cluster::{LogSource, short_list};
@@ -57,7 +57,7 @@ impl PastDeadline {
     }
 
     fn is_at_limit(&self) -> bool {
-        self.current == self.limit
+        Instant::now() >= self.limit
     }
 }
 
@@ -85,6 +85,7 @@ impl LogStream<'_> {
     /// it.
     fn longest_pause(&self) -> Option<Duration> {
         match (self.query.end, &self.query.source) {
+            _ if self.parser.is_past_marked => None,
             (LogEnd::Never, _) => Some(SECOND / 2),
             (_, LogSource::Command(_)) => Some(SECOND * 2),
             _ => None,
@@ -101,6 +102,9 @@ impl LogStream<'_> {
                 Ok(text) => text,
                 Err(end) => break end,
             };
+            if self.parser.is_past_marked && text == PAST_ENDS {
+                break StreamEnd::Open;
+            }
             for line in self.parse(&text).await {
                 // In an endless output, the past lasts for as long as old lines keep coming.
                 let is_old = line.at.as_second() < self.parser.connected_at.as_second();
@@ -113,7 +117,7 @@ impl LogStream<'_> {
         };
 
         let has_timed_out = end == StreamEnd::Open && deadline.is_at_limit();
-        if has_timed_out && self.query.end != LogEnd::Never {
+        if has_timed_out && (self.query.end != LogEnd::Never || self.parser.is_past_marked) {
             self.sink.notify(LogNotice::Unreachable(SshError::NoResponse(PAST_TIMEOUT))).await;
         }
         past.report(self.query, self.sink).await;

@@ -37,12 +37,11 @@ impl App {
 
     /// Returns the keys of the page between those that every page has.
     pub(super) fn page_hints(&self) -> Vec<Hint> {
-        let mut hints = Vec::new();
-        if let Some(back) = self.way_back() {
-            hints.push((KeyAction::Back, back.label));
-        }
-        if let Some(page) = self.page() {
-            hints.extend(page.view.hints(&self.page_context()));
+        let mut hints =
+            self.page().map(|page| page.view.hints(&self.context())).unwrap_or_default();
+        let has_own_way_back = hints.iter().any(|(action, _)| *action == KeyAction::Back);
+        if !has_own_way_back && let Some(back) = self.way_back() {
+            hints.insert(0, (KeyAction::Back, back.label));
         }
         if self.location().tabs.len() > 1 {
             hints.extend([(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs")]);

@@ -51,7 +51,13 @@ impl App {
         let action_in =
             |context| self.shared.options.keymap.action_of(context, self.shared.state.demo, key);
         let of_page = action_in(KeyContext::Page).filter(|action| borrowed.contains(action));
-        (context, action_in(context).or(of_page))
+        match action_in(context).or(of_page) {
+            // Elsewhere these letters mean nothing, which is how typed text is recognised.
+            Some(KeyAction::LogSummary | KeyAction::LogLines) if !self.reads_logs => {
+                (context, None)
+            }
+            action => (context, action),
+        }
     }
 
     /// Returns true while a confirmation is open.

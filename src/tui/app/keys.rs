@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::App;
-use crate::config::keymap::{KeyAction, KeyOperation, PageName};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, Role};
 
@@ -60,6 +60,10 @@ impl App {
                 vec![open_ssh(droplet, context.state.demo)]
             }
 
+            KeyAction::LogSummary | KeyAction::LogLines => {
+                let key = context.first_key(KeyContext::Page, KeyAction::Logs);
+                vec![Effect::info(format!("Open the logs first, with {key}"))]
+            }
             KeyAction::StopLive => self.stop_live(),
             KeyAction::Refresh => {
                 vec![Command::Refresh { cluster }.into(), Effect::info("Refreshing …")]

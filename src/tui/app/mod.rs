@@ -297,7 +297,7 @@ impl App {
     pub fn redraw_after(&self) -> Duration {
         let is_counting = !self.shared.is_paused
             && self.shared.state.clusters.iter().any(ClusterState::is_operating);
-        let interval = Duration::from_secs(if is_counting { 1 } else { 5 });
+        let interval = Duration::from_secs(if is_counting || self.reads_logs { 1 } else { 5 });
         let toasts =
             self.toasts.iter().map(|toast| toast.until.saturating_duration_since(Instant::now()));
         toasts.chain(self.time_until_late()).min().map_or(interval, |end| end.min(interval))

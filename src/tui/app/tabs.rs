@@ -3,7 +3,7 @@
 
 use super::{App, Page};
 use crate::config::keymap::KeyAction;
-use crate::io::logs::LogBatch;
+use crate::io::logs::{BalancerTraits, LogBatch, ParsedBatch};
 use crate::model::cluster::DropletId;
 use crate::tui::frame::header::Location;
 use crate::tui::pages::{self, FinalLogsPage, LoginPage, LogsPage, Overview};
@@ -200,6 +200,18 @@ impl App {
 
     /// Passes logs to their page.
     pub fn add_logs(&mut self, batch: LogBatch) {
+        let balancer = BalancerTraits::of(self.page_context().cluster.observation.as_deref());
+        for part in ParsedBatch::parts(batch, balancer) {
+            self.add_parsed_logs(part);
+        }
+    }
+
+    /// Returns true if the logs are read for their tab, and not for the panel of one droplet.
+    pub(in crate::tui) fn summarises_logs(&self) -> bool {
+        self.reads_logs
+    }
+
+    pub(in crate::tui) fn add_parsed_logs(&mut self, batch: ParsedBatch) {
         let page = match self.followed {
             Some(_) => self.pages.last_mut(),
             None => self.pages.iter_mut().find(|page| page.tab == Tab::Logs),

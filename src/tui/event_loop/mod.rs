@@ -26,7 +26,7 @@ use super::{App, Appearance, Options, export};
 use crate::config::Config;
 use crate::control::recording::Recorder;
 use crate::control::worker::{AppState, Command, Reviews};
-use crate::io::logs::LogBatch;
+use crate::io::logs::{LogReader, ParsedBatch, WithWebLogs};
 use crate::io::ssh::retry_logins;
 use crate::model::cluster::Droplet;
 use crate::model::findings::Level;
@@ -119,7 +119,7 @@ struct EventLoop {
     folder: PathBuf,
     send_saved: mpsc::Sender<Saved>,
     saved: mpsc::Receiver<Saved>,
-    logs: Option<mpsc::Receiver<LogBatch>>,
+    logs: Option<mpsc::Receiver<ParsedBatch>>,
     live: Option<LiveFeed>,
     replay: Option<ReplayFeed>,
     /// Whether the shell has the terminal.
@@ -235,7 +235,7 @@ impl EventLoop {
                     self.needs_redraw = true;
                 }
                 Some(Some(batch)) = next_logs => {
-                    self.app.add_logs(batch);
+                    self.app.add_parsed_logs(batch);
                     self.needs_redraw = true;
                 }
                 Some(Some(batches)) = next_live => {
@@ -437,9 +437,13 @@ impl EventLoop {
         Ok(())
     }
 
-    fn read_logs(&mut self, request: LogRequest) -> Option<mpsc::Receiver<LogBatch>> {
+    fn read_logs(&mut self, request: LogRequest) -> Option<mpsc::Receiver<ParsedBatch>> {
         let options = self.options.borrow();
-        let reader = options.demo_logs.clone().unwrap_or_else(|| Arc::new(options.ssh.clone()));
+        let reader: Arc<dyn LogReader> = match &options.demo_logs {
+            Some(demo) => Arc::clone(demo),
+            None if self.app.summarises_logs() => Arc::new(WithWebLogs(options.ssh.clone())),
+            None => Arc::new(options.ssh.clone()),
+        };
         match log_feed::start(reader, request, self.state.clone()) {
             Ok(logs) => Some(logs),
             Err(error) => {

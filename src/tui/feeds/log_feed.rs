@@ -8,7 +8,7 @@ use tokio::runtime::Builder;
 use tokio::sync::{mpsc, watch};
 
 use crate::control::worker::AppState;
-use crate::io::logs::{Collector, LogBatch, LogQuery, LogReader};
+use crate::io::logs::{BalancerTraits, Collector, LogQuery, LogReader, ParsedBatch};
 use crate::model::cluster::{Droplet, DropletId, Outliers};
 
 /// The logs that the page needs.
@@ -26,7 +26,7 @@ pub fn start(
     reader: Arc<dyn LogReader>,
     request: LogRequest,
     state: watch::Receiver<Arc<AppState>>,
-) -> io::Result<mpsc::Receiver<LogBatch>> {
+) -> io::Result<mpsc::Receiver<ParsedBatch>> {
     let (batches, receiver) = mpsc::channel(1);
     let runtime = Builder::new_current_thread().enable_all().build()?;
     thread::Builder::new()
@@ -39,10 +39,11 @@ async fn feed(
     reader: Arc<dyn LogReader>,
     request: LogRequest,
     mut state: watch::Receiver<Arc<AppState>>,
-    batches: mpsc::Sender<LogBatch>,
+    batches: mpsc::Sender<ParsedBatch>,
 ) {
     let mut collector = Collector::new(reader, request.query.clone());
     let mut is_cluster_known = false;
+    let mut balancer = BalancerTraits::default();
     state.mark_changed();
     loop {
         tokio::select! {
@@ -53,13 +54,19 @@ async fn feed(
                 let state = Arc::clone(&state.borrow_and_update());
                 if let Some(droplets) = choose_droplets(&state, &request) {
                     collector.set_droplets(&droplets);
+                    let cluster = state.cluster(request.cluster);
+                    balancer = BalancerTraits::of(cluster.observation.as_deref());
                     is_cluster_known = true;
                 }
             }
-            batch = collector.next(), if is_cluster_known => match batch {
-                Some(batch) => drop(batches.send(batch).await),
-                None => return,
-            },
+            batch = collector.next(), if is_cluster_known => {
+                let Some(batch) = batch else { return };
+                for part in ParsedBatch::parts(batch, balancer.clone()) {
+                    if batches.send(part).await.is_err() {
+                        return;
+                    }
+                }
+            }
         }
     }
 }

@@ -25,7 +25,7 @@ use crate::util::text::capitalize;
 const USABLE: [(&str, &[&str]); 19] = [
     ("status", &["watch"]),
     ("top", &["watch"]),
-    ("logs", &["name", "on", "grep", "follow"]),
+    ("logs", &["name", "on", "grep", "follow", "summary"]),
     ("history", &["follow"]),
     ("cost", &[]),
     ("ssh", &["name"]),

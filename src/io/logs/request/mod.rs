@@ -20,6 +20,9 @@ use super::formats::{DURATIONS, STATUSES, TARGETS, without_colors};
 use super::severity::wrapped_line;
 use super::time::split_time;
 
+/// Caddy logs a failed request a second time, with the cause.
+const CADDY_ERROR: &str = "\"http.log.error";
+
 /// What a line says about a request. Each text is as the visitor sent it.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Request<'a> {
@@ -42,8 +45,7 @@ pub(crate) struct Request<'a> {
 pub(crate) fn read_request(line: &str) -> Option<Request<'_>> {
     let record = record::find(line);
     let known = match record {
-        // Caddy logs a failed request twice.
-        Some(json) if json.contains("http.log.error") => return None,
+        Some(json) if json.contains(CADDY_ERROR) => return None,
         Some(json) => record::read(json),
         None => server::read(line),
     };
@@ -58,6 +60,19 @@ pub(crate) fn read_request(line: &str) -> Option<Request<'_>> {
         Cow::Borrowed(line) => read_by_patterns(line),
         Cow::Owned(line) => read_by_patterns(&line).map(Request::into_owned),
     }
+}
+
+/// Shortens a web server's line, whose address and time alone would fill a narrow screen.
+pub(crate) fn abridge_request(line: &str) -> Option<String> {
+    let request = match record::find(line) {
+        Some(json) => record::read(json)?,
+        None => server::read(line)?,
+    };
+    if !request.has_server_format || line.contains(CADDY_ERROR) {
+        return None;
+    }
+    let duration = request.duration_ms.map(|ms| format!(" {ms:.0} ms")).unwrap_or_default();
+    Some(format!("{} {} {}{duration}", request.method?, request.target?, request.status?))
 }
 
 fn read_by_patterns(line: &str) -> Option<Request<'_>> {

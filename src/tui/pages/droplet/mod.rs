@@ -12,7 +12,7 @@ use super::logs::LogTail;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::control::scaling::Change;
 use crate::io::live::{Gauge, LiveSample};
-use crate::io::logs::LogBatch;
+use crate::io::logs::ParsedBatch;
 use crate::model::cluster::{DropletId, Member, Metric};
 use crate::model::findings::{Level, Notice};
 use crate::tui::export::Records;
@@ -272,7 +272,7 @@ impl View for DropletPage {
         if is_logged_in && self.logs.is_some() { Some(self.id) } else { None }
     }
 
-    fn add_logs(&mut self, batch: LogBatch) {
+    fn add_logs(&mut self, batch: ParsedBatch) {
         if let Some(logs) = &mut self.logs {
             logs.add(batch);
         }

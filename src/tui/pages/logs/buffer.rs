@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::io::logs::{LogLine, LogOrigin, Severity};
+use crate::io::logs::{LogLine, LogOrigin, ParsedLine, Severity};
 use crate::model::cluster::DropletId;
+use crate::model::log_summary::{LineFacts, RowKey};
 use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
@@ -14,6 +15,8 @@ pub const MAX_LINES: usize = 20_000;
 
 struct Entry {
     line: LogLine,
+    /// Boxed, because entries are moved with each batch.
+    facts: Box<LineFacts>,
     /// Whether the line matches the filter.
     matches: bool,
 }
@@ -22,7 +25,7 @@ struct Entry {
 #[derive(Default)]
 pub struct LogBuffer {
     lines: VecDeque<Entry>,
-    waiting: VecDeque<LogLine>,
+    waiting: VecDeque<ParsedLine>,
     filter: LineFilter,
 }
 
@@ -31,11 +34,14 @@ pub struct LineFilter {
     /// A part of the message, the program or the droplet, in lower case.
     pub text: String,
     pub has_only_errors: bool,
+    /// The rows of the summary that a line belongs to.
+    pub rows: Vec<RowKey>,
 }
 
 impl LineFilter {
-    fn matches(&self, line: &LogLine) -> bool {
+    fn matches(&self, line: &LogLine, facts: &LineFacts) -> bool {
         (line.severity == Severity::Error || !self.has_only_errors)
+            && self.rows.iter().all(|row| row.matches(line.origin.id, facts))
             && [&line.text, &line.source, &line.origin.name]
                 .iter()
                 .any(|text| contains_ignoring_case(text, &self.text))
@@ -44,17 +50,17 @@ impl LineFilter {
 
 impl LogBuffer {
     /// Lets lines wait for [`Self::show_waiting`].
-    pub fn add(&mut self, lines: Vec<LogLine>) {
+    pub fn add(&mut self, lines: Vec<ParsedLine>) {
         self.waiting.extend(lines);
-        trim(&mut self.waiting, |line| line.origin.id);
+        trim(&mut self.waiting, |parsed| parsed.line.origin.id);
     }
 
     /// Puts the waiting lines in their places.
     pub fn show_waiting(&mut self) {
-        for line in self.waiting.drain(..) {
+        for ParsedLine { line, facts } in self.waiting.drain(..) {
             let place = self.lines.partition_point(|other| other.line.at <= line.at);
-            let matches = self.filter.matches(&line);
-            self.lines.insert(place, Entry { line, matches });
+            let matches = self.filter.matches(&line, &facts);
+            self.lines.insert(place, Entry { line, facts: Box::new(facts), matches });
         }
         trim(&mut self.lines, |entry| entry.line.origin.id);
     }
@@ -64,8 +70,8 @@ impl LogBuffer {
         if filter == self.filter {
             return false;
         }
-        for Entry { line, matches } in &mut self.lines {
-            *matches = filter.matches(line);
+        for Entry { line, facts, matches } in &mut self.lines {
+            *matches = filter.matches(line, facts);
         }
         self.filter = filter;
         true
@@ -86,7 +92,7 @@ impl LogBuffer {
     /// Returns the number of matching errors of each droplet that has lines, the highest first.
     pub fn count_errors(&self) -> Vec<(&Arc<LogOrigin>, usize)> {
         let mut counts = BTreeMap::new();
-        for Entry { line, matches } in &self.lines {
+        for Entry { line, matches, .. } in &self.lines {
             let (_, count) = counts.entry(line.origin.id).or_insert((&line.origin, 0));
             if *matches && line.severity == Severity::Error {
                 *count += 1;

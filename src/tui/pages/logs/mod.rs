@@ -1,9 +1,10 @@
-//! The logs of all droplets or of one, as they arrive or up to a moment in the past.
+//! The logs of all droplets or of one, as they arrive or up to a moment in the past, below
+//! their summary.
 
 mod buffer;
-mod errors;
-mod notices;
+mod panels;
 mod rows;
+mod tables;
 mod tail;
 
 use std::collections::BTreeMap;
@@ -11,25 +12,26 @@ use std::time::Duration;
 
 use buffer::{LineFilter, LogBuffer, MAX_LINES};
 use jiff::{SignedDuration, Timestamp};
-use notices::Notices;
+use panels::Panels;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
-use rows::LogColumns;
+use rows::{LogColumns, caveat_lines};
 use serde_json::json;
 pub use tail::LogTail;
 
-use crate::config::keymap::KeyAction;
-use crate::io::logs::{LogBatch, LogEnd, LogLine, LogQuery, Severity};
-use crate::model::cluster::{DropletId, Member, plural};
+use crate::config::keymap::{KeyAction, KeyOperation};
+use crate::io::logs::{Caveat, Digest, LogEnd, LogLine, LogQuery, ParsedBatch};
+use crate::model::cluster::{DropletId, LogSource, Member, elapsed, plural};
+use crate::model::log_summary::RowKey;
 use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
-use crate::tui::format::date;
+use crate::tui::format::{date, fit};
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{RowSelection, heading, indented, wrap};
+use crate::tui::widgets::{RowSelection, draw_news_with, heading, headline_rows, indented, wrap};
 use crate::util::sort::Sort;
 
 /// How far the page goes back. The API reports a problem minutes after its cause.
@@ -41,18 +43,35 @@ const AFTER_MOMENT: Duration = Duration::from_secs(5);
 /// How far a key moves the moment.
 const STEP: SignedDuration = SignedDuration::from_mins(1);
 
-/// The rows of the charts, and the height of the page from which on there is room for them.
-const CHART_ROWS: u16 = 8;
-const MIN_HEIGHT_WITH_CHARTS: u16 = 30;
+/// What the summary covers. In the demo, everything happens much faster.
+const PERIOD: Duration = Duration::from_secs(300);
+const DEMO_PERIOD: Duration = Duration::from_secs(20);
+
+/// The lines of the last moments are still on their way, so counting those would lower the rates.
+const ARRIVAL_TIME: Duration = Duration::from_secs(1);
+
+/// The lines of a droplet that has answered are sorted and counted within this time.
+const SILENT_AFTER: Duration = Duration::from_secs(3);
+
+/// The most lines from the past, of all droplets together.
+const MAX_SUMMARISED_LINES: usize = 100_000;
+
+/// The most room for the name of a row in the title.
+const MAX_SUBJECT_WIDTH: usize = 30;
 
 #[derive(Default)]
 pub struct LogsPage {
     scope: LogScope,
     buffer: LogBuffer,
-    notices: Notices,
+    digest: Digest,
+    panels: Panels,
+    /// Whether the lines have the whole page.
+    is_enlarged: bool,
     columns: LogColumns,
     /// The number of droplets that have not answered. `None` before the first batch.
     pending: Option<usize>,
+    /// Since when all droplets have answered.
+    answered_at: Option<Timestamp>,
     /// While the page is paused, the index of the selected line among the matching ones.
     selection: Option<RowSelection>,
 }
@@ -60,15 +79,20 @@ pub struct LogsPage {
 impl LogsPage {
     /// Returns an empty page, and the logs that it needs.
     pub fn open(scope: LogScope, context: &Context) -> (Self, LogRequest) {
+        let source = context.cluster.spec.logs.clone();
+        // A named file is read by its number of lines, even if all of them are old.
+        let max_past_lines =
+            if matches!(source, LogSource::Files(_)) { MAX_LINES } else { MAX_SUMMARISED_LINES };
+        let past = if context.state.demo { DEMO_PERIOD + ARRIVAL_TIME } else { PAST };
         let query = LogQuery {
-            source: context.cluster.spec.logs.clone(),
-            since: scope.moment.unwrap_or(context.now).checked_sub(PAST).unwrap_or_default(),
+            source,
+            since: scope.moment.unwrap_or(context.now).checked_sub(past).unwrap_or_default(),
             end: match scope.moment {
                 Some(at) => LogEnd::At(at.checked_add(AFTER_MOMENT).unwrap_or(at)),
                 None => LogEnd::Never,
             },
             grep: String::new(),
-            max_past_lines: MAX_LINES,
+            max_past_lines,
         };
         (
             Self { scope, ..Self::default() },
@@ -90,6 +114,7 @@ impl LogsPage {
         let filter = LineFilter {
             text: context.filter.trim().to_lowercase(),
             has_only_errors: self.scope.has_only_errors,
+            rows: self.panels.chosen_keys(),
         };
         let has_changed = self.buffer.set_filter(filter);
         if has_changed && self.selection.is_some() {
@@ -97,6 +122,86 @@ impl LogsPage {
             self.selection = None;
             self.pause();
         }
+    }
+
+    fn refresh_summary(&mut self, context: &Context) {
+        if self.pending == Some(0) {
+            self.answered_at.get_or_insert(context.now);
+        } else {
+            self.answered_at = None;
+        }
+
+        let length = if context.state.demo { DEMO_PERIOD } else { PERIOD };
+        let until = match self.scope.moment {
+            Some(moment) => moment.checked_add(AFTER_MOMENT).ok(),
+            None => context.now.checked_sub(ARRIVAL_TIME).ok(),
+        };
+        let is_frozen = self.selection.is_some() && self.scope.moment.is_none();
+        let until = until.unwrap_or(context.now);
+        if self.panels.needs_refresh(context.now, is_frozen) {
+            let since = until.checked_sub(length).unwrap_or_default();
+            let summary = self.digest.summarise(since, until, &self.panels.chosen_keys());
+            self.panels.set_summary(summary, context.now);
+        }
+    }
+
+    /// Handles the keys of the summary. Returns `None` for all others.
+    fn handle_summary_key(&mut self, action: KeyAction) -> Option<Vec<Effect>> {
+        match action {
+            KeyAction::LogLines => {
+                self.is_enlarged = !self.is_enlarged;
+                self.panels.leave();
+            }
+            KeyAction::LogSummary if self.panels.has_focus() => self.panels.leave(),
+            KeyAction::LogSummary => {
+                self.is_enlarged = false;
+                if !self.panels.enter() {
+                    return Some(vec![Effect::info("There are no requests or errors to select")]);
+                }
+            }
+            KeyAction::Back if !self.panels.chosen.is_empty() => self.panels.widen(),
+            _ => return self.panels.handle_key(action).then(Vec::new),
+        }
+        Some(Vec::new())
+    }
+
+    fn panel_hints(&self) -> Vec<Hint> {
+        let mut hints = vec![(KeyAction::Open, "only this")];
+        let is_on_droplet = self.droplet().is_some();
+        if is_on_droplet {
+            hints.push((KeyAction::Operate(KeyOperation::Detach), "take out"));
+        }
+        hints.extend([(KeyAction::Left, ""), (KeyAction::Right, "panel")]);
+        hints.push((KeyAction::LogSummary, "lines"));
+        if is_on_droplet {
+            hints.extend([(KeyAction::Replace, "replace"), (KeyAction::Ssh, "ssh")]);
+        }
+        hints
+    }
+
+    fn line_hints(&self) -> Vec<Hint> {
+        let follow = match (self.scope.moment, &self.selection) {
+            (Some(_), _) => (KeyAction::Last, "follow"),
+            (None, Some(_)) => (KeyAction::Pause, "follow"),
+            (None, None) => (KeyAction::Pause, "freeze"),
+        };
+        let mut hints = vec![
+            (KeyAction::Filter, "filter"),
+            (
+                KeyAction::OnlyErrors,
+                if self.scope.has_only_errors { "all lines" } else { "errors" },
+            ),
+            (KeyAction::LogDroplet, "droplet"),
+            follow,
+            (KeyAction::Open, "details"),
+            (KeyAction::Left, "earlier"),
+            (KeyAction::Ssh, "ssh"),
+        ];
+        if self.buffer.all().len() > 0 {
+            let zoom = if self.is_enlarged { "shrink" } else { "enlarge" };
+            hints.splice(..0, [(KeyAction::LogSummary, "summary"), (KeyAction::LogLines, zoom)]);
+        }
+        hints
     }
 
     fn indices(&self) -> Vec<u64> {
@@ -207,7 +312,13 @@ impl LogsPage {
 
     fn title(&self, context: &Context) -> String {
         let kind = if self.scope.has_only_errors { "Errors" } else { "Logs" };
-        let subject = self.subject(context).unwrap_or("a removed droplet");
+        let mut subjects: Vec<String> =
+            self.panels.chosen.iter().map(|choice| fit(&choice.name, MAX_SUBJECT_WIDTH)).collect();
+        if subjects.is_empty() || self.scope.droplet.is_some() {
+            subjects.insert(0, self.subject(context).unwrap_or("a removed droplet").to_owned());
+        }
+        subjects.dedup();
+        let subject = subjects.join(" · ");
         match context.filter.trim() {
             "" => format!("{kind} of {subject}"),
             filter => format!("{kind} of {subject} matching {filter:?}"),
@@ -244,11 +355,31 @@ impl LogsPage {
         }
     }
 
+    fn caveats(&self, context: &Context) -> Vec<Caveat> {
+        let summary = &self.panels.summary;
+        let mut caveats = Vec::new();
+        if context.review().is_some_and(|review| review.has_sticky_sessions) {
+            caveats.extend(Caveat::of_sticky_sessions(summary));
+        }
+        caveats.extend(self.digest.notices.caveats());
+
+        // Queue workers get no requests.
+        let cluster = context.cluster;
+        let expects_requests = cluster.group.is_some() || cluster.spec.has_load_balancer();
+        if expects_requests
+            && self.answered_at.is_some_and(|at| elapsed(at, context.now) >= SILENT_AFTER)
+            && let Some(observation) = &cluster.observation
+        {
+            caveats.extend(self.digest.explain_silence(summary, observation));
+        }
+        caveats
+    }
+
     /// Returns the notices in at most a quarter of the page.
     fn notice_lines(&self, context: &Context, area: Rect) -> Vec<Line<'static>> {
         let theme = context.theme();
         let room = usize::from(area.height / 4).max(2);
-        let mut lines = self.notices.lines(theme);
+        let mut lines = caveat_lines(theme, self.caveats(context));
         if self.scope.moment.is_some() && self.scope.droplet.is_none() {
             lines.push(Line::styled("· The logs of removed droplets are gone", theme.label));
         }
@@ -284,7 +415,8 @@ impl LogsPage {
         for ((index, line), row) in numbered.skip(first).zip(area.rows()) {
             frame.render_widget(self.columns.row(context, line, row.width.into()), row);
             context.target(row, Target::Row(index));
-            if self.selection.as_ref().and_then(RowSelection::id) == Some(index) {
+            let is_selected = self.selection.as_ref().and_then(RowSelection::id) == Some(index);
+            if is_selected && !self.panels.has_focus() {
                 frame.buffer_mut().set_style(row, context.theme().selected);
             }
         }
@@ -293,27 +425,23 @@ impl LogsPage {
 
 impl View for LogsPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        let follow = match (self.scope.moment, &self.selection) {
-            (Some(_), _) => (KeyAction::Last, "follow"),
-            (None, Some(_)) => (KeyAction::Pause, "follow"),
-            (None, None) => (KeyAction::Pause, "freeze"),
-        };
-        vec![
-            (KeyAction::Filter, "filter"),
-            (
-                KeyAction::OnlyErrors,
-                if self.scope.has_only_errors { "all lines" } else { "errors" },
-            ),
-            (KeyAction::LogDroplet, "droplet"),
-            follow,
-            (KeyAction::Open, "details"),
-            (KeyAction::Left, "earlier"),
-            (KeyAction::Ssh, "ssh"),
-        ]
+        let mut hints =
+            if self.panels.has_focus() { self.panel_hints() } else { self.line_hints() };
+        if !self.panels.chosen.is_empty() {
+            hints.insert(0, (KeyAction::Back, "widen"));
+        }
+        hints
+    }
+
+    fn shows_operation(&self, _context: &Context) -> bool {
+        true
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         self.apply_filter(context);
+        if let Some(effects) = self.handle_summary_key(action) {
+            return Some(effects);
+        }
 
         let moment = self.scope.moment;
         let effects = match action {
@@ -337,24 +465,22 @@ impl View for LogsPage {
     }
 
     fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
-        match target {
-            Target::Row(index) if self.pause().select(index) => self.open_current(),
-            _ => Vec::new(),
+        let Target::Row(id) = target else { return Vec::new() };
+        if self.panels.click(id) {
+            return Vec::new();
         }
+        self.panels.leave();
+        if self.pause().select(id) { self.open_current() } else { Vec::new() }
     }
 
-    fn add_logs(&mut self, batch: LogBatch) {
-        let LogBatch { lines, notices, pending, left_out } = batch;
-        self.pending = Some(pending);
-        self.notices.left_out = left_out;
-        for (origin, notice) in notices {
-            self.notices.add(origin, notice);
-        }
+    fn add_logs(&mut self, batch: ParsedBatch) {
+        self.pending = Some(batch.pending);
+        self.digest.add(&batch);
 
-        for line in &lines {
-            self.columns.widen(line, self.scope.droplet.is_none());
+        for parsed in &batch.lines {
+            self.columns.widen(&parsed.line, self.scope.droplet.is_none());
         }
-        self.buffer.add(lines);
+        self.buffer.add(batch.lines);
         if self.selection.is_none() {
             self.buffer.show_waiting();
         }
@@ -362,6 +488,12 @@ impl View for LogsPage {
 
     /// The last line changes too quickly to count as a choice.
     fn droplet(&self) -> Option<DropletId> {
+        if self.panels.has_focus() {
+            return match self.panels.selected()?.key {
+                RowKey::Droplet(id) => Some(id),
+                _ => self.scope.droplet,
+            };
+        }
         match self.scope.droplet {
             None if self.selection.is_some() => self.current().map(|line| line.origin.id),
             chosen => chosen,
@@ -369,12 +501,18 @@ impl View for LogsPage {
     }
 
     fn copy(&self, _context: &Context) -> Vec<(&'static str, String)> {
+        if let Some(choice) = self.panels.selected() {
+            return vec![("name", choice.name)];
+        }
         let text =
             |line: &LogLine| ("line", format!("{} {} {}", line.at, line.origin.name, line.text));
         self.current().map(text).into_iter().collect()
     }
 
     fn export(&self, _context: &Context) -> Option<(String, Records)> {
+        if let Some(records) = self.panels.export() {
+            return Some(("log-summary".to_owned(), records));
+        }
         let row = |line: &LogLine| {
             vec![
                 json!(line.at),
@@ -393,20 +531,21 @@ impl View for LogsPage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         self.apply_filter(context);
+        self.refresh_summary(context);
+        let sentence = Vec::from_iter(self.panels.headline(context));
+        let mut area = draw_news_with(frame, area, context, headline_rows(area), sentence);
+
         let notices = self.notice_lines(context, indented(area));
-        let has_charts = area.height >= MIN_HEIGHT_WITH_CHARTS
-            && self.buffer.matching().any(|line| line.severity == Severity::Error);
-        let [charts, title, notice_area, lines] = Layout::vertical([
-            Constraint::Length(if has_charts { CHART_ROWS } else { 0 }),
+        if !self.is_enlarged {
+            area = self.panels.draw(frame, area, context, &self.digest);
+        }
+        let [title, notice_area, lines] = Layout::vertical([
             Constraint::Length(1),
             Constraint::Length(u16::try_from(notices.len()).unwrap_or(0)),
             Constraint::Fill(1),
         ])
         .areas(area);
 
-        if has_charts {
-            errors::draw(frame, charts, context, &self.buffer, self.scope.droplet.is_none());
-        }
         let status = self.status(context).into_right_aligned_line();
         frame.render_widget(
             heading(context.theme(), self.title(context).bold()).title(status),

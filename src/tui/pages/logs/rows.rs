@@ -3,12 +3,12 @@
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
-use crate::io::logs::{LogLine, LogOrigin, Severity};
+use crate::io::logs::{Caveat, LogLine, LogOrigin, Severity, abridge_request};
 use crate::model::findings::Level;
 use crate::tui::Theme;
 use crate::tui::format::{clock, fit, fit_name};
 use crate::tui::view::Context;
-use crate::util::text::find_ignoring_ascii_case;
+use crate::util::text::{contains_ignoring_case, find_ignoring_ascii_case};
 
 /// The widths of the columns. They only grow, so that the messages do not jump sideways.
 #[derive(Default)]
@@ -45,14 +45,28 @@ impl LogColumns {
             Severity::Error => theme.level(Level::Error),
         };
         row.push_span(Span::styled(format!("{symbol} "), style));
-        let text = fit(&line.text, width.saturating_sub(row.width()));
+
+        // A line must show the text that it was found by.
+        let wanted = context.filter.trim().to_lowercase();
+        let brief = abridge_request(&line.text).filter(|brief| {
+            contains_ignoring_case(brief, &wanted) || !contains_ignoring_case(&line.text, &wanted)
+        });
+        let text = fit(brief.as_ref().unwrap_or(&line.text), width.saturating_sub(row.width()));
         row.extend(highlight(&text, &context.filter.trim().to_ascii_lowercase(), style));
         row
     }
 }
 
+pub fn caveat_lines(theme: &Theme, caveats: Vec<Caveat>) -> Vec<Line<'static>> {
+    let lines = caveats.into_iter().map(|Caveat { level, text }| {
+        let (symbol, style) = theme.level(level);
+        Line::from(vec![Span::raw(format!("{symbol} ")), text.into()]).style(style)
+    });
+    lines.collect()
+}
+
 /// Returns a name and a space. The colour helps to follow one droplet among others.
-pub fn droplet_name(theme: &Theme, origin: &LogOrigin, width: usize) -> Span<'static> {
+fn droplet_name(theme: &Theme, origin: &LogOrigin, width: usize) -> Span<'static> {
     let styles = [theme.calm, theme.ok, theme.capacity, theme.text];
     let style = styles[origin.name.bytes().map(usize::from).sum::<usize>() % styles.len()];
     Span::styled(format!("{:width$} ", fit_name(&origin.name, width)), style).bold()

@@ -8,9 +8,8 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
-use super::notices::Notices;
-use super::rows::LogColumns;
-use crate::io::logs::{LogBatch, LogLine, LogNotice};
+use super::rows::{LogColumns, caveat_lines};
+use crate::io::logs::{LogLine, LogNotice, Notices, ParsedBatch, ParsedLine};
 use crate::tui::live::Live;
 use crate::tui::view::Context;
 use crate::tui::widgets::{note, panel};
@@ -27,7 +26,7 @@ pub struct LogTail {
 }
 
 impl LogTail {
-    pub fn add(&mut self, batch: LogBatch) {
+    pub fn add(&mut self, batch: ParsedBatch) {
         self.has_answered = batch.pending == 0;
         // The panel never claims to have all lines.
         for (origin, notice) in batch.notices {
@@ -37,7 +36,7 @@ impl LogTail {
         }
 
         let shows_name = false;
-        for line in batch.lines {
+        for ParsedLine { line, .. } in batch.lines {
             self.columns.widen(&line, shows_name);
             self.lines.push_back(line);
         }
@@ -52,7 +51,7 @@ impl LogTail {
         let block = panel(theme, "Logs".bold()).title(note(Span::styled(status, theme.label)));
 
         let inner = block.inner(area);
-        let mut lines = self.notices.lines(theme);
+        let mut lines = caveat_lines(theme, self.notices.caveats());
         let mut shown: Vec<&LogLine> = self.lines.iter().collect();
         if let Some(until) = until {
             shown.retain(|line| line.at.as_second() <= until.as_second());

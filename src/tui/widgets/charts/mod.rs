@@ -11,7 +11,7 @@ use ratatui::text::{Line, Span};
 use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, highest};
 use super::{Period, RunningOperation, Value, end_with, value};
-use crate::model::cluster::{Busy, Member, Metric, Sample, Series, format_duration};
+use crate::model::cluster::{Busy, Member, Metric, Sample, Series};
 use crate::model::policy::droplets_as_planned;
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::autoscaling::format_end;
@@ -83,12 +83,6 @@ impl<'a> Charts<'a> {
             ends_now,
             note: "",
         }
-    }
-
-    /// Shows this period instead of that of the metrics.
-    #[must_use]
-    pub fn over(self, period: Period) -> Self {
-        Self { period, cursor: None, ends_now: false, ..self }
     }
 
     /// Marks the time between two moments, and shows no more of the past than helps to compare it.
@@ -346,33 +340,6 @@ impl<'a> Charts<'a> {
             }
         }
         raised
-    }
-
-    /// Draws the number of errors that `count` returns for the end of each column.
-    pub fn errors(
-        &self,
-        frame: &mut Frame,
-        area: Rect,
-        name: &str,
-        count: impl Fn(Timestamp) -> Option<f64>,
-    ) {
-        // A single error must not fill the chart.
-        const MIN_TOP: f64 = 5.0;
-
-        let theme = self.context.theme();
-        let chart = Chart::new(area, self.context);
-        let columns = chart.capacity();
-        let end_of = |column| self.period.start_of(column + 1, columns).unwrap_or(self.period.end);
-        let values: Vec<Option<f64>> = (0..columns).map(|column| count(end_of(column))).collect();
-
-        let current = count(self.period.end).map_or(UNKNOWN.to_owned(), |count| count.to_string());
-        let note =
-            Span::styled(format!("over {}", format_duration(self.period.range)), theme.label);
-        let heading = Heading { name, value: current.bold().into(), note };
-
-        let style = &|_, count| if count > 0.0 { theme.error } else { theme.calm };
-        let curve = Curve { values: &values, top: round_up(highest(&values).max(MIN_TOP)), style };
-        self.finish(frame, &chart, heading, &curve, &[]);
     }
 
     /// Returns the current value, or the one that was measured at the cursor.

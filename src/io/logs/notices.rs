@@ -1,19 +1,22 @@
-//! What is missing on the log page, and why.
+//! What is missing in the logs that are shown, and why.
 
 use std::cmp::Reverse;
 use std::mem::discriminant;
 use std::sync::Arc;
 
-use ratatui::text::{Line, Span};
-
-use crate::io::logs::{LogNotice, LogOrigin, MAX_DROPLETS};
-use crate::model::cluster::short_list;
+use super::{LogNotice, LogOrigin, MAX_DROPLETS};
+use crate::model::cluster::{DropletId, short_list};
 use crate::model::findings::Level;
-use crate::tui::Theme;
 use crate::util::sort::Sort;
 
 /// Removed droplets would add up while the page is open for days.
 const MAX_REMOVED: usize = 3;
+
+/// Something to know before trusting the lines or their summary.
+pub struct Caveat {
+    pub level: Level,
+    pub text: String,
+}
 
 /// The latest notice of each kind for each droplet.
 #[derive(Default)]
@@ -26,9 +29,10 @@ pub struct Notices {
 impl Notices {
     pub fn add(&mut self, origin: Arc<LogOrigin>, mut notice: LogNotice) {
         let replaces_all = matches!(notice, LogNotice::Connected | LogNotice::Removed);
-        let kind = discriminant(&notice);
+        let kind_of = |notice: &LogNotice| (discriminant(notice), is_file_denied(notice));
+        let kind = kind_of(&notice);
         let replaced = self.all.extract_if(.., |(other, old)| {
-            *other == origin && (replaces_all || discriminant(old) == kind)
+            *other == origin && (replaces_all || kind_of(old) == kind)
         });
         for (_, old) in replaced {
             add_skipped(&mut notice, &old);
@@ -47,21 +51,28 @@ impl Notices {
         }
     }
 
-    /// Returns a line for each notice with all of its droplets, failures first.
-    pub fn lines(&self, theme: &Theme) -> Vec<Line<'static>> {
-        let mut lines = Vec::new();
+    /// Returns true if a droplet may have logged requests in the period that were not read.
+    pub fn lacks_lines(&self, id: DropletId) -> bool {
+        self.all.iter().any(|(origin, notice)| {
+            let is_gap = matches!(notice, LogNotice::Unreachable(_) | LogNotice::Skipped(_));
+            origin.id == id && (is_gap || is_file_denied(notice))
+        })
+    }
+
+    /// Returns each notice with all of its droplets, failures first.
+    pub fn caveats(&self) -> Vec<Caveat> {
+        let mut caveats = Vec::new();
         if self.left_out > 0 {
             let all = MAX_DROPLETS + self.left_out;
             let text = format!("{MAX_DROPLETS} of {all} droplets, the least healthy first");
-            lines.push(line(theme, Level::Info, text));
+            caveats.push(Caveat { level: Level::Info, text });
         }
 
-        for Group { notice, mut names } in self.groups() {
-            names.sort_unstable();
-            let text = format!("{}: {notice}", short_list(&names, |name| *name));
-            lines.push(line(theme, level(&notice), text));
+        for Group { notice, names } in self.groups() {
+            let text = format!("{}: {notice}{}", short_list(&names, |name| *name), remedy(&notice));
+            caveats.push(Caveat { level: level(&notice), text });
         }
-        lines
+        caveats
     }
 
     fn groups(&self) -> Vec<Group<'_>> {
@@ -96,13 +107,21 @@ fn are_alike(notice: &LogNotice, other: &LogNotice) -> bool {
     notice == other || matches!((notice, other), (LogNotice::Skipped(_), LogNotice::Skipped(_)))
 }
 
-fn line(theme: &Theme, level: Level, text: String) -> Line<'static> {
-    let (symbol, style) = theme.level(level);
-    Line::from(vec![Span::raw(format!("{symbol} ")), text.into()]).style(style)
+/// Recognises the message of `tail`, or of the script, about a file that the user may not read.
+fn is_file_denied(notice: &LogNotice) -> bool {
+    matches!(notice, LogNotice::Message(text) if text.ends_with(": Permission denied"))
+}
+
+fn remedy(notice: &LogNotice) -> &'static str {
+    match notice {
+        LogNotice::Skipped(_) => ". dropscale logs --summary counts them",
+        _ if is_file_denied(notice) => ". Add the SSH user to the file's group, usually adm",
+        _ => "",
+    }
 }
 
 fn level(notice: &LogNotice) -> Level {
-    if notice.is_failure() {
+    if notice.is_failure() || is_file_denied(notice) {
         return Level::Error;
     }
     match notice {

@@ -1,5 +1,7 @@
 //! `logs`: prints the logs of all droplets as one.
 
+mod summary;
+
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
@@ -27,6 +29,9 @@ pub struct LogsArgs {
     /// Continue with new lines and new droplets
     #[arg(short, long)]
     pub follow: bool,
+    /// Show which droplets, paths and clients fail, and the most frequent errors
+    #[arg(long, conflicts_with = "follow")]
+    pub summary: bool,
     /// How far to go back, such as 2h, 18:00 or "yesterday 6pm"
     #[arg(long, value_name = "TIME", default_value = "10m")]
     #[arg(value_parser = When::since, allow_hyphen_values = true)]
@@ -86,7 +91,12 @@ pub async fn run(
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > since) {
         console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
     }
-    print_logs(query(args, subject, since), choice, observation, subject, console).await
+
+    let query = query(args, subject, since);
+    if args.summary {
+        return summary::run(query, &choice, &observation, subject, console).await;
+    }
+    print_logs(query, choice, observation, subject, console).await
 }
 
 fn choose_droplets(

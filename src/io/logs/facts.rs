@@ -1,0 +1,228 @@
+//! Finds what the summary needs in a line: its request, or its error message.
+
+use std::net::IpAddr;
+
+use serde_json::Value;
+
+use super::formats::MESSAGE_STARTS;
+use super::request::{Request, find_target, read_request};
+use super::severity::{is_inside_trace, wrapped_line};
+use super::{LogLine, Severity};
+use crate::model::cluster::Observation;
+use crate::model::log_summary::{Layer, LineFacts, Outcome, RequestFacts, fold};
+
+/// Parts of the agents of health checks. DigitalOcean does not document its own.
+const CHECKER_WORDS: [&str; 5] = ["health", "check", "digitalocean", "envoy", "haproxy"];
+
+/// Words in the names of programs and files that use a web server's format behind one.
+const APPLICATIONS: [&str; 6] = ["gunicorn", "uwsgi", "puma", "unicorn", "node", "tomcat"];
+
+/// Lines that all of Python's stack traces have, which would otherwise be the most frequent errors.
+const PYTHON_TRACE_STARTS: [&str; 4] =
+    ["Traceback (most", "  File \"", "During handling of the above", "The above exception was"];
+
+/// What tells the load balancer's own requests from those of visitors.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct BalancerTraits {
+    check_path: Option<String>,
+    address: Option<IpAddr>,
+}
+
+impl BalancerTraits {
+    pub fn of(observation: Option<&Observation>) -> Self {
+        let Some(balancer) = observation.and_then(|seen| seen.load_balancer.as_ref()) else {
+            return Self::default();
+        };
+        let check = balancer.health_check.as_ref().filter(|check| check.protocol != "tcp");
+        Self {
+            check_path: check.map(|check| fold::bare_path(&check.path).to_owned()),
+            address: balancer.ip.as_ref().and_then(|ip| ip.parse().ok()),
+        }
+    }
+
+    fn is_health_check(&self, request: &Request, agent: Option<&str>) -> bool {
+        let Some(path) = request.target.as_deref().map(fold::bare_path) else { return false };
+        if self.check_path.as_deref() != Some(path) {
+            return false;
+        }
+        if path != "/" {
+            return agent != Some(fold::BROWSERS);
+        }
+
+        // Everybody requests the front page, so it takes a sign that this is no visitor.
+        let Some(agent) = agent.map(str::to_lowercase) else { return false };
+        let is_checker = CHECKER_WORDS.iter().any(|word| agent.contains(word));
+        (agent == fold::NO_AGENT || is_checker) && self.client_address(request).is_none()
+    }
+
+    /// A visitor can forge all forwarded addresses but the last, so the search starts at the end.
+    fn client_address(&self, request: &Request) -> Option<IpAddr> {
+        let forwarded = request.forwarded_for.as_deref().unwrap_or_default().rsplit(',');
+        let hops = request.address.as_deref().into_iter().chain(forwarded);
+        hops.filter_map(fold::public_address).find(|address| Some(*address) != self.address)
+    }
+}
+
+pub(super) fn read_facts(line: &LogLine, balancer: &BalancerTraits) -> LineFacts {
+    let is_error = line.severity == Severity::Error;
+    let Some(request) = read_request(&line.text).filter(|it| is_served(it, is_error)) else {
+        return if is_error { error_facts(&line.text) } else { LineFacts::default() };
+    };
+
+    let agent = request.agent.as_deref().map(fold::agent);
+    if balancer.is_health_check(&request, agent.as_deref()) {
+        return LineFacts::default();
+    }
+
+    // An application can report a failed request and its cause in one line.
+    let has_message = is_error && !request.has_server_format && Severity::states_error(&line.text);
+    #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
+    let duration_ms = request.duration_ms.map(|ms| ms as f32);
+    LineFacts {
+        request: Some(RequestFacts {
+            layer: layer(&line.source, &request),
+            outcome: Outcome::of_status(request.status),
+            duration_ms,
+        }),
+        path: request.target.as_ref().map(|target| fold::path(request.method.as_deref(), target)),
+        agent,
+        address: balancer.client_address(&request).map(|address| address.to_string()),
+        error: if has_message { error_facts(&line.text).error } else { None },
+    }
+}
+
+/// Messages also have statuses: of a process that has exited, or of a call to another service.
+fn is_served(request: &Request, is_error: bool) -> bool {
+    if request.has_server_format {
+        return true;
+    }
+    let has_details = request.target.is_some() || request.duration_ms.is_some();
+    has_details && (!is_error || request.status >= Some(500))
+}
+
+fn layer(source: &str, request: &Request) -> Layer {
+    match source {
+        _ if !request.has_server_format => Layer::Application,
+        "nginx" | "caddy" | "traefik" | "haproxy" => Layer::Proxy,
+        "apache2" | "httpd" => Layer::Apache,
+        _ if source.split(['.', '-', '_']).any(|word| APPLICATIONS.contains(&word)) => {
+            Layer::Application
+        }
+        _ => Layer::OtherServer,
+    }
+}
+
+fn error_facts(line: &str) -> LineFacts {
+    // The journal gives all lines of a stack trace the priority of their entry.
+    let is_of_python = PYTHON_TRACE_STARTS.iter().any(|start| line.starts_with(start));
+    if line.trim().is_empty() || is_of_python || is_inside_trace(line) {
+        return LineFacts::default();
+    }
+
+    let unwrapped = wrapped_line(line);
+    let line = unwrapped.as_deref().unwrap_or(line);
+    let of_record = message_of_record(line);
+    let message = of_record.as_deref().unwrap_or_else(|| message_of_text(line));
+    LineFacts {
+        path: find_target(line).map(|(method, target)| fold::path(Some(method), target)),
+        error: Some(fold::message(message)),
+        ..LineFacts::default()
+    }
+}
+
+/// Returns the message of a record in JSON, followed by its cause.
+fn message_of_record(line: &str) -> Option<String> {
+    let (before, json) = line.split_at(line.find('{')?);
+    if !before.is_empty() && !before.ends_with("| ") {
+        return None;
+    }
+    let record: Value = serde_json::from_str(json).ok()?;
+    let first_of = |paths: &[&str]| paths.iter().find_map(|path| record.pointer(path)?.as_str());
+
+    let message = first_of(&["/msg", "/message", "/event", "/@m", "/@mt"]);
+    let cause = first_of(&["/err/message", "/error/message", "/err", "/error"]);
+    match (message, cause) {
+        (Some(message), Some(cause)) if message != cause => Some(format!("{message}: {cause}")),
+        _ => message.or(cause).map(str::to_owned),
+    }
+}
+
+/// Leaves out the time and the process before a message, and the request that servers add to it.
+fn message_of_text(line: &str) -> &str {
+    let mut message = MESSAGE_STARTS.first(line).map_or(line, |(start, _)| &line[start..]);
+    for addition in [", client: ", ", referer: "] {
+        message = message.split_once(addition).map_or(message, |(before, _)| before);
+    }
+    message
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::io::logs::LogOrigin;
+    use crate::model::cluster::Droplet;
+
+    fn facts(text: &str, check_path: &str) -> LineFacts {
+        let line = LogLine {
+            at: Timestamp::UNIX_EPOCH,
+            origin: LogOrigin::new(&Droplet::example(1, "web")),
+            source: String::new(),
+            severity: Severity::of_text(text),
+            text: text.to_owned(),
+        };
+        let address = "192.0.2.9".parse().ok();
+        read_facts(&line, &BalancerTraits { check_path: Some(check_path.to_owned()), address })
+    }
+
+    fn access(path: &str, end: &str) -> String {
+        format!(r#"192.0.2.9 - - [05/Dec/2026:04:12:45 +0000] "GET {path} HTTP/1.1" 200 5 {end}"#)
+    }
+
+    #[test]
+    fn health_checks_are_left_out_but_not_the_visitors_of_their_path() {
+        for (path, end, counts) in [
+            ("/", r#""-" "-""#, false),
+            ("/", r#""-" "ExampleBot/1""#, true),
+            ("/", r#""-" "-" "192.0.2.1""#, true),
+            ("/", "", true),
+            ("/up", r#""-" "unheard-of/1""#, false),
+            ("/up", r#""-" "Mozilla/5.0""#, true),
+        ] {
+            assert_eq!(facts(&access(path, end), path).request.is_some(), counts, "{path} {end}");
+        }
+    }
+
+    #[test]
+    fn the_client_is_the_address_that_the_load_balancer_saw() {
+        let address = |end| facts(&access("/a", end), "/").address;
+        assert_eq!(address(r#""-" "a""#), None);
+        assert_eq!(address(r#""-" "a" "192.0.2.1, 192.0.2.2""#).as_deref(), Some("192.0.2.2"));
+    }
+
+    #[test]
+    fn a_message_is_taken_out_of_its_line() {
+        for line in MESSAGE_STARTS.examples().chain([
+            r#"[error] 7#7: *9 no stock, client: ::1, request: "GET /?key=a HTTP/1.1""#,
+            r#"{"level":50,"pid":7,"msg":"no stock"}"#,
+            r#"{"level":"error","path":"/","status":500,"error":"no stock"}"#,
+        ]) {
+            assert_eq!(facts(line, "/up").error.unwrap().example, "no stock", "{line}");
+        }
+    }
+
+    #[test]
+    fn of_a_stack_trace_only_the_exception_is_listed() {
+        assert_eq!(facts("Traceback (most recent call last):", "/").error, None);
+        assert_eq!(facts("KeyError: 7", "/").error.unwrap().pattern, "KeyError: *");
+    }
+
+    #[test]
+    fn a_status_in_a_message_is_no_request() {
+        for line in ["exited, status=203/EXEC", "ERROR refused: POST /v1/charges 401 Unauthorized"]
+        {
+            assert_eq!(facts(line, "/").request, None, "{line}");
+        }
+    }
+}

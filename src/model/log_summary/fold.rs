@@ -1,0 +1,133 @@
+//! Gives the same name to paths, agents and messages that only differ in their variable parts.
+
+use std::net::{IpAddr, SocketAddr};
+
+use super::ErrorMessage;
+use crate::util::text::escape;
+
+pub const STATIC_FILES: &str = "static files";
+pub const BROWSERS: &str = "browsers";
+pub const NO_AGENT: &str = "no agent";
+
+const MAX_SEGMENTS: usize = 3;
+const MAX_PATH_CHARS: usize = 80;
+const MAX_AGENT_CHARS: usize = 40;
+const MAX_PATTERN_CHARS: usize = 200;
+const MAX_EXAMPLE_CHARS: usize = 500;
+
+const STATIC_EXTENSIONS: [&str; 19] = [
+    "css", "js", "mjs", "map", "png", "jpg", "jpeg", "gif", "svg", "ico", "webp", "avif", "woff",
+    "woff2", "ttf", "otf", "eot", "mp4", "webm",
+];
+
+/// Parts of the names of programs that otherwise describe themselves as a browser.
+const ROBOT_WORDS: [&str; 5] = ["bot", "spider", "crawl", "headless", "lighthouse"];
+
+/// Returns the path of a target, without host and query.
+pub fn bare_path(target: &str) -> &str {
+    let path = target.split(['?', '#', ';']).next().unwrap_or_default();
+    match path.strip_prefix("https://").or_else(|| path.strip_prefix("http://")) {
+        Some(with_host) => with_host.find('/').map_or("/", |start| &with_host[start..]),
+        None => path,
+    }
+}
+
+/// Returns a name such as `GET /products/*`.
+pub fn path(method: Option<&str>, target: &str) -> String {
+    let path = bare_path(target);
+    if let Some((_, extension)) = path.rsplit_once('.')
+        && STATIC_EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known))
+    {
+        return STATIC_FILES.to_owned();
+    }
+
+    let mut name = method.map(|method| [method, " "].concat()).unwrap_or_default();
+    let start = name.len();
+    for segment in path.split('/').filter(|segment| !segment.is_empty()).take(MAX_SEGMENTS) {
+        let digits = segment.bytes().filter(u8::is_ascii_digit).count();
+        name.push('/');
+        name.push_str(if digits == segment.len() || digits >= 3 { "*" } else { segment });
+    }
+    if name.len() == start {
+        name.push('/');
+    }
+    printable(&name, MAX_PATH_CHARS)
+}
+
+/// Returns the name of the program behind a user agent, or [`BROWSERS`].
+pub fn agent(text: &str) -> String {
+    let text = text.trim();
+    let program = if text.starts_with("Mozilla/") || text.starts_with("Opera/") {
+        let Some(robot) = find_robot(text) else { return BROWSERS.to_owned() };
+        robot
+    } else {
+        text
+    };
+
+    match program.split(['/', ';', '(', ')', ',', '?']).map(str::trim).find(|it| !it.is_empty()) {
+        None | Some("-") => NO_AGENT.to_owned(),
+        Some(name) => printable(name, MAX_AGENT_CHARS),
+    }
+}
+
+/// Returns the part of a browser's agent that starts with the name of a robot.
+fn find_robot(agent: &str) -> Option<&str> {
+    if agent.contains("compatible; ") && !agent.contains("MSIE") {
+        return agent.split("compatible; ").nth(1);
+    }
+
+    let is_robot = |text: &str| {
+        let text = text.to_ascii_lowercase();
+        // Cubot makes phones.
+        ROBOT_WORDS.iter().any(|word| text.contains(word)) && !text.contains("cubot")
+    };
+    if !is_robot(agent) {
+        return None;
+    }
+    agent.split([' ', '(', ';', '/']).find(|word| is_robot(word))
+}
+
+/// Parses an address with or without a port. Private ones belong to load balancers and proxies.
+pub fn public_address(text: &str) -> Option<IpAddr> {
+    let text = text.trim();
+    let address = text.parse().or_else(|_| text.parse::<SocketAddr>().map(|it| it.ip())).ok()?;
+    let address = address.to_canonical();
+    let is_internal = match address {
+        IpAddr::V4(ip) => {
+            let is_shared = matches!(ip.octets(), [100, 64..128, ..] | [198, 18 | 19, ..]);
+            ip.is_private() || ip.is_link_local() || is_shared
+        }
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
+    };
+    (!is_internal && !address.is_loopback() && !address.is_unspecified()).then_some(address)
+}
+
+/// Masks the words with a digit, `/` or `@`, and joins runs of them.
+pub fn message(text: &str) -> ErrorMessage {
+    let words: Vec<&str> = text.split_whitespace().map(without_query).collect();
+    let is_variable = |c: char| c.is_ascii_digit() || c == '/' || c == '@';
+    let mut masked: Vec<&str> =
+        words.iter().map(|word| if word.contains(is_variable) { "*" } else { word }).collect();
+    masked.dedup_by(|next, previous| *next == "*" && *previous == "*");
+
+    ErrorMessage {
+        pattern: printable(&masked.join(" "), MAX_PATTERN_CHARS),
+        example: printable(&words.join(" "), MAX_EXAMPLE_CHARS),
+    }
+}
+
+fn without_query(word: &str) -> &str {
+    match word.split_once('?') {
+        Some((before, query)) if !query.is_empty() => before,
+        _ => word,
+    }
+}
+
+/// Also replaces backticks, because they mark the commands that dropscale advises.
+fn printable(text: &str, max_chars: usize) -> String {
+    let mut text = escape(text).replace('`', "'");
+    if let Some((end, _)) = text.char_indices().nth(max_chars) {
+        text.replace_range(end.., "…");
+    }
+    text
+}
