@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
 
+use super::access::Cause;
 use super::machine::Machine;
 use super::size::Size;
 
@@ -160,6 +161,27 @@ impl Droplet {
             addresses.push(public(format!("2001:db8::{:x}:{:x}", self.id >> 16, self.id & 0xffff)));
         }
         addresses
+    }
+
+    /// Adds to its access log what its machine does not know.
+    pub(super) fn complete_access(&mut self, has_crawler: bool) {
+        let has_runaway = self.machine.runaway_since_s.is_some();
+        let is_down = self.unhealthy || self.machine.conditions.is_down;
+        let access = self.machine.access_mut();
+        if has_crawler {
+            access.add_crawler();
+        }
+
+        access.cause = if self.answers_errors && has_runaway {
+            Cause::Runaway
+        } else if is_down {
+            Cause::Down
+        } else if self.answers_errors {
+            Cause::Bug
+        } else {
+            return;
+        };
+        access.failing_share = 1.0;
     }
 
     pub fn change_tags(&mut self, now_ms: i64, change: impl FnOnce(&mut BTreeSet<String>)) {

@@ -1,5 +1,5 @@
-//! The logs of simulated droplets: a shop behind nginx. They are derived from the recorded load and
-//! health, so they fit the charts.
+//! The logs of simulated droplets: a shop behind nginx. They are derived from the recorded
+//! [`Access`], so they fit the charts.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,37 +10,32 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::sleep;
 
-use super::{Droplet, LabelledSamples, SharedWorld, World};
+use super::access::{Access, Cause};
+use super::{LabelledSamples, SharedWorld, World};
 use crate::io::logs::{
     LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, Severity,
 };
-use crate::model::cluster::{self, DropletSeries, LoadBalancerSeries};
+use crate::model::cluster;
 use crate::util::text::contains_ignoring_case;
 
-const REQUESTS: [&str; 6] = [
-    "GET /",
-    "GET /products?page=3",
-    "GET /cart",
-    "GET /search?q=kettle",
-    "POST /login",
-    "POST /checkout",
+/// The pages, each with its percentage of the visitors' requests and its relative duration. `#`
+/// stands for a number.
+const PAGES: [(&str, u8, f64); 7] = [
+    (PRODUCT, 36, 1.0),
+    ("GET /", 22, 0.6),
+    ("GET /search?q=kettle", 17, 1.2),
+    ("GET /cart", 11, 0.8),
+    ("POST /checkout", 7, 1.4),
+    ("POST /login", 5, 1.1),
+    ("GET /orders/#", 2, 0.9),
 ];
+const PRODUCT: &str = "GET /products/#";
 
-/// The load per vCPU from which on requests wait, and from which on they fail.
-const BUSY_LOAD: f64 = 0.85;
-const OVERLOAD: f64 = 1.3;
+const BROWSER: &str = "Mozilla/5.0 Firefox/140.0";
+const CRAWLER: &str = "Mozilla/5.0 (compatible; ExampleBot/2.1)";
 
-/// What a droplet is doing during one second.
-#[derive(Clone, Copy)]
-enum Condition {
-    Starting,
-    /// It serves with this load per vCPU.
-    Serving(f64),
-    AnswersErrors,
-    Unhealthy,
-    /// It fails while a program runs away.
-    Starved,
-}
+/// From this response time on, the shop warns of its workers.
+const BUSY_P95_S: f64 = 0.5;
 
 /// A program, and what it writes.
 struct Message {
@@ -74,7 +69,13 @@ async fn send_logs(world: SharedWorld, query: LogQuery, sink: LogSink) {
 }
 
 async fn send_past(world: &SharedWorld, query: &LogQuery, sink: &LogSink, end_s: i64) {
-    let lines = matching_lines(world, query, &sink.origin, query.since.as_second()..end_s);
+    let lines = matching_lines(
+        world,
+        query,
+        &sink.origin,
+        query.since.as_second()..end_s,
+        query.max_past_lines,
+    );
     let excess = lines.len().saturating_sub(query.max_past_lines);
     if excess > 0 {
         sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
@@ -88,106 +89,86 @@ async fn follow(world: &SharedWorld, query: &LogQuery, sink: &LogSink, mut sent_
     loop {
         sleep(Duration::from_secs(1)).await;
         let now_s = world.clock().now().as_second();
-        for line in matching_lines(world, query, &sink.origin, sent_until_s..now_s) {
+        for line in matching_lines(world, query, &sink.origin, sent_until_s..now_s, usize::MAX) {
             sink.send(LogReport::Line(line)).await;
         }
         sent_until_s = now_s;
     }
 }
 
+/// Leaves out earlier seconds once there are more than `enough` lines.
 fn matching_lines(
     world: &SharedWorld,
     query: &LogQuery,
     origin: &Arc<LogOrigin>,
     seconds: Range<i64>,
+    enough: usize,
 ) -> Vec<LogLine> {
-    let mut lines = world.with(|world| log_lines(world, origin, seconds));
-    lines.retain(|line| line.at >= query.since && contains_ignoring_case(&line.text, &query.grep));
-    lines
+    // Writing the lines takes a while, in which the world must not be locked.
+    let activity = world.with(|world| activity(world, origin.id.0, seconds));
+    let mut newest_first = Vec::new();
+    for second in activity.iter().rev() {
+        let lines = second.lines(origin).into_iter().rev();
+        newest_first.extend(lines.filter(|line| {
+            line.at >= query.since && contains_ignoring_case(&line.text, &query.grep)
+        }));
+        if newest_first.len() > enough {
+            break;
+        }
+    }
+    newest_first.reverse();
+    newest_first
 }
 
 impl World {
-    /// Returns the last minute of a droplet's journal.
+    /// Returns the last minute of a droplet's journal, which has none of nginx's requests.
     pub(crate) fn last_log_lines(&self, droplet: &cluster::Droplet) -> Vec<String> {
         let origin = LogOrigin::new(droplet);
         let now = self.now_ms() / 1000;
-        let format = |line: &LogLine| {
-            format!("{:.0} {} {}: {}", line.at, droplet.name, line.source, line.text)
-        };
-        log_lines(self, &origin, now - 60..now).iter().map(format).collect()
+        let mut texts = Vec::new();
+        for mut second in activity(self, droplet.id.0, now - 60..now) {
+            // One failure a second tells the story.
+            second.access.requests_per_second = second.access.requests_per_second.min(1.0);
+            for line in second.lines(&origin).iter().filter(|line| line.source != "nginx") {
+                texts.push(format!(
+                    "{:.0} {} {}: {}",
+                    line.at, droplet.name, line.source, line.text
+                ));
+            }
+        }
+        texts
     }
 }
 
-/// Returns the lines of a droplet in these seconds since 1970.
-fn log_lines(world: &World, origin: &Arc<LogOrigin>, seconds: Range<i64>) -> Vec<LogLine> {
-    let mut lines = Vec::new();
-    for (second, condition) in conditions(world, origin.id.0, seconds).unwrap_or_default() {
-        let mut rng = rng_for_second(origin.id.0, second);
-        let at = Timestamp::new(second, rng.i32(0..1_000_000_000)).unwrap_or_default();
-        for Message { program, severity, text } in messages(condition, &mut rng) {
-            let source = program.to_owned();
-            lines.push(LogLine { at, origin: Arc::clone(origin), source, severity, text });
+/// What a droplet does during one second.
+struct Second {
+    at: Timestamp,
+    is_first: bool,
+    access: Access,
+}
+
+fn activity(world: &World, id: u64, seconds: Range<i64>) -> Vec<Second> {
+    let Ok(droplet) = world.droplet(id) else { return Vec::new() };
+    let Some(ready_at_s) = droplet.ready_at_ms.map(|ms| ms / 1000) else { return Vec::new() };
+    let history = world.access_history(id, seconds.start, seconds.end);
+    let current = droplet.machine.snapshot().access;
+
+    let running = seconds.start.max(ready_at_s)..seconds.end;
+    let activity = running.map(|second| {
+        let next_sample = history.get(history.partition_point(|(at, _)| *at <= second));
+        Second {
+            at: Timestamp::from_second(second).unwrap_or_default(),
+            is_first: second == ready_at_s,
+            access: next_sample.map_or(current, |(_, access)| *access),
         }
-    }
-    lines
+    });
+    activity.collect()
 }
 
 /// Returns random numbers that depend only on the droplet and the second, so that each read of that
 /// second gives the same result.
 pub(super) fn rng_for_second(id: u64, second: i64) -> Rng {
     Rng::with_seed(Rng::with_seed(id).u64(..) ^ second.unsigned_abs())
-}
-
-fn conditions(world: &World, id: u64, seconds: Range<i64>) -> Option<Vec<(i64, Condition)>> {
-    let droplet = world.droplet(id).ok()?;
-    let ready_at_ms = droplet.ready_at_ms?;
-    let ready_at = ready_at_ms / 1000;
-
-    // The first seconds need a sample from before them.
-    let step_s = i64::try_from(world.scenario().metrics.step.as_secs()).ok()?;
-    let start = seconds.start - step_s * 3;
-    let loads = world.droplet_series(id, DropletSeries::Load1, start, seconds.end).pop();
-    let checks =
-        if droplet.unhealthy { health_checks(world, id, start, seconds.end) } else { None };
-
-    let mut conditions = Vec::new();
-    for second in seconds.start.max(ready_at)..seconds.end {
-        let condition = if second == ready_at {
-            Condition::Starting
-        } else {
-            running_condition(droplet, second, loads.as_ref(), checks.as_ref())
-        };
-        conditions.push((second, condition));
-    }
-    Some(conditions)
-}
-
-fn health_checks(world: &World, id: u64, start: i64, end: i64) -> Option<LabelledSamples> {
-    let balancer = world.balancers().last()?;
-    let all = world.balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, start, end);
-    let server = format!("node-{id}");
-    all.into_iter().find(|(labels, _)| labels.get("server") == Some(&server))
-}
-
-fn running_condition(
-    droplet: &Droplet,
-    second: i64,
-    loads: Option<&LabelledSamples>,
-    checks: Option<&LabelledSamples>,
-) -> Condition {
-    let has_runaway = droplet.machine.runaway_since_s.is_some_and(|since| since < second);
-    let passed_check = value_at(checks, second).is_some_and(|result| result != 0.0);
-
-    if droplet.answers_errors && has_runaway {
-        Condition::Starved
-    } else if droplet.unhealthy && !passed_check {
-        Condition::Unhealthy
-    } else if droplet.answers_errors {
-        Condition::AnswersErrors
-    } else {
-        let load = value_at(loads, second).unwrap_or(BUSY_LOAD / 2.0);
-        Condition::Serving(load / f64::from(droplet.size.vcpus))
-    }
 }
 
 /// Returns the last sample up to a second, or else the first one.
@@ -198,52 +179,104 @@ pub(super) fn value_at(series: Option<&LabelledSamples>, second: i64) -> Option<
         .map(|(_, value)| *value)
 }
 
-fn messages(condition: Condition, rng: &mut Rng) -> Vec<Message> {
-    let request = REQUESTS[rng.usize(..REQUESTS.len())];
-    let variation = 0.5 + rng.f64();
-    let response = |status, ms| nginx(request, status, ms);
+impl Second {
+    fn lines(&self, origin: &Arc<LogOrigin>) -> Vec<LogLine> {
+        let mut rng = rng_for_second(origin.id.0, self.at.as_second());
+        let mut messages = Vec::from_iter(self.background(&mut rng));
 
-    match condition {
-        Condition::Starting => vec![shop(Severity::Info, "listening on port 8080 with 8 workers")],
-        Condition::Unhealthy => vec![
-            shop(Severity::Error, "cannot connect to the database: too many open files"),
-            nginx("GET /health", 503, 2.0),
-        ],
-        Condition::Starved => match rng.u8(..3) {
-            0 => vec![shop(Severity::Info, "still resizing upload 8841 (212 MB)")],
-            1 => vec![shop(Severity::Error, "error: no free worker after 30s")],
-            _ => vec![response(504, 30_000.0)],
-        },
-        Condition::AnswersErrors => {
-            vec![
-                shop(Severity::Error, "column \"discount\" does not exist"),
-                response(500, 9.0 * variation),
-            ]
+        let stamp = self.at.strftime("%d/%b/%Y:%T +0000").to_string();
+        let mut remaining = self.access.requests_per_second + rng.f64();
+        while remaining >= 1.0 {
+            self.add_request(&mut messages, &stamp, &mut rng);
+            remaining -= 1.0;
         }
-        Condition::Serving(OVERLOAD..) => {
-            vec![
-                shop(Severity::Error, &format!("timeout: no free worker for {request}")),
-                response(504, 3000.0 + 9.0 * variation),
-            ]
-        }
-        Condition::Serving(load @ BUSY_LOAD..) => {
-            vec![
-                shop(Severity::Warning, "all 8 workers are busy"),
-                response(200, 500.0 * load * variation),
-            ]
-        }
-        Condition::Serving(_) if rng.u8(..6) == 0 => {
-            vec![shop(Severity::Info, &format!("order {} paid", rng.u32(40_000..50_000)))]
-        }
-        Condition::Serving(load) => vec![response(200, 30.0 / (1.0 - load) * variation)],
+
+        let interval = Duration::from_secs(1).div_f64(messages.len() as f64 + 1.0);
+        let lines =
+            (0..).zip(messages).map(|(index, Message { program, severity, text })| LogLine {
+                at: self.at.checked_add(interval * index).unwrap_or(self.at),
+                origin: Arc::clone(origin),
+                source: program.to_owned(),
+                severity,
+                text,
+            });
+        lines.collect()
     }
+
+    /// Returns what the shop writes apart from failed requests.
+    fn background(&self, rng: &mut Rng) -> Option<Message> {
+        let message = match self.access.cause {
+            _ if self.is_first => shop(Severity::Info, "listening on port 8080 with 8 workers"),
+            Cause::Down => failure(Cause::Down, rng).1,
+            Cause::Runaway if rng.bool() => {
+                shop(Severity::Info, "still resizing upload 8841 (212 MB)")
+            }
+            Cause::Runaway => failure(Cause::Runaway, rng).1,
+            Cause::Bug => return None,
+            _ if self.access.p95_s >= BUSY_P95_S => {
+                shop(Severity::Warning, "all 8 workers are busy")
+            }
+            _ if rng.u8(..6) == 0 => {
+                shop(Severity::Info, &format!("order {} paid", rng.u32(40_000..50_000)))
+            }
+            _ => return None,
+        };
+        Some(message)
+    }
+
+    fn add_request(&self, messages: &mut Vec<Message>, stamp: &str, rng: &mut Rng) {
+        let is_crawler = rng.f64() < self.access.crawler_share;
+        let (page, slowness) = if is_crawler { (PRODUCT, 1.0) } else { choose_page(rng) };
+        let page = page.replace('#', &rng.u16(1000..3000).to_string());
+        let agent = match rng.u8(..100) {
+            _ if is_crawler => CRAWLER,
+            0..15 => "shop-app/4.2",
+            15..18 => "curl/8.5.0",
+            _ => BROWSER,
+        };
+
+        let mut status = 200;
+        let mut severity = Severity::Info;
+        if rng.f64() < self.access.failing_share {
+            let (failed_status, message) = failure(self.access.cause, rng);
+            messages.push(message);
+            status = failed_status;
+            severity = Severity::Error;
+        }
+
+        let seconds = self.access.p95_s * slowness * (0.15 + 0.8 * rng.f64());
+        let text = format!(
+            r#"198.19.0.1 - - [{stamp}] "{page} HTTP/1.1" {status} 512 "-" "{agent}" {seconds:.3}"#
+        );
+        messages.push(Message { program: "nginx", severity, text });
+    }
+}
+
+fn choose_page(rng: &mut Rng) -> (&'static str, f64) {
+    let mut rest = rng.u8(..100);
+    for (page, percent, slowness) in PAGES {
+        if rest < percent {
+            return (page, slowness);
+        }
+        rest -= percent;
+    }
+    (PRODUCT, 1.0)
+}
+
+/// Returns the status of a failed request, and what the shop says about it.
+fn failure(cause: Cause, rng: &mut Rng) -> (u16, Message) {
+    let (status, text) = match cause {
+        Cause::Overload => (504, "timeout: no free worker"),
+        Cause::Database => {
+            (500, &*format!("pool: no connection to db after {} ms", rng.u8(28..40)))
+        }
+        Cause::Bug => (500, "column \"discount\" does not exist"),
+        Cause::Runaway => (504, "error: no free worker after 30s"),
+        Cause::Down => (503, "cannot connect to the database: too many open files"),
+    };
+    (status, shop(Severity::Error, text))
 }
 
 fn shop(severity: Severity, text: &str) -> Message {
     Message { program: "shop", severity, text: text.to_owned() }
-}
-
-fn nginx(request: &str, status: u16, ms: f64) -> Message {
-    let severity = if status >= 500 { Severity::Error } else { Severity::Info };
-    Message { program: "nginx", severity, text: format!("{request} {status} {ms:.0} ms") }
 }

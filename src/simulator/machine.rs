@@ -2,6 +2,7 @@
 //! request takes [`CPU_SECONDS`] of one vCPU. Work beyond the capacity waits in a queue, and fails
 //! if the queue is full. The `application` may limit the requests before that.
 
+use super::access::{Access, Cause};
 use super::application::Application;
 use super::trouble::Conditions;
 
@@ -51,6 +52,7 @@ pub struct Snapshot {
     pub private_out: f64,
     /// Megabits per second from the VPC.
     pub private_in: f64,
+    pub(super) access: Access,
 }
 
 /// The modes of [`Snapshot::cpu_s`].
@@ -176,6 +178,26 @@ impl Machine {
         let p95_s = self.p95_s(busy_share) + intake.wait_s + self.conditions.delay_s;
         self.response = Response { per_second: responses, p95_s };
         self.update_bandwidth(responses);
+        self.update_access(requests_per_second);
+    }
+
+    fn update_access(&mut self, requests_per_second: f64) {
+        let failures_per_second = requests_per_second - self.response.per_second;
+        self.metrics.access = Access {
+            requests_per_second,
+            failing_share: failures_per_second / requests_per_second.max(f64::EPSILON),
+            cause: if self.conditions.failing_share > 0.0 {
+                Cause::Database
+            } else {
+                Cause::Overload
+            },
+            crawler_share: 0.0,
+            p95_s: self.response.p95_s,
+        };
+    }
+
+    pub(super) fn access_mut(&mut self) -> &mut Access {
+        &mut self.metrics.access
     }
 
     fn update_load(&mut self, seconds: f64, needed_vcpus: f64, working_vcpus: f64) {

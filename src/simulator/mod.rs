@@ -8,6 +8,7 @@
 //! [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares no code with
 //! the real client, so that each checks the other.
 
+mod access;
 mod application;
 mod balancer;
 mod chance;

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
+use super::access::Access;
 use super::balancer::Traffic;
 use super::machine::{CPU_MODES, Snapshot};
 use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
@@ -13,7 +14,7 @@ const MAX_SAMPLES: i64 = 400;
 /// The share of a size's memory that its droplets report. The kernel reserves the rest.
 const REPORTED_MEMORY: f64 = 0.97;
 /// One of this many old samples is kept.
-const THINNING: i64 = 10;
+pub const THINNING: i64 = 10;
 
 /// Labels, and samples with their time in seconds since 1970.
 pub type LabelledSamples = (BTreeMap<String, String>, Vec<(i64, f64)>);
@@ -176,6 +177,13 @@ impl Telemetry {
             S::PrivateOutbound => vec![values(&traffic("private", "outbound"), &|s| s.private_out)],
             S::PrivateInbound => vec![values(&traffic("private", "inbound"), &|s| s.private_in)],
         }
+    }
+
+    /// Returns what a droplet's web server did at the samples between two times.
+    pub fn access(&self, id: u64, start: i64, end: i64) -> Vec<(i64, Access)> {
+        let Some(track) = self.droplets.get(&id) else { return Vec::new() };
+        let samples = between(&track.old, start, end).chain(between(&track.recent, start, end));
+        samples.map(|(at, sample)| (*at, sample.metrics.access)).collect()
     }
 
     /// Returns a metric of a load balancer. `past` are the samples before the recorded ones.

@@ -31,6 +31,8 @@ pub struct Demo {
     traffic_steps: i32,
     has_outage: bool,
     is_database_stalled: bool,
+    has_crawler: bool,
+    failing: BTreeSet<DropletId>,
     runaways: BTreeSet<DropletId>,
 }
 
@@ -46,9 +48,11 @@ impl App {
             KeyAction::LessLoad => self.change_traffic(-1),
             KeyAction::ToggleOutage => self.toggle_outage(),
             KeyAction::StallDatabase => self.toggle_database(),
-            KeyAction::CrashDroplet | KeyAction::BreakDroplet | KeyAction::Runaway => {
-                self.disturb_droplet(action, droplet)
-            }
+            KeyAction::Crawler => self.toggle_crawler(),
+            KeyAction::CrashDroplet
+            | KeyAction::FailRequests
+            | KeyAction::BreakDroplet
+            | KeyAction::Runaway => self.disturb_droplet(action, droplet),
             KeyAction::Release { works } => release(&self.page_context(), works),
             _ => Vec::new(),
         }
@@ -82,6 +86,13 @@ impl App {
         vec![Command::StallDatabase(self.demo.is_database_stalled).into(), Effect::info(text)]
     }
 
+    fn toggle_crawler(&mut self) -> Vec<Effect> {
+        self.demo.has_crawler = !self.demo.has_crawler;
+        let text =
+            if self.demo.has_crawler { "A crawler has arrived" } else { "The crawler has left" };
+        vec![Command::Crawl(self.demo.has_crawler).into(), Effect::info(text)]
+    }
+
     fn disturb_droplet(&mut self, action: KeyAction, selected: Option<DropletId>) -> Vec<Effect> {
         let selected = selected.and_then(|id| self.page_context().current_droplet(id));
         let Some(droplet) = selected.filter(|droplet| droplet.status != DropletStatus::Off) else {
@@ -95,6 +106,15 @@ impl App {
                 let key = self.page_context().first_key(KeyContext::Page, KeyAction::Logs);
                 let text = format!("{name} is failing. Press {key} for the logs");
                 send_with_toast(DemoCommand::BreakDroplet(id), text)
+            }
+            KeyAction::FailRequests => {
+                if self.demo.failing.remove(&id) {
+                    let text = format!("{name} works again");
+                    return vec![Command::FailRequests(id, false).into(), Effect::info(text)];
+                }
+                self.demo.failing.insert(id);
+                let text = format!("{name} fails its requests, but passes its health check");
+                vec![Command::FailRequests(id, true).into(), Effect::info(text)]
             }
             KeyAction::Runaway => {
                 let was_running = self.demo.runaways.remove(&id);

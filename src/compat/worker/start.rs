@@ -111,6 +111,10 @@ impl Command {
                 Self::ReportConfiguration { cluster, problem }
             }
             New::Demo(command) => Self::Demo(command),
+            New::FailRequests(..) | New::Crawl(_) => {
+                let problem = "This simulated cloud has no access logs".to_owned();
+                Self::ReportConfiguration { cluster: 0, problem }
+            }
             New::StallDatabase(_) => {
                 let problem = "This simulated cloud has no database".to_owned();
                 Self::ReportConfiguration { cluster: 0, problem }

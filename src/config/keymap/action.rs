@@ -67,6 +67,8 @@ pub(crate) enum KeyAction {
     Runaway,
     ToggleOutage,
     StallDatabase,
+    FailRequests,
+    Crawler,
     /// Releases a version that works, or one that does not.
     Release {
         works: bool,

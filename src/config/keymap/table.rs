@@ -249,6 +249,14 @@ pub(super) const BINDINGS: &[Binding] = &[
         SIMULATION,
         "Break the application on the droplet",
     ),
+    bind(
+        "fail_requests",
+        KeyAction::FailRequests,
+        &[ch('F')],
+        SIMULATION,
+        "Fail the droplet's requests, or end that",
+    ),
+    bind("crawler", KeyAction::Crawler, &[ch('W')], SIMULATION, "Start or stop a web crawler"),
     bind("runaway", KeyAction::Runaway, &[ch('X')], SIMULATION, "Start or stop a runaway process"),
     bind(
         "outage",

@@ -61,6 +61,10 @@ pub enum Command {
     Demo(DemoCommand),
     /// Stalls the demo's database, or ends that. [`DemoCommand`] is released and cannot grow.
     StallDatabase(bool),
+    /// Lets a droplet of the demo fail its requests but pass its health check, or ends that.
+    FailRequests(DropletId, bool),
+    /// Starts or stops the demo's crawler.
+    Crawl(bool),
 }
 
 impl Command {

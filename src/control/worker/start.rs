@@ -379,7 +379,11 @@ fn recipients<'a>(
     has_account: bool,
 ) -> &'a [mpsc::UnboundedSender<Command>] {
     match *command {
-        Command::Demo(_) | Command::StallDatabase(_) | Command::Show { .. } => &[],
+        Command::Demo(_)
+        | Command::StallDatabase(_)
+        | Command::FailRequests(..)
+        | Command::Crawl(_)
+        | Command::Show { .. } => &[],
         // All other clusters lose the focus.
         Command::Focus { cluster } => {
             let is_known = cluster < tasks.len() || has_account;

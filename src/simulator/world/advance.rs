@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Image, World, ms};
+use crate::simulator::access::{CRAWLER_REQUEST_FACTOR, CRAWLER_WORK_FACTOR};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::{Droplet, State};
 use crate::simulator::telemetry::{BalancerSample, DropletSample};
@@ -167,7 +168,10 @@ impl World {
     fn distribute_requests(&mut self, seconds: f64) {
         let since_start = (self.now_ms - self.scenario_start_ms) as f64 / 1000.0;
         let habits = habits_at(since_start, &self.scenario.workload.troubles);
-        let wanted = self.workload.requests_per_second(since_start) * self.load_factor;
+        let mut wanted = self.workload.requests_per_second(since_start) * self.load_factor;
+        if self.has_crawler {
+            wanted *= CRAWLER_WORK_FACTOR;
+        }
         let arriving = if self.is_balancer_errored() { 0.0 } else { wanted };
         let of_visitors = arriving * self.clients.request_factor(habits);
         let total = of_visitors + habits.bot_work_per_second;
@@ -186,6 +190,7 @@ impl World {
                 database.serve(&mut droplet.machine.conditions, of_visitors, sample_seed);
             }
             droplet.machine.advance(seconds, if is_serving { share } else { 0.0 });
+            droplet.complete_access(self.has_crawler);
             if is_serving && !droplet.answers_errors {
                 responses.push(droplet.machine.response());
             }
@@ -202,6 +207,10 @@ impl World {
         self.totals.requests += of_visitors * seconds;
         self.totals.failed_requests += failed * seconds;
         self.totals.droplet_hours += self.droplets.len() as f64 * seconds / 3600.0;
+        if self.has_crawler {
+            traffic.requests_per_second *= CRAWLER_REQUEST_FACTOR;
+            traffic.responses_per_second *= CRAWLER_REQUEST_FACTOR;
+        }
         if let Some(balancer) = self.balancers.last_mut() {
             balancer.traffic = traffic;
         }

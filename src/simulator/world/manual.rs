@@ -33,6 +33,12 @@ impl World {
         self.is_database_stalled = is_stalled;
     }
 
+    /// Lets a crawler send most of the requests, or ends that.
+    #[doc(hidden)]
+    pub fn set_crawler(&mut self, has_crawler: bool) {
+        self.has_crawler = has_crawler;
+    }
+
     /// Powers a droplet off, as in a crash. Returns false if it was off.
     pub fn power_off(&mut self, id: u64) -> bool {
         let Some(droplet) = self.droplets.get_mut(&id) else { return false };

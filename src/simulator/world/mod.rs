@@ -129,6 +129,7 @@ pub struct World {
     has_outage: bool,
     lasting: lasting::LastingFaults,
     is_database_stalled: bool,
+    has_crawler: bool,
     seed: u64,
     totals: Totals,
     telemetry: Telemetry,

@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use super::{World, ms};
 use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
+use crate::simulator::access::Access;
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::Droplet;
 use crate::simulator::machine::Machine;
 use crate::simulator::request_kind::RequestKind;
-use crate::simulator::telemetry::{BalancerSample, DropletSample, LabelledSamples, Range};
+use crate::simulator::telemetry::{
+    BalancerSample, DropletSample, LabelledSamples, Range, THINNING,
+};
 
 const ONE_DAY: Duration = Duration::from_secs(86_400);
 /// The last 30 seconds before each sample are simulated in small steps to catch short waves. The
@@ -68,6 +71,21 @@ impl World {
             self.visible_range(start, end, None),
             &self.generate_past_droplet_samples(id, start, end),
         )
+    }
+
+    /// Returns what a droplet's web server did, from `start` until a sample after `end`.
+    pub(in crate::simulator) fn access_history(
+        &self,
+        id: u64,
+        start: i64,
+        end: i64,
+    ) -> Vec<(i64, Access)> {
+        let end = end + self.telemetry.step(start, end) * THINNING;
+        let generated = self.generate_past_droplet_samples(id, start, end);
+        let mut history: Vec<_> =
+            generated.iter().map(|(at, sample)| (*at, sample.metrics.access)).collect();
+        history.extend(self.telemetry.access(id, start, end));
+        history
     }
 
     /// Returns a metric of a load balancer between two times in seconds since 1970.

@@ -76,6 +76,7 @@ impl World {
             has_outage: false,
             lasting: super::lasting::LastingFaults::default(),
             is_database_stalled: false,
+            has_crawler: false,
             seed,
             totals: super::Totals::default(),
             telemetry: Telemetry::new(

@@ -281,7 +281,11 @@ impl<'a> ClusterTask<'a> {
             Command::ReportConfiguration { problem, .. } => {
                 self.log(EventKind::ConfigurationProblem(problem));
             }
-            Command::Show { .. } | Command::Demo(_) | Command::StallDatabase(_) => {}
+            Command::Show { .. }
+            | Command::Demo(_)
+            | Command::StallDatabase(_)
+            | Command::FailRequests(..)
+            | Command::Crawl(_) => {}
         }
     }
 

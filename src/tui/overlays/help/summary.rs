@@ -66,6 +66,7 @@ const SECTIONS: [Section; 6] = [
             (&[KeyAction::CrashDroplet, KeyAction::BreakDroplet], "Crash, break a droplet"),
             (&[KeyAction::Runaway, KeyAction::ToggleOutage], "Runaway, API outage"),
             (&[KeyAction::StallDatabase], "Stall the database"),
+            (&[KeyAction::FailRequests, KeyAction::Crawler], "Fail requests, crawler"),
         ],
     ),
     (

@@ -231,6 +231,8 @@ async fn handle_commands(
     while let Some(command) = commands.recv().await {
         match command {
             Command::Demo(command) => world.with(|world| change_world(world, command)),
+            Command::FailRequests(id, fails) => world.with(|world| world.set_errors(id.0, fails)),
+            Command::Crawl(is_crawled) => world.with(|world| world.set_crawler(is_crawled)),
             Command::StallDatabase(is_stalled) => {
                 world.with(|world| world.stall_database(is_stalled));
             }
