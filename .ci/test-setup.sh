@@ -6,6 +6,9 @@ if [ -f /etc/debian_version ]; then
   if [ ! -x /usr/sbin/sshd ] || [ ! -x /usr/sbin/haproxy ] || ! hash gawk mawk busybox free redis-server prometheus promtool 2> /dev/null; then
     .ci/apt-install openssh-server haproxy gawk mawk busybox procps redis-server prometheus
   fi
+  if [ ! -x /usr/sbin/nginx ] || [ ! -x /usr/sbin/apache2 ]; then
+    .ci/apt-install nginx apache2
+  fi
   export DROPSCALE_TEST_SERVERS=1
 
   # For tests/multiplexers/run.

@@ -9,7 +9,7 @@ use dropscale::cluster::{Droplet, LogSource};
 use dropscale::logs::{
     Collector, LogBatch, LogEnd, LogLine, LogQuery, LogReader, LogReport, LogSink, Severity,
 };
-use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock};
+use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock, World};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -122,4 +122,30 @@ async fn simulated_logs_fit_the_state_of_their_droplets() {
     assert_eq!(failing().await, [droplets[1].id].into());
     world.with(|world| world.set_load_factor(5.0));
     assert_eq!(failing().await.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn simulated_logs_have_the_requests_and_errors_of_the_load_balancer() {
+    let troubles: [fn(&mut World, u64); 3] = [
+        |world, _| world.stall_database(true),
+        |world, id| world.set_errors(id, true),
+        |world, _| world.set_crawler(true),
+    ];
+    for start_trouble in troubles {
+        let (world, droplets, query) = cluster(2).await;
+        world.with(|world| start_trouble(world, droplets[1].id.0));
+        let query = LogQuery { since: world.clock().now(), end: LogEnd::Now, ..query };
+        sleep(SECOND * 20).await;
+        let traffic = world.with(|world| world.balancers().last().unwrap().traffic);
+
+        let mut collector = Collector::new(Arc::new(world), query);
+        collector.set_droplets(&droplets.iter().collect::<Vec<_>>());
+        let lines = collect(&mut collector, 5).await.lines;
+        for (text, rate) in
+            [("HTTP/1.1", traffic.requests_per_second), ("\" 200 ", traffic.responses_per_second)]
+        {
+            let logged = lines.iter().filter(|line| line.text.contains(text)).count() as f64 / 20.0;
+            assert!((logged / rate - 1.0).abs() < 0.05, "{text}: {logged} instead of {rate}");
+        }
+    }
 }

@@ -13,6 +13,7 @@ use ratatui::buffer::Buffer;
 use super::svg::{BACKGROUNDS, still};
 use super::{assert_up_to_date, manual};
 use crate::tui::screen::live::{batches, incident};
+use crate::tui::screen::log_summary::failing_droplet;
 
 #[test]
 fn the_screenshots_show_the_current_interface() {
@@ -27,10 +28,11 @@ fn the_screenshots_show_the_current_interface() {
 /// Returns each screenshot with its file name.
 fn pictures() -> Vec<(String, String)> {
     let scaling_up = || Fixture::new(4).load(0.9).scaling_up();
-    let scenes = [
+    let scenes = vec![
         ("overview", scaling_up(), None, (120, 36)),
         ("chart", Fixture::new(4).load(0.9), Some('c'), (120, 30)),
         ("live", Fixture::new(6), Some('p'), (120, 36)),
+        ("logs", Fixture::new(4), Some('T'), (120, 26)),
         ("confirm", Fixture::new(4).load(0.6), Some('u'), (120, 30)),
     ];
     let mut pictures = Vec::new();
@@ -53,6 +55,9 @@ fn draw(
     let mut app = App::showing(Arc::clone(&state), options);
     if let Some(key) = key {
         app.handle_event(&Event::Key(KeyCode::Char(key).into()));
+    }
+    if key == Some('T') {
+        app.add_logs(failing_droplet(&state));
     }
     app.add_live(batches(&state, -200..1, incident));
     let Ok(mut terminal) = Terminal::new(TestBackend::new(width, height));

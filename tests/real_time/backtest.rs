@@ -158,6 +158,10 @@ fn the_columns_that_were_read_are_named() {
             "at,path\n2026-03-02 10:00:01,/\n2026-03-02 10:01:07,/cart\n",
             r#"Counted each line as one request, with the time from "at""#,
         ),
+        (
+            "2026-03-02T10:00:01Z GET / 200\nready\n2026-03-02T10:01:07Z GET / 200\n",
+            "Counted 2 of 3 lines as requests",
+        ),
     ];
     for (text, expected) in sample(4, cases) {
         std::fs::write(&file, text).unwrap();

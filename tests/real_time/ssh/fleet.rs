@@ -107,7 +107,7 @@ impl Fleet {
         let config = format!(
             "HostKey {root}/host_key\nAuthorizedKeysFile {root}/{name}/keys\nStrictModes \
              no\nAuthenticationMethods publickey\nSetEnv DROPLET={name} HOME={root}/{name} \
-             PATH={root}/{name}:/usr/bin:/bin\n"
+             DROPSCALE_LOG_ROOT={root}/{name}/log PATH={root}/{name}:/usr/bin:/bin\n"
         );
         fs::write(home.join("sshd_config"), config).unwrap();
         fs::write(home.join("app.log"), "").unwrap();

@@ -91,7 +91,7 @@ fn filters_stay_when_the_droplet_with_the_most_errors_is_chosen() {
     screen.keys("E/order 2");
     screen.press(KeyCode::Enter);
     add_lines(&mut screen, 100..205);
-    assert_eq!(screen.text().matches("Order ").count(), 2, "20 and 200");
+    assert_eq!(screen.text().matches("✗ Order ").count(), 2, "20 and 200");
     screen.keys("O");
     assert_eq!(request(&screen.press(KeyCode::Enter)).droplet, Some(clone(2)));
     screen.expect("Errors of web002 matching \"order 2\"");
@@ -128,13 +128,12 @@ fn going_back_continues_at_the_oldest_line() {
 }
 
 #[test]
-fn the_charts_appear_with_the_first_error() {
+fn without_requests_the_only_panel_appears_with_the_first_error() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("T");
     add_lines(&mut screen, 1..10);
     screen.expect_absent("Errors");
     add_lines(&mut screen, 10..11);
-    screen.expect("Errors per");
-    screen.keys("/order 3");
-    screen.expect_absent("Errors");
+    screen.expect("web002  Order *");
+    screen.expect_absent("Droplets");
 }

@@ -27,6 +27,7 @@ mod headline;
 mod input;
 mod layout;
 pub mod live;
+pub mod log_summary;
 mod logs;
 mod pages;
 mod paste;

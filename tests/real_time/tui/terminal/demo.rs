@@ -241,3 +241,20 @@ fn the_default_demo_runs_without_a_folder_for_its_recording() {
     let mut pty = Pty::run(demo(&[]).env("TMPDIR", "/nonexistent"), (120, 36));
     pty.expect("web001");
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_logs_name_a_crawler_and_a_failing_droplet() {
+    let (mut pty, _scenario) = start_scenario(QUICK, &[]);
+    pty.expect("web001");
+    pty.keys("W");
+    pty.expect("A crawler has arrived");
+    pty.keys("T");
+    pty.expect("ExampleBot sends");
+    pty.keys("m");
+    pty.expect("only this");
+    pty.keys("\x1b[D\x1b[D");
+    pty.expect("take out");
+    pty.keys("F");
+    pty.expect("of its requests, the others 0%. D takes it out");
+}

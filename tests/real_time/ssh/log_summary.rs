@@ -1,0 +1,171 @@
+//! `logs --summary`, and the stock logs of web servers.
+
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+
+use super::fleet::Fleet;
+use super::web_servers::{DROPLETS, WebServers};
+use crate::rewritten_api::{items, rewritten};
+
+const BROWSER: &str = "Mozilla/5.0 (X11; Linux x86_64) Firefox/140.0";
+
+/// Returns droplets without a `logs` setting, and with an empty journal.
+fn stock_fleet(clones: u32) -> Fleet {
+    let fleet = Fleet::start(clones);
+    let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write("config.toml", &config.replace("logs.files = ['~/*.log']", ""));
+    for name in fleet.api.droplets() {
+        fleet.write_program(&format!("{name}/journalctl"), "case $* in *--system*) echo x;; esac");
+        fs::create_dir_all(fleet.path(&format!("{name}/log/nginx"))).unwrap();
+    }
+    fleet
+}
+
+fn summary(fleet: &Fleet, flags: &[&str]) -> (i32, Value) {
+    let (code, out, err) = fleet.run(&[&["logs", "--summary", "-o", "json"], flags].concat());
+    assert!(!out.contains("secret"), "{out}");
+    (code, serde_json::from_str(&out).unwrap_or_else(|_| panic!("{out}{err}")))
+}
+
+fn requests(count: usize, seconds_ago: i64, target: &str, status: u16) -> String {
+    let at = (Timestamp::now() - SignedDuration::from_secs(seconds_ago)).strftime("%d/%b/%Y:%T %z");
+    format!("10.0.0.2 - - [{at}] \"GET {target} HTTP/1.1\" {status} 5 \"-\" \"{BROWSER}\"\n")
+        .repeat(count)
+}
+
+#[test]
+#[cfg_attr(not(has_web_servers), ignore = "needs Linux, sshd, haproxy, nginx and apache2")]
+#[cfg_attr(has_web_servers, ignore = "slow: .ci/run runs it")]
+fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
+    let fleet = stock_fleet(2);
+    let mut servers = WebServers::start(&fleet);
+    let mut summary_after = |count, droplets: &[&str], request, agent, action| {
+        servers.clear_access_logs();
+        for droplet in DROPLETS {
+            servers.send(20, droplet, "GET /", BROWSER, "200");
+            servers.send(20, droplet, "GET /items/7?key=secret", BROWSER, "200");
+        }
+        for droplet in droplets {
+            servers.send(count, droplet, request, agent, action);
+        }
+        servers.wait_for_logs();
+        let (code, document) = summary(&fleet, &["--since", "5m"]);
+        assert_eq!((code, &document["notes"]), (0, &json!([])), "{document:#}");
+        document
+    };
+
+    let calm = summary_after(2, &["web001"], "GET /", BROWSER, "500");
+    assert_eq!(calm["sentence"], "122 requests, 2 failed");
+    assert_eq!(calm["suspect"], Value::Null);
+
+    let failing = summary_after(40, &["web002"], "GET /", BROWSER, "500");
+    assert_eq!(failing["sentence"], "web002 fails 50% of its requests, the others 0%");
+
+    let hanging = summary_after(10, &["web001"], "GET /", BROWSER, "hang");
+    assert_eq!(hanging["sentence"], "web001 leaves 20% of its requests unanswered, the others 0%");
+
+    let path = summary_after(10, &DROPLETS, "POST /checkout?key=secret", BROWSER, "crash");
+    assert_eq!(path["sentence"], "POST /checkout fails on all droplets, in 100% of its requests");
+    let errors = &path["errors"];
+    assert!(errors[0]["pattern"].as_str().unwrap().starts_with("upstream prematurely"), "{errors}");
+    assert_eq!(errors[0]["droplets"], json!(["base", "web001"]));
+    assert_eq!(errors[1]["droplets"], json!(["web002"]));
+
+    let bot = "Mozilla/5.0 (compatible; ExampleBot/2.1)";
+    let crawled = summary_after(160, &DROPLETS, "GET /items/8", bot, "200");
+    assert_eq!(crawled["sentence"], "ExampleBot sends 80% of the requests");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_period_is_found_in_a_long_log_and_its_rotated_part() {
+    let fleet = stock_fleet(0);
+    let rotated = requests(3000, 7200, "/old", 500) + &requests(400, 60, "/a?key=secret", 200);
+    fleet.write("base/log/nginx/access.log.1", &rotated);
+    fleet.write("base/log/nginx/access.log", &requests(3, 1, "/b\x1b[2J", 502));
+
+    let (code, out, err) = fleet.run(&["logs", "--summary"]);
+    assert!(code == 0 && out.starts_with("403 requests, 3 failed\n"), "{out}{err}");
+    assert!(out.contains("GET /a ") && out.contains(r"GET /b\x1b[2J"), "{out}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn stock_logs_are_only_read_for_a_summary_without_a_source() {
+    let fleet = stock_fleet(0);
+    fleet.write("base/log/nginx/access.log", &requests(3, 1, "/a", 200));
+    fleet.write("base/app.log", &(requests(5, 1, "/a", 200) + &requests(2, 1, "/b", 200)));
+
+    assert_eq!(fleet.run(&["logs"]).1, "");
+    let count = |flags| summary(&fleet, flags).1["total"]["requests"].clone();
+    assert_eq!(count(&["base"]), 3);
+    assert_eq!(count(&["--file", "~/app.log"]), 7);
+    assert_eq!(count(&["--file", "~/app.log", "--grep", "get /B"]), 2);
+
+    let (_, empty) = summary(&fleet, &["--unit", "shop"]);
+    assert_eq!(empty["sentence"], "No requests found");
+    assert!(empty["notes"].to_string().contains("logs.files"), "{empty}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn silent_unreachable_and_forbidden_logs_are_named_and_never_zero() {
+    let fleet = Fleet::start(3);
+    fleet.write("base/app.log", &requests(5, 1, "/a", 200));
+    fleet.refuse_key("web002");
+    let refusal = "echo \"tail: cannot open 'app.log' for reading: Permission denied\"; exit 1";
+    fleet.write_program("web003/tail", refusal);
+
+    let (code, document) = summary(&fleet, &[]);
+    let droplets = document["droplets"].as_array().unwrap();
+    let counts: Value = droplets.iter().map(|droplet| droplet["requests"].clone()).collect();
+    assert_eq!((code, counts), (1, json!([5, null, null, null])));
+    for note in ["\"web001: no requests logged", "web002: permission denied", "usually adm"] {
+        assert!(document["notes"].to_string().contains(note), "{document:#}");
+    }
+    assert_eq!(document["shortened"], false);
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn the_tab_follows_the_stock_logs_and_counts_each_line_once() {
+    let fleet = stock_fleet(0);
+    let log = "base/log/nginx/access.log";
+    fleet.write(log, &requests(1500, 5, "/a", 200));
+    let mut pty = fleet.in_terminal(&[]);
+    pty.expect("base");
+    pty.keys("T");
+    pty.expect("1,500 requests, 0 failed");
+
+    let mut file = OpenOptions::new().append(true).open(fleet.path(log)).unwrap();
+    file.write_all(requests(2, 0, "/b", 502).as_bytes()).unwrap();
+    pty.expect("1,502 requests, 2 failed");
+    pty.expect("GET /b 502");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn with_sticky_sessions_one_visitor_may_be_the_cause() {
+    let mut fleet = Fleet::start(1);
+    fleet.write("base/app.log", &requests(20, 1, "/a", 200));
+    fleet.write("web001/app.log", &requests(20, 1, "/a", 500));
+    let proxy = rewritten(&fleet.api, |path, body| {
+        if path.starts_with("load_balancers") {
+            for balancer in items(body, "load_balancers") {
+                balancer["sticky_sessions"] = json!({ "type": "cookies" });
+            }
+        }
+    });
+    fleet.api.url.clone_from(&proxy.address);
+
+    let (_, document) = summary(&fleet, &[]);
+    assert_eq!(document["suspect"], json!({ "kind": "droplets", "names": ["web001"] }));
+    assert!(document["notes"].to_string().contains("one visitor may be"), "{document:#}");
+}

@@ -1,0 +1,121 @@
+//! The summary on the log page.
+
+use std::time::Duration;
+
+use dropscale::logs::{LogBatch, LogLine, LogNotice, LogOrigin, Severity};
+use jiff::SignedDuration;
+
+use super::*;
+
+/// Returns five minutes of a shop, in the last four of which web002 has no database.
+pub fn failing_droplet(state: &AppState) -> LogBatch {
+    const PAGES: [&str; 7] =
+        ["/", "/products/18", "/search?q=tea", "/products/4", "/", "/cart", "/products/7"];
+    const AGENTS: [&str; 5] = ["Mozilla/5.0", "shop-app/4", "Mozilla/5.0", "Mozilla/5.0", "curl/8"];
+
+    let members = &state.clusters[0].observation.as_ref().unwrap().members;
+    let mut requests = PAGES.iter().cycle().zip(AGENTS.iter().cycle());
+    let mut lines = Vec::new();
+    for age_s in (0..300).rev() {
+        let at = fixtures::now() - Duration::from_secs(age_s);
+        let start = at.strftime("10.0.0.2 - - [%d/%b/%Y:%T %z]").to_string();
+        for (member, (page, agent)) in members.iter().zip(&mut requests) {
+            let fails = member.droplet.id == clone(2) && age_s < 240;
+            let (status, severity) =
+                if fails { (500, Severity::Error) } else { (200, Severity::Info) };
+            let mut add = |source: &str, text| {
+                let origin = LogOrigin::new(&member.droplet);
+                lines.push(LogLine { at, origin, source: source.to_owned(), severity, text });
+            };
+            if fails {
+                add("shop", format!("pool: no connection to db after {} ms", 30 + age_s % 7));
+            }
+            add("nginx", format!(r#"{start} "GET {page} HTTP/1.1" {status} 5 "-" "{agent}""#));
+        }
+    }
+    LogBatch { lines, ..LogBatch::default() }
+}
+
+fn page_with(change: impl FnOnce(&mut LogBatch)) -> Screen {
+    let mut screen = Screen::new(Fixture::new(4));
+    screen.keys("T");
+    let mut batch = failing_droplet(&screen.state);
+    change(&mut batch);
+    screen.app.add_logs(batch);
+    screen.draw();
+    screen
+}
+
+fn page() -> Screen {
+    page_with(|_| {})
+}
+
+#[test]
+fn three_keys_take_the_failing_droplet_out() {
+    let mut screen = page();
+    snapshot("log-summary-120x36", &screen);
+    screen.resize(80, 24);
+    screen.keys("m");
+    snapshot("log-summary-80x24", &screen);
+    assert_eq!(screen.keys("Dy"), [run(Change::Detach(clone(2)))]);
+}
+
+#[test]
+fn a_row_narrows_the_other_panels_and_the_lines() {
+    let mut screen = page();
+    screen.keys("mj");
+    screen.press(KeyCode::Enter);
+    screen.expect("web002 fails 80%");
+    screen.expect_absent("no connection");
+    screen.expect_absent(" 500");
+
+    screen.keys("l");
+    screen.press(KeyCode::Enter);
+    screen.expect("› GET /products/*");
+    screen.expect_absent("GET /cart 200");
+
+    screen.expect("esc widen");
+    screen.press(KeyCode::Esc);
+    screen.expect("Logs of all droplets");
+    screen.expect("no connection");
+    assert_eq!(screen.press(KeyCode::Esc), [Task::ReadLogs(None)]);
+}
+
+#[test]
+fn each_panel_can_be_reached_at_every_size() {
+    let mut screen = page();
+    screen.keys("m");
+    for title in ["Droplets", "Paths", "Clients", "Errors"] {
+        for (width, height) in sample(3, SIZES[2..].to_vec()) {
+            screen.resize(width, height);
+            screen.expect(&format!("╭ {title}"));
+        }
+        screen.keys("l");
+    }
+    screen.keys("z");
+    screen.expect_absent("╭");
+}
+
+#[test]
+fn the_panels_change_once_a_second() {
+    let mut screen = page();
+    let mut batch = failing_droplet(&screen.state);
+    batch.lines.retain(|line| line.source == "shop");
+    screen.app.add_logs(batch);
+    screen.draw();
+    screen.expect(" 240 ");
+    screen.update(|state| state.clock_offset = Some(SignedDuration::from_secs(3)));
+    screen.expect(" 480 ");
+}
+
+#[test]
+fn a_cut_log_shortens_the_period_of_all_droplets() {
+    let screen = page_with(|batch| {
+        let busy = Arc::clone(&batch.lines[0].origin);
+        let cut = fixtures::now() - Duration::from_secs(62);
+        batch.lines.retain(|line| line.origin != busy || line.at >= cut);
+        batch.notices.push((busy, LogNotice::Truncated(63)));
+    });
+    screen.expect("Droplets in 1m ");
+    screen.expect("web002 fails 100%");
+}
