@@ -164,6 +164,11 @@ impl Autoscaler {
         news
     }
 
+    /// Leaves the cause of the harm to a page that has evidence for it.
+    pub fn without_cause(self) -> Self {
+        Self { harm: self.harm.map(HarmNews::without_cause), ..self }
+    }
+
     /// Leaves the release to a page that says more about it.
     pub fn without_release(self) -> Self {
         Self { release: None, ..self }

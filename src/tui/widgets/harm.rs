@@ -58,6 +58,10 @@ impl HarmNews {
         Self { start: line(&evidence), cause }
     }
 
+    pub fn without_cause(self) -> Self {
+        Self { cause: None, ..self }
+    }
+
     /// Returns one item if all fits a row, and otherwise two. The evidence gives way to the step.
     pub fn lines(&self, width: u16) -> Vec<Line<'static>> {
         let Some(cause) = &self.cause else { return vec![self.start.clone()] };

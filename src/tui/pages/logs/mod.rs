@@ -31,7 +31,9 @@ use crate::tui::feeds::log_feed::LogRequest;
 use crate::tui::format::{date, fit};
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{RowSelection, draw_news_with, heading, headline_rows, indented, wrap};
+use crate::tui::widgets::{
+    Autoscaler, RowSelection, draw_headline, draw_news, heading, headline_rows, indented, wrap,
+};
 use crate::util::sort::Sort;
 
 /// How far the page goes back. The API reports a problem minutes after its cause.
@@ -397,6 +399,18 @@ impl LogsPage {
         lines
     }
 
+    /// Draws the sentence below the urgent news, and returns the rest of the page.
+    fn draw_sentence(&self, frame: &mut Frame, page: Rect, context: &Context) -> Rect {
+        let Some(sentence) = self.panels.headline(context) else {
+            return draw_news(frame, page, context);
+        };
+        let rows = headline_rows(page);
+        let mut news = Autoscaler::new(context).without_cause().urgent_news(indented(page).width);
+        news.truncate(usize::from(rows) - 1);
+        news.push(sentence);
+        draw_headline(frame, page, context, rows, &news)
+    }
+
     fn draw_lines(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let indices = self.indices();
         let height = usize::from(area.height);
@@ -532,8 +546,7 @@ impl View for LogsPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         self.apply_filter(context);
         self.refresh_summary(context);
-        let sentence = Vec::from_iter(self.panels.headline(context));
-        let mut area = draw_news_with(frame, area, context, headline_rows(area), sentence);
+        let mut area = self.draw_sentence(frame, area, context);
 
         let notices = self.notice_lines(context, indented(area));
         if !self.is_enlarged {
