@@ -22,7 +22,7 @@ fn is_notice(event: &Event, cluster: &ClusterState) -> bool {
     if let Some(cause) = cluster.cause()
         && droplet.is_none_or(|id| cause.suspects.contains(&id))
     {
-        return level == Level::Warning;
+        return level >= Level::Warning;
     }
     cluster.problems(&[]).iter().any(|problem| problem.level == level && problem.droplet == droplet)
 }

@@ -19,7 +19,7 @@ use crate::control::worker::{ClusterState, Command, ConnectionState};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, PROTECT_TAG, plural};
 use crate::model::findings::Level;
-use crate::model::policy::{Refusal, ScalingAction};
+use crate::model::policy::{CauseKind, Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
@@ -539,7 +539,11 @@ fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
 /// Returns the warning for a change that the metrics speak against.
 pub(super) fn opposite_advice(context: &Context, kind: &OperationKind) -> Option<String> {
     let decision = context.cluster.decision.as_ref()?;
-    if !are_opposite(decision.wanted, kind.direction) {
+    // A failing droplet makes autoscaling try more, but taking it out is the cure.
+    let has_suspect = context
+        .cause()
+        .is_some_and(|it| matches!(it.kind, CauseKind::FailingDroplet | CauseKind::NewClones));
+    if has_suspect || !are_opposite(decision.wanted, kind.direction) {
         return None;
     }
     Some(format!("the metrics recommend the opposite: {}", decision.why()))

@@ -272,7 +272,8 @@ mod tests {
     fn draw(area: Rect, is_braille: bool, curve: &Curve) -> Buffer {
         let mut buffer = Buffer::empty(area);
         let shades = Shades::of(&crate::tui::Theme::default());
-        Graph { area, is_braille, fill: Modifier::DIM, shades }.draw(&mut buffer, curve);
+        Graph { area, gap_steps: 0, is_braille, fill: Modifier::DIM, shades }
+            .draw(&mut buffer, curve);
         buffer
     }
 

@@ -77,16 +77,20 @@ impl HarmNews {
             return vec![whole];
         }
         let step = capitalize(&cause.step);
-        let with_evidence = first_row(cause.statement());
+        let shortened_row = |text: String| {
+            let mut line = first_row(text);
+            if !fits(&line) && self.start.spans.len() > 1 {
+                // The header and the charts have the harm's number too.
+                line.spans.remove(1);
+            }
+            line
+        };
+        let with_evidence = shortened_row(cause.statement());
         if fits(&with_evidence) {
             return vec![with_evidence, step.into()];
         }
 
-        let mut with_summary = first_row(cause.summary.clone());
-        if !fits(&with_summary) && self.start.spans.len() > 1 {
-            // The header and the charts have the harm's number too.
-            with_summary.spans.remove(1);
-        }
+        let with_summary = shortened_row(cause.summary.clone());
         let rest = Line::from(format!("{}. {step}", capitalize(&cause.detail)));
         let has_room =
             rest.width() + usize::from(INDENT) <= width.into() && !cause.detail.is_empty();
