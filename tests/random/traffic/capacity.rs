@@ -120,6 +120,7 @@ fn a_database_that_was_down_leaves_no_limit() {
     ));
     let (moments, _) = moments(&day, true);
     assert!(moments[10].commands().status.contains("No room while visitors suffer"));
+    assert!(moments[28].commands().status_json["capacity"].is_null());
     assert_eq!(moments[43].commands().status_json["capacity"]["source"], "cpu");
 }
 

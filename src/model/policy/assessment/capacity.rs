@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::processors::Processors;
 use super::traffic::{Traffic, format_estimate, format_rate};
 use crate::model::cluster::{DropletId, plural};
-use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::model::policy::diagnosis::{CLEARLY_MORE, Diagnosis, Evidence};
 
 /// From this share of the capacity on, a small rise makes requests fail.
 const TIGHT_SHARE: f64 = 0.92;
@@ -73,6 +73,10 @@ impl CapacityEstimate {
         let by_cpu = processors.map_or(f64::INFINITY, |processors| processors.full_load);
         let by_limit = diagnosis.learned_limit().map_or(f64::INFINITY, |limit| limit.load);
         let full_load = by_cpu.min(by_limit);
+        // If the site has served clearly more before, this is an outage and no limit.
+        let shared_limit = visitors
+            .shared_limit
+            .filter(|limit| visitors.highest_good_rate <= Some(limit * CLEARLY_MORE));
         // A total from the past says nothing about the droplets that serve now.
         if serving == 0 || (full_load.is_infinite() && visitors.plateau.is_none()) {
             return None;
@@ -85,7 +89,7 @@ impl CapacityEstimate {
             tested_rate: visitors.highest_good_rate,
             tested_load: visitors.highest_good_load,
             full_load,
-            shared_rate: visitors.shared_limit.unwrap_or(f64::INFINITY),
+            shared_rate: shared_limit.unwrap_or(f64::INFINITY),
             load_source: if by_limit < by_cpu {
                 CapacitySource::LearnedLimit
             } else {
