@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::*;
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Version};
+use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Responses, Version};
 use crate::model::findings::{Finding, FindingKind, findings};
 use crate::tui::fixtures::{Fixture, now};
 
