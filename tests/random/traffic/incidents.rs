@@ -130,6 +130,37 @@ fn a_cause_that_is_found_later_gets_one_more_notification() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn crashes_that_overload_the_others_keep_their_own_alerts() {
+    let day = Day { max: 3, ..site(60) }
+        .with_step(1, 60.0)
+        .with_step(40, -150.0)
+        .with(Trouble::since(Kind::Crash, 10).on("web001"))
+        .with(Trouble::since(Kind::Crash, 24).on("web-base"));
+    let outcome = notified(&day);
+
+    let failing = notifications(&outcome, "droplet_failing").join("\n");
+    for name in ["web001", "web-base"] {
+        assert!(
+            failing.contains(&format!("{name} fails the load balancer's health check: check its"))
+        );
+    }
+    assert!(notifications(&outcome, "recovered").iter().all(|it| !it.contains("health check")));
+    assert!(!outcome.says("database"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_bug_is_neither_a_database_nor_an_overload() {
+    let beside_backup = Day { max: 1, ..Day::new(1, 10.0, 14) }
+        .with(soon(Kind::Backup))
+        .with(soon(Kind::UsualErrors(0.1)));
+    for day in [site(14).with(soon(Kind::FailingDatabase(0.9))), beside_backup] {
+        assert_eq!(causes(&day).0.pop().unwrap().unwrap(), "No cause is known");
+    }
+}
+
+#[test]
 fn steal_is_no_backup_and_leaves_no_room() {
     let day = Day { max: 3, ..site(10) }.with(Trouble::always(Kind::Steal(0.47)).on("web001"));
     let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C (select web001)"]);

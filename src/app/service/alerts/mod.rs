@@ -28,6 +28,9 @@ const UNREAD_DELAY: Duration = Duration::from_secs(600);
 /// The shortest time between two notifications of the same event.
 const MIN_INTERVAL: Duration = Duration::from_secs(3600);
 
+/// An overloaded droplet passes its check again within this many steps of the metrics.
+const LONGEST_TURN_STEPS: u32 = 3;
+
 const DAY: Duration = Duration::from_secs(86_400);
 
 const CERTIFICATES: AlertKey = AlertKey::of(AlertEvent::CertificateExpiring);
@@ -215,16 +218,27 @@ impl Alerts {
             .known
             .get(&FAILING_CHECKS)
             .is_some_and(|alert| alert.is_open && !alert.named_causes.is_empty());
-        if !is_explained || self.suffering.is_none() {
+        if !is_explained {
             return;
         }
 
-        let is_of_check = |key: &AlertKey| {
-            let member = key.subject.and_then(|id| observation.member(DropletId(id)));
-            key.event == AlertEvent::DropletFailing && member.is_some_and(Member::is_in_rotation)
+        let checked = |key: &AlertKey| {
+            let member = observation.member(DropletId(key.subject?))?;
+            (key.event == AlertEvent::DropletFailing && member.is_in_rotation()).then_some(member)
         };
-        current.retain(|key, _| !is_of_check(key));
-        self.known.retain(|key, _| !is_of_check(key));
+        // One that fails for longer has a problem of its own, and an alert that only its recovery ends.
+        let longest_turn = cluster.spec.timing.metrics_step * LONGEST_TURN_STEPS;
+        let is_turn = |member: &Member| {
+            member.failing_since.is_none_or(|since| elapsed(since, observation.at) < longest_turn)
+        };
+        if self.suffering.is_some() {
+            current.retain(|key, _| !checked(key).is_some_and(is_turn));
+            self.known.retain(|key, _| checked(key).is_none_or(|it| it.health != Health::Healthy));
+        } else if !current.contains_key(&FAILING_CHECKS)
+            && current.keys().any(|key| checked(key).is_some())
+        {
+            self.known.remove(&FAILING_CHECKS);
+        }
     }
 
     /// Returns what is new. Call it every few seconds.
@@ -537,6 +551,12 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
         AlertEvent::CannotScale if key.notice == Some(NoticeKind::Failure(Work::Addition)) => {
             let Some(observation) = observation else { return false };
             !observation.backoffs.is_empty() && observation.is_trying_clone()
+        }
+        // Trying a clone changes the reason, but resolves nothing.
+        AlertEvent::CannotScale => {
+            observation.is_some_and(|seen| {
+                seen.mass_failure().is_some() && seen.serving().next().is_none()
+            }) && [CANNOT_SCALE, NO_HELP].contains(&key)
         }
         // Only a reading within the limit shows that the errors are over.
         AlertEvent::ServerErrors => {

@@ -112,11 +112,13 @@ impl LikelyCause {
             return Some(cause);
         }
         if let Some(cause) = shared::find(&signs, harm) {
-            return Some(Self { explains_checks: signs.do_checks_fail(), ..cause });
+            let explains_checks = signs.do_checks_fail() && signs.crashed.is_empty();
+            return Some(Self { explains_checks, ..cause });
         }
 
         let is_explained = matches!(harm?, Harm::Down | Harm::Overloaded { .. })
-            || observation.mass_failure().is_some();
+            || observation.mass_failure().is_some()
+            || !signs.crashed.is_empty();
         if is_explained {
             return None;
         }

@@ -23,7 +23,9 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         let cause = overload(signs);
         return (is_traffic && cause.kind == CauseKind::AtLimit).then_some(cause);
     }
-    if signs.are_processors_full() && (do_requests_queue || signs.droplets.len() > 1) {
+    // A backup can fill the only droplet, and slow it down.
+    let may_be_backup = signs.droplets.len() == 1 && !signs.diagnosis.visitors.has_load_risen;
+    if signs.are_processors_full() && !may_be_backup {
         return Some(overload(signs));
     }
     if let Some(detail) = evidence_of_waiting(signs) {
@@ -84,8 +86,13 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
     }
 
     let is_nearly_idle = work_share(signs).is_some_and(|share| share < HARDLY_ANY_WORK);
-    let is_stall = signs.diagnosis.is_stall() && has_work_fallen(signs);
-    if (is_nearly_idle || is_stall) && do_most_work_less(signs) {
+    // A bug or a full disk saves the work of the requests that fail, but not that of the others.
+    let served_share = signs.change_of(|step| step.all - step.server_errors);
+    let is_each_cheaper =
+        work_share(signs).zip(served_share).is_some_and(|(work, served)| work < served * LESS_WORK);
+    let is_waiting = (is_nearly_idle && (signs.was_slow() || is_each_cheaper))
+        || (signs.diagnosis.is_stall() && has_work_fallen(signs));
+    if is_waiting && do_most_work_less(signs) {
         return Some(format!("CPU fell from {:.0}% to {percent:.0}%", signs.cpu_percent_before()?));
     }
 

@@ -5,9 +5,9 @@ use jiff::Timestamp;
 use crate::model::cluster::{
     DropletId, FEW_ERRORS, Health, Member, Metric, Responses, Sample, last, quantile,
 };
-use crate::model::policy::LASTING_SAMPLES;
 use crate::model::policy::diagnosis::{Diagnosis, Evidence, HARMLESS_ERROR_SHARE, is_far_slower};
-use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::policy::levels::{IDLE_PERCENT, OVERLOADED_PERCENT};
+use crate::model::policy::{CLEARLY_MORE, LASTING_SAMPLES};
 
 /// This many samples stand for the time before.
 const SAMPLES_BEFORE: usize = 5;
@@ -15,11 +15,16 @@ const SAMPLES_BEFORE: usize = 5;
 /// The samples of this many steps after a boot can include a time without requests.
 const JOINING_STEPS: u32 = 2;
 
+/// A droplet is idle below this share of the CPU usage of those that serve.
+const IDLE_SHARE: f64 = 0.2;
+
 pub(super) struct Signs<'a> {
     pub diagnosis: &'a Diagnosis,
     pub evidence: Evidence<'a>,
     /// The droplets that are meant to get requests, whether or not they pass their check.
     pub droplets: Vec<&'a Member>,
+    /// Those among them whose application seems to have stopped, while others work.
+    pub crashed: Vec<DropletId>,
     /// The time of the first bad sample.
     pub started_at: Timestamp,
     /// That of the newest sample.
@@ -51,7 +56,8 @@ impl<'a> Signs<'a> {
         let is_slow = |step: &Responses| {
             step.p95_ms.zip(usual_ms).is_some_and(|(ms, usual_ms)| is_far_slower(ms, usual_ms))
         };
-        Self {
+        let signs = Self {
+            crashed: Vec::new(),
             diagnosis,
             evidence,
             droplets: observation.members.iter().filter(|it| it.is_in_rotation()).collect(),
@@ -63,7 +69,41 @@ impl<'a> Signs<'a> {
                 .rfind(|it| it.p95_ms.is_some())
                 .is_some_and(is_slow),
             last_slow_at: during.iter().rfind(|step| is_slow(step)).map(|step| step.at),
+        };
+        Self { crashed: signs.find_crashed(), ..signs }
+    }
+
+    /// An overloaded droplet works between its failed checks, and only fails once the traffic has risen.
+    fn find_crashed(&self) -> Vec<DropletId> {
+        let serving = self.droplets.iter().filter(|member| member.serves());
+        let Some(usual_percent) = quantile(serving.filter_map(|it| self.now(it, Metric::Cpu)), 50)
+        else {
+            return Vec::new();
+        };
+        if usual_percent
+            < self.cpu_percent_before().map_or(IDLE_PERCENT, |before| before / CLEARLY_MORE)
+        {
+            return Vec::new();
         }
+
+        let has_traffic_risen = self.change_of(|step| step.all) > Some(CLEARLY_MORE);
+        let has_crashed = |member: &Member| {
+            let is_idle =
+                self.now(member, Metric::Cpu).is_some_and(|it| it < usual_percent * IDLE_SHARE);
+            let failed_first = member.failing_since <= Some(self.started_at) && !has_traffic_risen;
+            member.health == Health::Unhealthy && (is_idle || failed_first)
+        };
+        self.droplets.iter().filter(|it| has_crashed(it)).map(|it| it.droplet.id).collect()
+    }
+
+    /// Returns a count of the newest responses, as a multiple of that before the trouble.
+    pub fn change_of(&self, count: fn(&Responses) -> f64) -> Option<f64> {
+        let newest = self.evidence.observation.responses.as_ref()?.last()?;
+        Some(count(newest) / count(self.responses_before(self.started_at)?))
+    }
+
+    fn running(&self) -> impl Iterator<Item = &&'a Member> {
+        self.droplets.iter().filter(|member| !self.crashed.contains(&member.droplet.id))
     }
 
     /// Returns the samples of a droplet that show its share of the requests.
@@ -89,7 +129,7 @@ impl<'a> Signs<'a> {
 
     /// Returns the CPU usage of a usual droplet. One with a backup does not change that.
     pub fn cpu_percent(&self) -> Option<f64> {
-        quantile(self.droplets.iter().filter_map(|it| self.now(it, Metric::Cpu)), 50)
+        quantile(self.running().filter_map(|it| self.now(it, Metric::Cpu)), 50)
     }
 
     pub fn cpu_percent_at(&self, at: Timestamp) -> Option<f64> {
@@ -117,9 +157,7 @@ impl<'a> Signs<'a> {
     /// Returns true if a droplet has started to fail its health check during the trouble.
     pub fn do_checks_fail(&self) -> bool {
         let since = self.started_at - self.evidence.policy.metrics_step * JOINING_STEPS;
-        self.droplets
-            .iter()
-            .any(|it| it.health == Health::Unhealthy && it.failing_since >= Some(since))
+        self.running().any(|it| it.health == Health::Unhealthy && it.failing_since >= Some(since))
     }
 
     /// Returns how many of the droplets are older than the trouble.
