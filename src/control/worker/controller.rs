@@ -208,7 +208,8 @@ impl ClusterController {
             }
         }
         let first = self.evaluate().await?;
-        if !first.assessment.needs_suspects() {
+        let has_all = Assessment::METRICS_OF_SUSPECTS.into_iter().all(|it| self.observer.reads(it));
+        if has_all || !first.assessment.needs_suspects() {
             return Ok(first);
         }
 

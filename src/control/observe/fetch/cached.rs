@@ -280,6 +280,10 @@ impl ClusterObserver {
         has_source(&self.selection.essential, metric)
     }
 
+    pub(crate) fn reads(&self, metric: Metric) -> bool {
+        self.is_essential(metric) || self.is_only_shown(metric)
+    }
+
     fn is_only_shown(&self, metric: Metric) -> bool {
         has_source(&self.selection.shown, metric) && !self.is_essential(metric)
     }

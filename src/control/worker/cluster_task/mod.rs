@@ -44,7 +44,7 @@ use crate::model::cluster::{
     Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation,
 };
 use crate::model::findings::Level;
-use crate::model::policy::{Assessment, Policy, ScalingMode};
+use crate::model::policy::{Assessment, CauseKind, Policy, ScalingMode};
 use crate::model::release::Deployment;
 
 /// What survives a crash of the task: pending commands, the view state that they set, and the
@@ -341,7 +341,9 @@ impl<'a> ClusterTask<'a> {
         if self.state.spec.has_load_balancer() {
             metrics.extend(Assessment::METRICS.iter().filter(|it| !Metric::WATCHED.contains(it)));
         }
-        if self.state.assessment.as_ref().is_some_and(|it| it.needs_suspects()) {
+        // Reads that fail are repeated, which must not delay the droplets for an overload.
+        let is_overloaded = self.state.cause().is_some_and(|it| it.kind == CauseKind::Overload);
+        if !is_overloaded && self.state.assessment.as_ref().is_some_and(|it| it.needs_suspects()) {
             metrics.extend(Assessment::METRICS_OF_SUSPECTS);
         }
         metrics
