@@ -152,9 +152,8 @@ fn crashes_that_overload_the_others_keep_their_own_alerts() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn a_bug_is_neither_a_database_nor_an_overload() {
-    let beside_backup = Day { max: 1, ..Day::new(1, 10.0, 14) }
-        .with(soon(Kind::Backup))
-        .with(soon(Kind::UsualErrors(0.1)));
+    let beside_backup =
+        Day::new(1, 10.0, 14).with(soon(Kind::Backup)).with(soon(Kind::UsualErrors(0.1)));
     for day in [site(14).with(soon(Kind::FailingDatabase(0.9))), beside_backup] {
         assert_eq!(causes(&day).0.pop().unwrap().unwrap(), "No cause is known");
     }

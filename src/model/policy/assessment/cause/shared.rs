@@ -24,7 +24,7 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         return (is_traffic && cause.kind == CauseKind::AtLimit).then_some(cause);
     }
     // A backup can fill the only droplet, and slow it down.
-    let may_be_backup = signs.droplets.len() == 1 && !signs.diagnosis.visitors.has_load_risen;
+    let may_be_backup = signs.count_before() == 1 && !signs.diagnosis.visitors.has_load_risen;
     if signs.are_processors_full() && !may_be_backup {
         return Some(overload(signs));
     }
