@@ -6,6 +6,7 @@
 //! glob would release, and so freeze, whatever the program adds next.
 
 pub mod commands;
+mod context;
 pub mod glossary;
 pub mod observe;
 pub mod policy;

@@ -1,23 +1,21 @@
 //! The interface with the commands of 0.2.0. It cannot reboot or pause.
 
-use std::cell::OnceCell;
-use std::ops::Deref;
 use std::sync::Arc;
 use std::thread;
 
 use crossterm::event::Event;
 use tokio::sync::{mpsc, watch};
 
+pub(crate) use super::context::ReleasedState;
 pub use super::worker::cluster_flag;
-use super::worker::{AppState, ClusterState, Command, convert, convert_states};
+use super::worker::{AppState, Command, convert, convert_states};
 use crate::app::commands::line::palette;
-use crate::config::keymap::KeyContext;
 use crate::config::keymap::released::KeyAction;
 use crate::control::worker as program;
 use crate::model::cluster::Droplet;
 use crate::tui::task::Task as New;
 use crate::tui::{
-    App, Context, LiveRequest, LogRequest, Options, Tab, TerminalSettings, TuiError, TuiExit, show,
+    App, LiveRequest, LogRequest, Options, Tab, TerminalSettings, TuiError, TuiExit, show,
 };
 
 /// Something that the event loop does.
@@ -61,40 +59,6 @@ impl Task {
     }
 }
 
-/// The state on the screen in its released form, once [`App::context`] has needed it.
-#[derive(Default)]
-pub(crate) struct ReleasedState(OnceCell<ShownState>);
-
-struct ShownState {
-    state: AppState,
-    /// The configured clusters, and then the watched groups.
-    clusters: Vec<ClusterState>,
-}
-
-impl ShownState {
-    fn describing(state: &program::AppState) -> Self {
-        let watched = state.account.iter().flat_map(|account| &account.watched);
-        let clusters = state.clusters.iter().chain(watched).cloned().map(ClusterState::describing);
-        Self { state: AppState::describing(state.clone()), clusters: clusters.collect() }
-    }
-}
-
-/// What a page sees, with the released states.
-#[derive(Clone, Copy)]
-pub struct ReleasedContext<'a> {
-    pub state: &'a AppState,
-    pub cluster: &'a ClusterState,
-    rest: Context<'a>,
-}
-
-impl<'a> Deref for ReleasedContext<'a> {
-    type Target = Context<'a>;
-
-    fn deref(&self) -> &Context<'a> {
-        &self.rest
-    }
-}
-
 impl App {
     /// Opens the overview, or the list of clusters.
     #[expect(clippy::needless_pass_by_value, reason = "released")]
@@ -113,17 +77,6 @@ impl App {
         self.show_state(Arc::new(state.to_assessed()))
     }
 
-    /// Returns what the current page sees.
-    pub fn context(&self) -> ReleasedContext<'_> {
-        let rest = self.page_context();
-        let shown = self.released.0.get_or_init(|| ShownState::describing(rest.state));
-        ReleasedContext {
-            state: &shown.state,
-            cluster: &shown.clusters[rest.settings.cluster],
-            rest,
-        }
-    }
-
     /// Handles input. Returns what the event loop has to do.
     pub fn handle_event(&mut self, event: &Event) -> Vec<Task> {
         self.handle_input(event).into_iter().map(Task::describing).collect()
@@ -132,13 +85,6 @@ impl App {
     /// Returns what the event loop has to do.
     pub fn take_tasks(&mut self) -> Vec<Task> {
         self.drain_tasks().into_iter().map(Task::describing).collect()
-    }
-}
-
-impl Context<'_> {
-    /// Returns the first key of an action, or an empty text if it has none.
-    pub fn key(&self, context: KeyContext, action: KeyAction) -> String {
-        self.options.keymap.key(context, action).unwrap_or_default()
     }
 }
 

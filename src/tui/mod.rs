@@ -47,13 +47,14 @@ pub use feeds::live_feed::LiveRequest;
 pub use feeds::log_feed::LogRequest;
 #[doc(hidden)]
 pub use feeds::replay_feed::RecordedPast;
+pub(crate) use live::Live;
 pub use options::Options;
 pub(crate) use tab::Tab;
 pub use terminal::TuiError;
 pub(crate) use terminal::has_shell;
 pub(crate) use theme::appearance::{Appearance, ThemeChoice};
 pub use theme::{Colors, Theme, ThemeError};
-pub(crate) use view::Context;
+pub(crate) use view::{Context, Settings, Target, Targets};
 
 use crate::compat::tui::ReleasedState;
 #[doc(hidden)]

@@ -140,9 +140,12 @@ pub trait View {
 /// An action with one or two words for the footer.
 pub type Hint = (KeyAction, &'static str);
 
+/// The library has released a struct of this name, which `compat` keeps.
+pub type Context<'a> = ViewContext<'a>;
+
 /// Everything that a view sees.
 #[derive(Clone, Copy)]
-pub struct Context<'a> {
+pub struct ViewContext<'a> {
     /// The state that is shown.
     pub state: &'a AppState,
     pub cluster: &'a ClusterState,

@@ -8,11 +8,10 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::watch;
 
+use super::AccountState;
 use crate::compat::scaling::{Change, Operation, Plan};
 use crate::control::scaling::OperationState;
-use crate::control::worker::{
-    self as program, AccountState, ConnectionState, DropletDetail, Event, PastMetrics,
-};
+use crate::control::worker::{self as program, ConnectionState, DropletDetail, Event, PastMetrics};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{Bill, ClusterSpec, Group, Observation, ScalingRecord};
 use crate::model::findings::Finding;
@@ -44,7 +43,7 @@ impl AppState {
     pub fn describing(state: program::AppState) -> Self {
         Self {
             clusters: state.clusters.into_iter().map(ClusterState::describing).collect(),
-            account: state.account,
+            account: state.account.map(|account| Arc::new(AccountState::describing(account))),
             usage: state.usage,
             clock_offset: state.clock_offset,
             read_only: state.read_only,
@@ -57,7 +56,7 @@ impl AppState {
     fn to_program(&self) -> program::AppState {
         program::AppState {
             clusters: self.clusters.iter().map(ClusterState::to_program).collect(),
-            account: self.account.clone(),
+            account: self.account.as_ref().map(|account| Arc::new(account.to_program())),
             usage: self.usage,
             clock_offset: self.clock_offset,
             read_only: self.read_only,
@@ -69,7 +68,8 @@ impl AppState {
 
     pub(crate) fn to_assessed(&self) -> program::AppState {
         let mut state = self.to_program();
-        for cluster in &mut state.clusters {
+        let watched = state.account.iter_mut().flat_map(|it| &mut Arc::make_mut(it).watched);
+        for cluster in state.clusters.iter_mut().chain(watched) {
             cluster.assess();
         }
         state
@@ -148,7 +148,7 @@ impl ClusterState {
         }
     }
 
-    fn to_program(&self) -> program::ClusterState {
+    pub(super) fn to_program(&self) -> program::ClusterState {
         let state = self.clone();
         program::ClusterState {
             spec: state.spec,

@@ -35,7 +35,7 @@ mod upgrade;
 mod upkeep;
 
 #[doc(hidden)]
-pub use account::{AccountSetup, AccountState};
+pub use account::{AccountOverview, AccountSetup};
 pub use command::{Command, DemoCommand};
 pub(crate) use controller::ClusterController;
 #[doc(hidden)]

@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::account::AccountTask;
 use super::cluster_task::{ClusterTask, Inbox, ResizeQueue};
 use super::{
-    AccountSetup, AccountState, AppState, ClusterState, Command, ConnectionState, DemoCommand,
+    AccountOverview, AccountSetup, AppState, ClusterState, Command, ConnectionState, DemoCommand,
     EventKind, SharedCache, event,
 };
 use crate::control::journal::JournalWriter;
@@ -248,7 +248,7 @@ fn initial_app_state(cloud: &dyn DynCloud, setup: &Setup, refusal: Option<&Refus
         .iter()
         .map(|cluster| initial_state(cloud, setup, cluster, refusal))
         .collect();
-    let account = setup.account.as_ref().map(|account| AccountState::new(account, setup.range));
+    let account = setup.account.as_ref().map(|account| AccountOverview::new(account, setup.range));
 
     AppState {
         clusters,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{AccountState, Evaluation, Event, Retry, overdue};
+use super::{AccountOverview, Evaluation, Event, Retry, overdue};
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
@@ -34,7 +34,7 @@ pub struct AppState {
     /// account.
     pub clusters: Vec<ClusterState>,
     /// The whole account, if it can be watched.
-    pub account: Option<Arc<AccountState>>,
+    pub account: Option<Arc<AccountOverview>>,
     /// The API requests of this process.
     pub usage: Usage,
     /// How far the server's clock is ahead of the local one, once that is known.

@@ -38,7 +38,7 @@ impl App {
     /// Returns the keys of the page between those that every page has.
     pub(super) fn page_hints(&self) -> Vec<Hint> {
         let mut hints =
-            self.page().map(|page| page.view.hints(&self.context())).unwrap_or_default();
+            self.page().map(|page| page.view.hints(&self.page_context())).unwrap_or_default();
         let has_own_way_back = hints.iter().any(|(action, _)| *action == KeyAction::Back);
         if !has_own_way_back && let Some(back) = self.way_back() {
             hints.insert(0, (KeyAction::Back, back.label));

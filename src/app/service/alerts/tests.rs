@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::*;
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Responses, Version};
-use crate::model::findings::{Finding, FindingKind, findings};
+use crate::model::findings::{Finding, FindingKind};
 use crate::tui::fixtures::{Fixture, now};
 
 /// Reports what is sent over an hour, in minutes.

@@ -14,7 +14,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use state::{AccountSetup, AccountState};
+pub use state::{AccountOverview, AccountSetup};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -58,7 +58,7 @@ struct GroupMemory {
 pub(super) struct AccountTask {
     cloud: Arc<dyn DynCloud>,
     publisher: watch::Sender<Arc<AppState>>,
-    state: AccountState,
+    state: AccountOverview,
     needs_publish: bool,
     timing: Timing,
     /// The index of the account among the clusters. All other indices here count from it.
@@ -97,7 +97,7 @@ impl AccountTask {
         Self {
             cloud,
             publisher,
-            state: AccountState::new(&setup, range),
+            state: AccountOverview::new(&setup, range),
             needs_publish: false,
             offset,
             focus: focus.and_then(|index| index.checked_sub(offset)),
@@ -305,7 +305,7 @@ impl AccountTask {
             return;
         }
 
-        let AccountState { watched, resources, gaps, .. } = &mut self.state;
+        let AccountOverview { watched, resources, gaps, .. } = &mut self.state;
         *gaps = self.listing_gaps.iter().chain(&self.metrics.gap).cloned().collect();
         let health = self.metrics.health(resources);
 

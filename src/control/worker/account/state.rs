@@ -24,7 +24,7 @@ pub struct AccountSetup {
 
 /// An account that is only watched.
 #[derive(Debug, Clone)]
-pub struct AccountState {
+pub struct AccountOverview {
     /// The whole account, and then each group that has been seen. They keep their places.
     pub watched: Vec<ClusterState>,
     /// The places of the current groups, in their order.
@@ -44,7 +44,7 @@ pub struct AccountState {
     pub(super) balancer_billing: BTreeMap<LoadBalancerId, BalancerBilling>,
 }
 
-impl AccountState {
+impl AccountOverview {
     pub(in crate::control::worker) fn new(setup: &AccountSetup, range: Duration) -> Self {
         let resources = Arc::<Resources>::default();
         let groups = [resources.group(&GroupId::Account)].into_iter().chain(setup.group.clone());

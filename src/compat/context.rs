@@ -1,0 +1,96 @@
+//! What [`App::context`] has always returned, with the released states.
+
+use std::cell::{OnceCell, RefCell};
+
+use jiff::Timestamp;
+use ratatui::layout::Rect;
+
+use super::worker::{AppState, ClusterState};
+use crate::config::keymap::KeyContext;
+use crate::config::keymap::released::KeyAction;
+use crate::model::cluster::{DropletId, Member};
+use crate::tui::{self, App, Live, Options, RecordedPast, Settings, Target, Targets, Theme};
+
+/// The state on the screen in its released form, once [`App::context`] has needed it.
+#[derive(Default)]
+pub(crate) struct ReleasedState(OnceCell<AppState>);
+
+/// Everything that a page sees.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    pub state: &'a AppState,
+    pub cluster: &'a ClusterState,
+    pub settings: &'a Settings,
+    pub filter: &'a str,
+    pub options: &'a Options,
+    pub now: Timestamp,
+    pub is_paused: bool,
+    pub live: Option<&'a Live>,
+    pub recorded: Option<&'a RecordedPast>,
+    pub targets: &'a RefCell<Targets>,
+    original: tui::Context<'a>,
+}
+
+impl App {
+    /// Returns what the current page sees.
+    pub fn context(&self) -> Context<'_> {
+        let original = self.page_context();
+        let tui::Context {
+            settings, filter, options, now, is_paused, live, recorded, targets, ..
+        } = original;
+
+        let state = self.released.0.get_or_init(|| AppState::describing(original.state.clone()));
+        let cluster = match (&state.account, settings.cluster.checked_sub(state.clusters.len())) {
+            (Some(account), Some(place)) => &account.watched[place],
+            _ => &state.clusters[settings.cluster],
+        };
+        Context {
+            state,
+            cluster,
+            settings,
+            filter,
+            options,
+            now,
+            is_paused,
+            live,
+            recorded,
+            targets,
+            original,
+        }
+    }
+}
+
+impl<'a> Context<'a> {
+    pub fn theme(&self) -> &'a Theme {
+        &self.options.theme
+    }
+
+    pub fn past(&self) -> Option<&'a Live> {
+        self.original.past()
+    }
+
+    pub fn member(&self, id: DropletId) -> Option<&'a Member> {
+        self.original.member(id)
+    }
+
+    pub fn target(&self, area: Rect, target: Target) {
+        self.original.target(area, target);
+    }
+
+    pub fn complete(&self, message: &str) -> String {
+        self.original.complete(message)
+    }
+
+    pub fn sentence(&self, text: &str) -> String {
+        self.original.sentence(text)
+    }
+
+    pub fn command_flags(&self) -> String {
+        self.original.command_flags()
+    }
+
+    /// Returns the first key of an action, or an empty text if it has none.
+    pub fn key(&self, context: KeyContext, action: KeyAction) -> String {
+        self.options.keymap.key(context, action).unwrap_or_default()
+    }
+}
