@@ -52,12 +52,33 @@ print_period() {
     tail -n "$lines" | label "$1"
 }
 
+# Says from when on log $1 is complete, if a rotated file that is not read reaches into the period.
+report_unread() {
+  oldest_read=$1
+  [ ! -r "$1.1" ] || oldest_read=$1.1
+  complete=0
+  for rotated in "$1"[.-][0-9]*; do
+    if [ -s "$rotated" ] && [ "$rotated" != "$oldest_read" ]; then
+      changed=$(date -r "$rotated" +%s)
+      [ "$changed" -lt "$complete" ] || complete=$((changed + 1))
+    fi
+  done
+  [ "$complete" -gt "$since" ] || return
+
+  # Copying or compressing can change a file long after its last line.
+  if first=$(time_at "$oldest_read" 1) && [ "$first" -lt "$complete" ]; then complete=$first; fi
+  [ "$complete" -gt "$since" ] || return
+  echo "${mark}complete $complete"
+  echo "older rotated logs are not read, so the period is shortened"
+}
+
 print_web_logs() {
   for log in httpd/ssl_error_log httpd/error_log httpd/ssl_access_log httpd/access_log \
     apache2/error.log apache2/other_vhosts_access.log apache2/access.log \
     nginx/error.log nginx/access.log; do
     file=$root/$log
     if [ -f "$file" ] && [ -r "$file" ]; then
+      report_unread "$file"
       [ ! -r "$file.1" ] || print_period "$file.1"
       print_period "$file"
       followed="$followed $((size + 1)):$log"

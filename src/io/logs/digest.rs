@@ -24,6 +24,8 @@ pub struct ParsedBatch {
     pub notices: Vec<(Arc<LogOrigin>, LogNotice)>,
     pub pending: usize,
     pub left_out: usize,
+    /// The second before which a log lacks lines, although the batch can have older ones.
+    complete_since_s: Option<i64>,
 }
 
 impl ParsedBatch {
@@ -32,6 +34,9 @@ impl ParsedBatch {
         const MAX_LINES: usize = 10_000;
 
         let LogBatch { lines, mut notices, pending, left_out } = batch;
+        let complete_since_s = notices.iter().filter_map(|(_, it)| it.complete_since_s()).max();
+        notices.retain(|(_, notice)| notice.complete_since_s().is_none());
+
         let count = lines.len().div_ceil(MAX_LINES).max(1);
         let parse = move |line| ParsedLine { facts: read_facts(&line, &balancer), line };
         let mut lines = lines.into_iter().map(parse);
@@ -40,6 +45,7 @@ impl ParsedBatch {
             notices: std::mem::take(&mut notices),
             pending,
             left_out,
+            complete_since_s,
         })
     }
 }
@@ -55,6 +61,9 @@ pub(crate) struct Digest {
 impl Digest {
     pub fn add(&mut self, batch: &ParsedBatch) {
         self.notices.left_out = batch.left_out;
+        if let Some(second) = batch.complete_since_s {
+            self.tally.cut_before(second);
+        }
         for (origin, notice) in &batch.notices {
             self.tally.add_droplet(origin.id, &origin.name);
             match notice {

@@ -27,7 +27,22 @@ pub enum LogNotice {
     Removed,
 }
 
+/// Starts a message that is meant for the summary, and is not shown. A variant of its own would
+/// change the public type.
+const COMPLETE_SINCE: &str = "the log is complete since second ";
+
 impl LogNotice {
+    /// Tells the summary that lines are missing before this second since 1970.
+    pub(super) fn complete_since(second: i64) -> Self {
+        Self::Message(format!("{COMPLETE_SINCE}{second}"))
+    }
+
+    /// Returns the second of a notice from [`Self::complete_since`].
+    pub(super) fn complete_since_s(&self) -> Option<i64> {
+        let Self::Message(text) = self else { return None };
+        text.strip_prefix(COMPLETE_SINCE)?.parse().ok()
+    }
+
     /// Returns true if the log could not be read.
     pub fn is_failure(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::JournalDenied | Self::Exited(1..))

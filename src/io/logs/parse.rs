@@ -157,6 +157,11 @@ impl LineParser {
                     return Ok(vec![self.parse_text(Some(path), text)]);
                 }
             }
+            "complete" if self.is_past_marked => {
+                if let Ok(second) = value.parse() {
+                    return Err(LogNotice::complete_since(second));
+                }
+            }
             "web" => return Ok(Vec::from_iter(self.parse_web_line(value))),
             "sample" if is_before_first_file => self.sample = Some(String::new()),
             "changed" => {

@@ -169,7 +169,7 @@ impl RowKey {
 pub struct Period {
     pub since: Timestamp,
     pub until: Timestamp,
-    /// Whether it starts later than requested, because a log had too many lines.
+    /// Whether it starts later than requested, because only the end of a log was read.
     pub is_shortened: bool,
 }
 

@@ -94,13 +94,18 @@ impl Tally {
         self.droplets.entry(id).or_default().is_cut = true;
     }
 
+    /// Notes that some log lacks lines before this second.
+    pub fn cut_before(&mut self, second: i64) {
+        self.complete_since_s = self.complete_since_s.max(second);
+    }
+
     pub fn add(&mut self, id: DropletId, at: Timestamp, facts: &LineFacts) {
         let second = at.as_second();
         let droplet = self.droplets.entry(id).or_default();
         if droplet.is_cut {
             droplet.is_cut = false;
             // The cut can be in the middle of a second.
-            self.complete_since_s = self.complete_since_s.max(second + 1);
+            self.cut_before(second + 1);
         }
         if facts.request.is_none() && facts.error.is_none() {
             return;
@@ -175,7 +180,7 @@ impl Tally {
         let records = self.droplets.values().flat_map(|droplet| &droplet.records);
         let mut seconds: Vec<i64> = records.map(|record| record.second).collect();
         let (_, last_forgotten, _) = seconds.select_nth_unstable(MAX_RECORDS / 10);
-        self.complete_since_s = self.complete_since_s.max(*last_forgotten + 1);
+        self.cut_before(*last_forgotten + 1);
         self.forget_before(self.complete_since_s);
     }
 

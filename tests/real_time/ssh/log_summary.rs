@@ -169,3 +169,21 @@ fn with_sticky_sessions_one_visitor_may_be_the_cause() {
     assert_eq!(document["suspect"], json!({ "kind": "droplets", "names": ["web001"] }));
     assert!(document["notes"].to_string().contains("one visitor may be"), "{document:#}");
 }
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn a_rotated_log_that_is_not_read_shortens_the_period() {
+    let fleet = stock_fleet(0);
+    fleet.write("base/log/nginx/access.log.2.gz", "older requests");
+    fleet.write("base/log/nginx/access.log.1", &requests(4, 3600, "/a", 200));
+    fleet.write("base/log/nginx/access.log", &requests(3, 1, "/a", 200));
+
+    let (_, long) = summary(&fleet, &["--since", "5h"]);
+    assert_eq!((&long["shortened"], &long["total"]["requests"]), (&json!(true), &json!(7)));
+    let note = "base: older rotated logs are not read, so the period is shortened";
+    assert_eq!(long["notes"], json!([note]));
+
+    let (_, short) = summary(&fleet, &["--since", "5m"]);
+    assert_eq!((&short["shortened"], &short["notes"]), (&json!(false), &json!([])));
+}

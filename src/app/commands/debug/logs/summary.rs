@@ -174,7 +174,7 @@ impl Report {
         };
         let period = self.summary.period;
         let length = format_duration(period.length());
-        let reason = if period.is_shortened { ", shortened to fit the busiest log" } else { "" };
+        let reason = if period.is_shortened { ", shortened to what was read" } else { "" };
         let times = format!("{} to {} ({length}{reason})", period.since, period.until);
 
         let mut lines = vec![
