@@ -115,6 +115,13 @@ pub struct LogLine {
     pub text: String,
 }
 
+impl LogLine {
+    /// Returns true for the servers whose stock logs are read together with the journal.
+    pub(crate) fn is_of_web_server(&self) -> bool {
+        matches!(&*self.source, "nginx" | "apache2" | "httpd")
+    }
+}
+
 /// What a reader reports about its droplet.
 #[derive(Debug, PartialEq, Eq)]
 pub enum LogReport {

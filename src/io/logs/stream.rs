@@ -2,6 +2,7 @@
 //! lines, limited to a rate.
 
 use std::time::Duration;
+use std::vec::Drain;
 
 use jiff::Timestamp;
 use tokio::time::{Instant, timeout_at};
@@ -94,7 +95,8 @@ impl LogStream<'_> {
 
     async fn read_past(&mut self) -> StreamEnd {
         let mut deadline = PastDeadline::new(self.longest_pause());
-        let mut past = PastLines::default();
+        let mut past =
+            PastLines { has_web_logs: self.parser.is_past_marked, ..PastLines::default() };
         let mut is_first_line = true;
 
         let end = loop {
@@ -219,6 +221,9 @@ pub async fn report_missing_times(parser: &LineParser, source: &LogSource, sink:
 #[derive(Default)]
 struct PastLines {
     lines: Vec<LogLine>,
+    has_web_logs: bool,
+    /// Older lines of the journal, which those of a busy web server must not push out.
+    spared: Vec<LogLine>,
     searched: usize,
     matching: usize,
 }
@@ -244,8 +249,11 @@ impl PastLines {
 
     /// Several files arrive one after another, so the last lines are not always the newest.
     fn keep_newest(&mut self, count: usize) {
-        self.lines.stable_sort_by_key(|line| line.at);
-        self.lines.drain(..self.lines.len().saturating_sub(count));
+        let dropped = drain_oldest(&mut self.lines, count);
+        if self.has_web_logs {
+            self.spared.extend(dropped.filter(|line| !line.is_of_web_server()));
+            drain_oldest(&mut self.spared, count);
+        }
     }
 
     async fn report(mut self, query: &LogQuery, sink: &LogSink) {
@@ -257,8 +265,21 @@ impl PastLines {
         {
             sink.notify(LogNotice::Truncated(past_lines_to_read(query))).await;
         }
+
+        if !self.spared.is_empty()
+            && let Some(first) = self.lines.first()
+        {
+            // The cut can be in the middle of a second.
+            sink.notify(LogNotice::complete_since(first.at.as_second() + 1)).await;
+            self.lines.splice(..0, self.spared);
+        }
         sink.send(LogReport::Past(self.lines)).await;
     }
+}
+
+fn drain_oldest(lines: &mut Vec<LogLine>, kept: usize) -> Drain<'_, LogLine> {
+    lines.stable_sort_by_key(|line| line.at);
+    lines.drain(..lines.len().saturating_sub(kept))
 }
 
 #[cfg(test)]
@@ -270,7 +291,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::io::logs::LogOrigin;
+    use crate::io::logs::{LogOrigin, Severity};
     use crate::model::cluster::Droplet;
 
     /// Reads a command that writes three old lines, and `later` after five seconds.
@@ -388,5 +409,37 @@ mod tests {
             read(LogEnd::Never, "needle", "x\n".repeat(5000) + "Needle\n").await.1,
             ["", "Needle"]
         );
+    }
+
+    #[tokio::test]
+    async fn a_busy_web_server_shortens_the_period_but_not_the_journal() {
+        let (reports, mut received) = mpsc::channel(10);
+        let origin = LogOrigin::new(&Droplet::example(1, "web"));
+        let sink = &LogSink { origin, reports, without_times: Arc::default() };
+        let query = &LogQuery {
+            source: LogSource::default(),
+            since: Timestamp::UNIX_EPOCH,
+            end: LogEnd::Now,
+            grep: String::new(),
+            max_past_lines: 2,
+        };
+        let line = |second| LogLine {
+            at: Timestamp::from_second(second).unwrap(),
+            origin: sink.origin.clone(),
+            source: if second == 1 { "shop" } else { "nginx" }.to_owned(),
+            severity: Severity::Error,
+            text: String::new(),
+        };
+
+        let mut past = PastLines { has_web_logs: true, ..PastLines::default() };
+        for second in 1..10 {
+            past.add(line(second), query);
+        }
+        past.report(query, sink).await;
+
+        let mut next = || received.try_recv().unwrap().1;
+        assert_eq!(next(), LogReport::Notice(LogNotice::Truncated(2)));
+        assert_eq!(next(), LogReport::Notice(LogNotice::complete_since(9)));
+        assert_eq!(next(), LogReport::Past([1, 8, 9].map(line).into()));
     }
 }

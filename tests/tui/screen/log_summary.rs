@@ -119,3 +119,24 @@ fn a_cut_log_shortens_the_period_of_all_droplets() {
     screen.expect("Droplets in 1m ");
     screen.expect("web002 fails 100%");
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_flood_of_requests_does_not_push_out_the_errors_of_the_application() {
+    for severity in [Severity::Info, Severity::Error] {
+        let mut screen = page_with(|batch| {
+            let request = batch.lines.pop().unwrap();
+            let cause = LogLine {
+                source: "shop".to_owned(),
+                severity: Severity::Error,
+                text: "pool exhausted".to_owned(),
+                ..request.clone()
+            };
+            batch.lines = vec![LogLine { severity, ..request }; 20_010];
+            batch.lines[0] = cause;
+        });
+        screen.keys("zE");
+        screen.press(KeyCode::Home);
+        screen.expect("pool exhausted");
+    }
+}

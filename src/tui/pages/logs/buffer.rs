@@ -52,7 +52,7 @@ impl LogBuffer {
     /// Lets lines wait for [`Self::show_waiting`].
     pub fn add(&mut self, lines: Vec<ParsedLine>) {
         self.waiting.extend(lines);
-        trim(&mut self.waiting, |parsed| parsed.line.origin.id);
+        trim(&mut self.waiting, |parsed| Group::of(&parsed.line, &parsed.facts));
     }
 
     /// Puts the waiting lines in their places.
@@ -62,7 +62,7 @@ impl LogBuffer {
             let matches = self.filter.matches(&line, &facts);
             self.lines.insert(place, Entry { line, facts: Box::new(facts), matches });
         }
-        trim(&mut self.lines, |entry| entry.line.origin.id);
+        trim(&mut self.lines, |entry| Group::of(&entry.line, &entry.facts));
     }
 
     /// Returns true if the filter has changed.
@@ -85,6 +85,19 @@ impl LogBuffer {
         self.lines.iter().map(|entry| &entry.line)
     }
 
+    /// Returns the oldest line. In a full buffer, successful requests reach back the least, so it
+    /// is the oldest of those.
+    pub fn oldest_without_gap(&self) -> Option<&LogLine> {
+        let is_success =
+            |it: &&Entry| Group::of(&it.line, &it.facts).kind == Kind::SuccessfulRequest;
+        if self.lines.len() == MAX_LINES
+            && let Some(entry) = self.lines.iter().find(is_success)
+        {
+            return Some(&entry.line);
+        }
+        self.all().next()
+    }
+
     pub fn matching(&self) -> impl DoubleEndedIterator<Item = &LogLine> {
         self.lines.iter().filter_map(|entry| entry.matches.then_some(&entry.line))
     }
@@ -105,14 +118,47 @@ impl LogBuffer {
     }
 }
 
-/// Drops the oldest lines of the droplets that have the most, so that a flood does not push the
+/// The lines of one kind from one droplet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    droplet: DropletId,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    SuccessfulRequest,
+    /// In an outage, these are a flood too, while the application names the cause only once.
+    OtherOfWebServer,
+    Other,
+}
+
+impl Group {
+    fn of(line: &LogLine, facts: &LineFacts) -> Self {
+        let kind = if facts.request.is_some() && line.severity == Severity::Info {
+            Kind::SuccessfulRequest
+        } else if line.is_of_web_server() {
+            Kind::OtherOfWebServer
+        } else {
+            Kind::Other
+        };
+        Self { droplet: line.origin.id, kind }
+    }
+
+    /// Successful requests go first, but not all of them, or a full page would show no new ones.
+    fn age_per_line(self) -> usize {
+        if self.kind == Kind::SuccessfulRequest { 20 } else { 1 }
+    }
+}
+
+/// Drops the oldest lines of the groups that have the most, so that a flood does not push the
 /// others out.
-fn trim<T>(lines: &mut VecDeque<T>, droplet: fn(&T) -> DropletId) {
+fn trim<T>(lines: &mut VecDeque<T>, group_of: fn(&T) -> Group) {
     if lines.len() <= MAX_LINES {
         return;
     }
 
-    let ages = line_ages(lines, droplet);
+    let ages = line_ages(lines, group_of);
     let (_, &mut youngest_dropped, _) = ages.clone().select_nth_unstable(MAX_LINES);
 
     // `retain` visits the lines in the order of `ages`.
@@ -121,22 +167,23 @@ fn trim<T>(lines: &mut VecDeque<T>, droplet: fn(&T) -> DropletId) {
 }
 
 /// Returns the age of each line, in the order of the lines.
-fn line_ages<T>(lines: &VecDeque<T>, droplet: fn(&T) -> DropletId) -> Vec<LineAge> {
-    let mut counts = BTreeMap::<DropletId, usize>::new();
+fn line_ages<T>(lines: &VecDeque<T>, group_of: fn(&T) -> Group) -> Vec<LineAge> {
+    let mut group_ages = BTreeMap::<Group, usize>::new();
     let mut ages = Vec::with_capacity(lines.len());
     for (newer_in_all, line) in lines.iter().rev().enumerate() {
-        let count = counts.entry(droplet(line)).or_default();
-        ages.push(LineAge { newer_of_droplet: *count, newer_in_all });
-        *count += 1;
+        let group = group_of(line);
+        let age = group_ages.entry(group).or_default();
+        ages.push(LineAge { in_group: *age, newer_in_all });
+        *age += group.age_per_line();
     }
     ages.reverse();
     ages
 }
 
-/// How many lines are newer than a line. Those of its own droplet count first.
+/// How many lines are newer than a line. Those of its own group count first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LineAge {
-    newer_of_droplet: usize,
+    in_group: usize,
     newer_in_all: usize,
 }
 
@@ -147,7 +194,19 @@ mod tests {
     #[test]
     fn a_flood_only_drops_its_own_lines() {
         let mut lines: VecDeque<usize> = (0..MAX_LINES + 50).collect();
-        trim(&mut lines, |line| DropletId((*line < 2).into()));
+        trim(&mut lines, |line| Group {
+            droplet: DropletId((*line < 2).into()),
+            kind: Kind::Other,
+        });
         assert_eq!((lines.len(), lines[1], lines[2]), (MAX_LINES, 1, 52));
+    }
+
+    #[test]
+    fn successful_requests_go_first_but_the_newest_stay() {
+        let mut lines = VecDeque::from(vec![Kind::Other; MAX_LINES]);
+        lines.extend(vec![Kind::SuccessfulRequest; MAX_LINES]);
+        trim(&mut lines, |kind| Group { droplet: DropletId(1), kind: *kind });
+        let requests = lines.iter().filter(|kind| **kind == Kind::SuccessfulRequest).count();
+        assert!((500..1000).contains(&requests), "{requests}");
     }
 }

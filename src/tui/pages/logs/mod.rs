@@ -238,8 +238,10 @@ impl LogsPage {
     /// Returns the moment one step earlier. In a busy log the step is shorter, so that it passes
     /// over no line.
     fn before(&self, moment: Timestamp) -> Option<Timestamp> {
-        let oldest =
-            self.buffer.all().next().and_then(|line| line.at.checked_sub(AFTER_MOMENT).ok());
+        let oldest = self
+            .buffer
+            .oldest_without_gap()
+            .and_then(|line| line.at.checked_sub(AFTER_MOMENT).ok());
         let full_step = moment.checked_sub(STEP).ok();
         match oldest {
             Some(oldest) if oldest < moment && full_step.is_none_or(|at| at < oldest) => {
