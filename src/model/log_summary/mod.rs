@@ -49,7 +49,7 @@ pub struct ErrorMessage {
     pub example: String,
 }
 
-/// Who has logged a request. Only a droplet's first layer counts, since a request passes several.
+/// Who has logged a request. Only one layer of a droplet counts, since a request passes several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layer {
     Proxy,
@@ -58,6 +58,30 @@ pub enum Layer {
     /// An unknown program with the format of a web server.
     OtherServer,
     Application,
+}
+
+/// How many requests each layer has logged.
+#[derive(Default)]
+pub struct LayerCounts([u32; 4]);
+
+impl LayerCounts {
+    pub fn add(&mut self, layer: Layer) {
+        self.0[layer as usize] += 1;
+    }
+
+    pub fn get(&self, layer: Layer) -> u32 {
+        self.0[layer as usize]
+    }
+
+    /// Returns the first layer that the traffic passes. A server beside it only has stray requests.
+    pub fn choose(&self) -> Option<Layer> {
+        /// Less than half, because an application can log each request twice.
+        const MIN_SHARE_OF_BUSIEST: f64 = 0.4;
+
+        let least = f64::from(self.0.into_iter().max()?) * MIN_SHARE_OF_BUSIEST;
+        let layers = [Layer::Proxy, Layer::Apache, Layer::OtherServer, Layer::Application];
+        layers.into_iter().find(|layer| f64::from(self.get(*layer)) > least)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

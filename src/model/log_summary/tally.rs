@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::names::{MAX_NAMES, NameId, Names, UNNAMED};
-use super::{Layer, LineFacts, Period, RequestFacts, RowKey, Summary, rows, suspect};
+use super::{Layer, LayerCounts, LineFacts, Period, RequestFacts, RowKey, Summary, rows, suspect};
 use crate::model::cluster::DropletId;
 
 /// Enough for five minutes of ten droplets that each log 200 lines a second.
@@ -140,7 +140,7 @@ impl Tally {
 
         let mut logs = Vec::new();
         for (id, DropletRecords { name, records, .. }) in &self.droplets {
-            let layer = records.iter().filter_map(|record| Some(record.request?.layer)).min();
+            let layer = choose_layer(records);
             logs.push(DropletLog { id: *id, name, records, layer });
         }
         let silent = logs.iter().filter(|log| log.layer.is_none()).map(|log| log.id).collect();
@@ -191,4 +191,12 @@ impl Tally {
             self.record_count += droplet.records.len();
         }
     }
+}
+
+fn choose_layer(records: &[Record]) -> Option<Layer> {
+    let mut counts = LayerCounts::default();
+    for request in records.iter().filter_map(|record| record.request) {
+        counts.add(request.layer);
+    }
+    counts.choose()
 }
