@@ -83,6 +83,7 @@ pub(super) fn read_facts(line: &LogLine, balancer: &BalancerTraits) -> LineFacts
             layer: layer(&line.source, &request),
             outcome: Outcome::of_status(request.status),
             duration_ms,
+            is_in_error_message: has_message,
         }),
         path: request.target.as_ref().map(|target| fold::path(request.method.as_deref(), target)),
         agent,

@@ -41,6 +41,7 @@ pub struct RequestFacts {
     pub layer: Layer,
     pub outcome: Outcome,
     pub duration_ms: Option<f32>,
+    pub is_in_error_message: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

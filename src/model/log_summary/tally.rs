@@ -138,9 +138,10 @@ impl Tally {
             is_shortened: since_s > since.as_second(),
         };
 
+        let has_application_log = self.has_application_log();
         let mut logs = Vec::new();
         for (id, DropletRecords { name, records, .. }) in &self.droplets {
-            let layer = choose_layer(records);
+            let layer = choose_layer(records, has_application_log);
             logs.push(DropletLog { id: *id, name, records, layer });
         }
         let silent = logs.iter().filter(|log| log.layer.is_none()).map(|log| log.id).collect();
@@ -149,6 +150,14 @@ impl Tally {
         suspect::assess(&mut summary, &logs, self);
         rows::fill_tables(&mut summary, &logs, self, chosen);
         summary
+    }
+
+    /// Returns false if the application only names requests in error messages. Those can be its own
+    /// calls, and give no share in any case. All droplets count, since one may fail every request.
+    fn has_application_log(&self) -> bool {
+        let records = self.droplets.values().flat_map(|droplet| &droplet.records);
+        let mut requests = records.filter_map(|record| record.request);
+        requests.any(|request| request.layer == Layer::Application && !request.is_in_error_message)
     }
 
     pub(super) fn names(&self, field: Field) -> &Names {
@@ -193,10 +202,12 @@ impl Tally {
     }
 }
 
-fn choose_layer(records: &[Record]) -> Option<Layer> {
+fn choose_layer(records: &[Record], has_application_log: bool) -> Option<Layer> {
     let mut counts = LayerCounts::default();
     for request in records.iter().filter_map(|record| record.request) {
-        counts.add(request.layer);
+        if has_application_log || request.layer != Layer::Application {
+            counts.add(request.layer);
+        }
     }
     counts.choose()
 }

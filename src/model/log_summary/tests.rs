@@ -15,7 +15,12 @@ fn at(second: i64) -> Timestamp {
 fn request(target: &str, status: u16) -> LineFacts {
     let outcome = Outcome::of_status(Some(status));
     LineFacts {
-        request: Some(RequestFacts { layer: Layer::Proxy, outcome, duration_ms: None }),
+        request: Some(RequestFacts {
+            layer: Layer::Proxy,
+            outcome,
+            duration_ms: None,
+            is_in_error_message: false,
+        }),
         path: Some(fold::path(Some("GET"), target)),
         agent: Some(fold::BROWSERS.to_owned()),
         ..LineFacts::default()
@@ -168,6 +173,25 @@ fn a_stray_request_to_a_web_server_hides_no_outage() {
         add(&mut tally, &[1], 200, &failure);
         assert_eq!(summarise(&mut tally).total.requests, counted);
     }
+}
+
+#[test]
+fn error_messages_alone_give_no_share_of_failures() {
+    let of_application = |status| {
+        let mut facts = request("/", status);
+        let request = facts.request.as_mut().unwrap();
+        request.layer = Layer::Application;
+        request.is_in_error_message = status == 503;
+        facts
+    };
+    let failure = LineFacts { error: Some(fold::message("call failed")), ..of_application(503) };
+    let mut tally = Tally::default();
+    add(&mut tally, &[1], 100, &failure);
+    let Summary { total, errors, .. } = summarise(&mut tally);
+    assert_eq!((total.requests, errors[0].count), (0, 100));
+
+    add(&mut tally, &[2], 100, &of_application(200));
+    expect(tally, "web1 fails 100% of its requests, the others 0%");
 }
 
 #[test]
