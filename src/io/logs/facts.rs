@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use super::formats::MESSAGE_STARTS;
+use super::formats::{MESSAGE_FIELDS, MESSAGE_STARTS};
 use super::request::{Request, find_target, read_request};
 use super::severity::{is_inside_trace, wrapped_line};
 use super::{LogLine, Severity};
@@ -20,6 +20,8 @@ const APPLICATIONS: [&str; 6] = ["gunicorn", "uwsgi", "puma", "unicorn", "node",
 /// Lines that all of Python's stack traces have, which would otherwise be the most frequent errors.
 const PYTHON_TRACE_STARTS: [&str; 4] =
     ["Traceback (most", "  File \"", "During handling of the above", "The above exception was"];
+
+const NO_MESSAGE: &str = "an error without a message";
 
 /// What tells the load balancer's own requests from those of visitors.
 #[derive(Debug, Clone, Default)]
@@ -123,10 +125,10 @@ fn error_facts(line: &str) -> LineFacts {
     let unwrapped = wrapped_line(line);
     let line = unwrapped.as_deref().unwrap_or(line);
     let of_record = message_of_record(line);
-    let message = of_record.as_deref().unwrap_or_else(|| message_of_text(line));
+    let message = without_record(of_record.as_deref().unwrap_or_else(|| message_of_text(line)));
     LineFacts {
         path: find_target(line).map(|(method, target)| fold::path(Some(method), target)),
-        error: Some(fold::message(message)),
+        error: Some(fold::message(&message)),
         ..LineFacts::default()
     }
 }
@@ -145,6 +147,21 @@ fn message_of_record(line: &str) -> Option<String> {
     match (message, cause) {
         (Some(message), Some(cause)) if message != cause => Some(format!("{message}: {cause}")),
         _ => message.or(cause).map(str::to_owned),
+    }
+}
+
+/// Keeps only the message of a record in a text, because its other fields can hold secrets. The
+/// record may be cut off.
+fn without_record(text: &str) -> String {
+    let mut braces = text.match_indices('{').map(|(start, _)| start);
+    let Some(start) = braces.find(|start| text[start + 1..].trim_start().starts_with('"')) else {
+        return text.to_owned();
+    };
+    let (before, record) = text.split_at(start);
+    match MESSAGE_FIELDS.first(record) {
+        Some((_, message)) => format!("{before}{message}"),
+        None if before.is_empty() => NO_MESSAGE.to_owned(),
+        None => format!("{before}{{…}}"),
     }
 }
 
@@ -204,7 +221,7 @@ mod tests {
 
     #[test]
     fn a_message_is_taken_out_of_its_line() {
-        for line in MESSAGE_STARTS.examples().chain([
+        for line in MESSAGE_STARTS.examples().chain(MESSAGE_FIELDS.examples()).chain([
             r#"[error] 7#7: *9 no stock, client: ::1, request: "GET /?key=a HTTP/1.1""#,
             r#"{"level":50,"pid":7,"msg":"no stock"}"#,
             r#"{"level":"error","path":"/","status":500,"error":"no stock"}"#,
@@ -224,6 +241,19 @@ mod tests {
         for line in ["exited, status=203/EXEC", "ERROR refused: POST /v1/charges 401 Unauthorized"]
         {
             assert_eq!(facts(line, "/").request, None, "{line}");
+        }
+    }
+
+    #[test]
+    fn no_query_reaches_an_error() {
+        for (line, expected) in [
+            ("ERROR in /a?q=red shoes&token=secret", "ERROR in /a *"),
+            ("ERROR token=secret&a=b query=token=secret a && b == c", "ERROR * * a && b == c"),
+            (r#"{"level":"error","path":"/a","query":"token=secret","status":500}"#, NO_MESSAGE),
+            (r#"{"level":"error","query":"token=secret","cut"#, NO_MESSAGE),
+            (r#"ERROR no stock { "token": "secret" }"#, "ERROR no stock {…}"),
+        ] {
+            assert_eq!(facts(line, "/").error.unwrap().example, expected);
         }
     }
 }

@@ -115,6 +115,12 @@ pub static MESSAGE_STARTS: Formats = Formats::new(&[
     ),
 ]);
 
+/// The message in JSON that may be incomplete. Each example has the message `no stock`.
+pub static MESSAGE_FIELDS: Formats = Formats::new(&[(
+    r#""(?i:msg|\w*message|err|error|exception)": ?"((?:[^"\\]|\\.)+)"#,
+    r#"{"level":"error","msg":"no stock","stack":"cut o"#,
+)]);
+
 /// Lines inside a stack trace, which belong to the entry above them.
 pub static TRACE_LINES: Formats = Formats::new(&[
     (

@@ -117,10 +117,17 @@ pub fn message(text: &str) -> ErrorMessage {
 }
 
 fn without_query(word: &str) -> &str {
-    match word.split_once('?') {
+    let word = match word.split_once('?') {
         Some((before, query)) if !query.is_empty() => before,
         _ => word,
-    }
+    };
+    if is_part_of_query(word) { "*" } else { word }
+}
+
+/// Recognises a query without its `?`, as in `shoes&token=a` after a space, or in `query=token=a`.
+fn is_part_of_query(word: &str) -> bool {
+    let Some((before, _)) = word.rsplit_once('=') else { return false };
+    before.trim_end_matches('=').contains(['&', '=']) || before.contains(r"\u0026")
 }
 
 /// Also replaces backticks, because they mark the commands that dropscale advises.
