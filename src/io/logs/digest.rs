@@ -85,6 +85,10 @@ impl Digest {
         self.tally.summarise(since, until, chosen)
     }
 
+    pub fn tally(&self) -> &Tally {
+        &self.tally
+    }
+
     /// Names the droplets that were read and should have logged requests, but have not.
     pub fn explain_silence(&self, summary: &Summary, observation: &Observation) -> Option<Caveat> {
         let readable = summary.silent.iter().filter(|id| !self.notices.lacks_lines(**id));

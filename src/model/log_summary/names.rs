@@ -13,12 +13,13 @@ pub const UNNAMED: NameId = 0;
 
 pub const MAX_NAMES: usize = 10_000;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Entry {
     name: String,
     example: String,
 }
 
+#[derive(Clone)]
 pub struct Names {
     ids: HashMap<String, NameId>,
     entries: Vec<Entry>,

@@ -22,6 +22,7 @@ pub(super) enum Field {
 }
 
 /// A line that reports a request, an error, or both.
+#[derive(Clone)]
 pub(super) struct Record {
     pub second: i64,
     request: Option<RequestFacts>,
@@ -35,7 +36,7 @@ impl Record {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct DropletRecords {
     name: String,
     records: Vec<Record>,
@@ -65,7 +66,7 @@ impl DropletLog<'_> {
 }
 
 /// The requests and errors of all droplets.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Tally {
     droplets: BTreeMap<DropletId, DropletRecords>,
     names: [Names; 4],

@@ -140,3 +140,20 @@ fn a_flood_of_requests_does_not_push_out_the_errors_of_the_application() {
         screen.expect("pool exhausted");
     }
 }
+
+#[test]
+fn a_frozen_page_keeps_its_summary_when_it_is_narrowed() {
+    let mut screen = page();
+    screen.press(KeyCode::Up);
+    screen.app.add_logs(failing_droplet(&screen.state));
+    screen.update(|state| state.clock_offset = Some(SignedDuration::from_mins(6)));
+    screen.keys("m");
+    screen.press(KeyCode::Enter);
+    screen.expect("web002 fails 80%");
+    screen.expect(" 240 ");
+
+    screen.keys("m");
+    screen.press(KeyCode::End);
+    screen.update(|state| state.clock_offset = Some(SignedDuration::from_mins(7)));
+    screen.expect_absent("web002 fails");
+}

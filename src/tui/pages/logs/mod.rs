@@ -25,7 +25,7 @@ pub use tail::LogTail;
 use crate::config::keymap::{KeyAction, KeyOperation};
 use crate::io::logs::{Caveat, Digest, LogEnd, LogLine, LogQuery, ParsedBatch};
 use crate::model::cluster::{DropletId, LogSource, Member, elapsed, plural};
-use crate::model::log_summary::RowKey;
+use crate::model::log_summary::{RowKey, Tally};
 use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
 use crate::tui::format::{date, fit};
@@ -61,11 +61,18 @@ const MAX_SUMMARISED_LINES: usize = 100_000;
 /// The most room for the name of a row in the title.
 const MAX_SUBJECT_WIDTH: usize = 30;
 
+/// What was counted when the page was frozen, so that narrowing it later shows the same period.
+struct FrozenTally {
+    tally: Tally,
+    until: Timestamp,
+}
+
 #[derive(Default)]
 pub struct LogsPage {
     scope: LogScope,
     buffer: LogBuffer,
     digest: Digest,
+    frozen: Option<FrozenTally>,
     panels: Panels,
     /// Whether the lines have the whole page.
     is_enlarged: bool,
@@ -140,11 +147,23 @@ impl LogsPage {
         };
         let is_frozen = self.selection.is_some() && self.scope.moment.is_none();
         let until = until.unwrap_or(context.now);
-        if self.panels.needs_refresh(context.now, is_frozen) {
-            let since = until.checked_sub(length).unwrap_or_default();
-            let summary = self.digest.summarise(since, until, &self.panels.chosen_keys());
-            self.panels.set_summary(summary, context.now);
+        if !is_frozen {
+            self.frozen = None;
         }
+        if is_frozen && self.frozen.is_none() {
+            self.frozen = Some(FrozenTally { tally: self.digest.tally().clone(), until });
+        } else if !self.panels.needs_refresh(context.now, is_frozen) {
+            return;
+        }
+
+        let until = self.frozen.as_ref().map_or(until, |frozen| frozen.until);
+        let since = until.checked_sub(length).unwrap_or_default();
+        let chosen = self.panels.chosen_keys();
+        let summary = match &mut self.frozen {
+            Some(frozen) => frozen.tally.summarise(since, until, &chosen),
+            None => self.digest.summarise(since, until, &chosen),
+        };
+        self.panels.set_summary(summary, context.now);
     }
 
     /// Handles the keys of the summary. Returns `None` for all others.
