@@ -386,6 +386,22 @@ fn an_access_log_of_an_unknown_format_is_called_that() {
 }
 
 #[test]
+fn a_format_of_nginx_has_its_fields_in_any_order() {
+    for format in [
+        "[%FT%T+00:00] | 192.0.2.1 | GET | /a | 200 | 5",
+        "[%FT%T+00:00]\t192.0.2.1\tGET\t/a\t200\t5",
+        "192.0.2.1 [%FT%T+00:00] 200 GET /a 0.003",
+        "shop.info [%FT%T+00:00] GET /a 0.003",
+        "[%FT%T+00:00] 192.0.2.1 GET shop.example/a 200 5",
+        "[%FT%T+00:00] 192.0.2.1 /a 200 5",
+        r#"[%FT%T+00:00] 192.0.2.1 "GET" "/a" "200" 5"#,
+        r#"[shop.example] [%d/%b/%Y:%T +0000] 192.0.2.1 200 0.003 "GET /a HTTP/1.1""#,
+    ] {
+        assert_eq!(rates(&read(&log_of(format)).unwrap()), [1.0; 2], "{format}");
+    }
+}
+
+#[test]
 fn a_log_without_a_zone_takes_the_option() {
     let time_zone = Some(TimeZone::fixed(jiff::tz::offset(1)));
     let options = TraceOptions { time_zone, ..TraceOptions::default() };

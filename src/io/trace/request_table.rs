@@ -12,14 +12,13 @@ use super::options::{TraceError, TraceOptions};
 use super::table::{TraceRow, TraceTable};
 use super::time::{ClockFormat, is_time};
 use super::title::{Meaning, ends_with_any, is_general, mentions_any};
+use crate::io::logs::METHODS;
 
 const SECOND_MS: i64 = 1000;
 const MINUTE_MS: i64 = 60 * SECOND_MS;
 
 /// Reports rarely have shorter periods, while steady requests often have shorter gaps.
 const LEAST_PERIOD_MS: i64 = 10 * SECOND_MS;
-
-const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
 const COMMON_STATUSES: [&str; 12] =
     ["200", "201", "204", "301", "302", "304", "400", "401", "403", "404", "500", "502"];

@@ -9,6 +9,7 @@ mod server;
 mod tests;
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 
 use jiff::Timestamp;
 use jiff::tz::Offset;
@@ -16,9 +17,11 @@ use server::Stamp;
 pub(crate) use server::find_time_after;
 pub(super) use server::read_stock_line;
 
-use super::formats::{DURATIONS, STATUSES, TARGETS, without_colors};
+use super::formats::{DURATIONS, LEVEL_NAMES, STATUSES, TARGETS, without_colors};
 use super::severity::wrapped_line;
 use super::time::split_time;
+
+pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
 /// Caddy logs a failed request a second time, with the cause.
 const CADDY_ERROR: &str = "\"http.log.error";
@@ -38,6 +41,8 @@ pub(crate) struct Request<'a> {
     pub forwarded_for: Option<Cow<'a, str>>,
     /// Whether the format is that of a web server or proxy, and not of an application.
     pub has_server_format: bool,
+    /// Whether it looks like a format of one's own for nginx, which applications can resemble.
+    pub has_custom_format: bool,
     stamp: Option<Stamp>,
 }
 
@@ -77,7 +82,8 @@ pub(crate) fn abridge_request(line: &str) -> Option<String> {
 
 fn read_by_patterns(line: &str) -> Option<Request<'_>> {
     let status = find_status(line);
-    if status.is_none() && !is_nginx_without_status(line) {
+    let has_custom_format = is_custom_format(line);
+    if status.is_none() && !has_custom_format {
         return None;
     }
 
@@ -87,18 +93,56 @@ fn read_by_patterns(line: &str) -> Option<Request<'_>> {
         target: target.map(Cow::from),
         status,
         duration_ms: DURATIONS.first(line).and_then(|(_, text)| parse_duration_ms(text)),
+        has_custom_format,
         ..Request::default()
     })
 }
 
-/// Recognises a request after a time in brackets. After a level, both are quoted by a message.
-fn is_nginx_without_status(line: &str) -> bool {
-    let Some((_, bracketed)) = line.split_once('[') else { return false };
-    if bracketed.starts_with(char::is_alphabetic) || find_time_after('[', line).is_none() {
+/// Recognises a time in brackets with the fields of a request, in any order.
+fn is_custom_format(line: &str) -> bool {
+    if find_time_after('[', line).is_none() {
         return false;
     }
-    let Some((method, target)) = find_target(line) else { return false };
-    line.contains(&format!("\"{method} ")) || line.contains(&format!("{target} HTTP/"))
+    if let Some((method, target)) = find_target(line)
+        && (line.contains(&format!("\"{method} ")) || line.contains(&format!("{target} HTTP/")))
+    {
+        // After a level, the time and the request are quoted by a message.
+        return !line.split('[').nth(1).is_some_and(starts_with_level);
+    }
+
+    let fields = || line.split([' ', '\t', '|', ',', ';', '=', '"', '\'', '[', ']']);
+    let is_method = |field: &str| METHODS.contains(&field);
+    let is_path = |field: &str| field.starts_with('/');
+    if fields().take_while(|field| !is_method(field) && !is_path(field)).any(is_level) {
+        return false;
+    }
+
+    // A message such as "starting GET /cart" has no further fields.
+    let has_address = fields().any(|field| field.parse::<IpAddr>().is_ok());
+    if fields().any(is_method) {
+        return has_address || fields().any(|field| field.parse::<f64>().is_ok());
+    }
+    has_address
+        && fields().any(is_path)
+        && fields().any(|field| matches!(field.parse(), Ok(100..600_u16)))
+}
+
+/// Returns true if the text after a bracket starts like `error]` or `php:warn]`.
+fn starts_with_level(text: &str) -> bool {
+    text.split(['[', ']']).next().is_some_and(is_level)
+}
+
+/// Also accepts a level with its module, as in `php:warn` and `production.ERROR:`.
+fn is_level(field: &str) -> bool {
+    let mut word = field.trim_end_matches([':', ' ']).rsplit(':').next().unwrap_or_default();
+    // In lower case, this is a host such as `shop.info`.
+    if let Some((_, end)) = word.rsplit_once('.')
+        && end.starts_with(char::is_uppercase)
+    {
+        word = end;
+    }
+    let mut names = LEVEL_NAMES.iter().flat_map(|names| names.split('|')).chain(["TRACE"]);
+    word.starts_with(char::is_alphabetic) && names.any(|name| name.eq_ignore_ascii_case(word))
 }
 
 fn find_status(text: &str) -> Option<u16> {
@@ -166,6 +210,7 @@ impl Request<'_> {
             address: own(self.address),
             forwarded_for: own(self.forwarded_for),
             has_server_format: self.has_server_format,
+            has_custom_format: self.has_custom_format,
             stamp: self.stamp,
         }
     }

@@ -7,7 +7,9 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 
-use super::{Request, find_status, find_target, parse_duration_ms, split_request_line};
+use super::{
+    Request, find_status, find_target, parse_duration_ms, split_request_line, starts_with_level,
+};
 use crate::util::zone::split_offset;
 
 const MONTHS: [&[u8; 3]; 12] = [
@@ -92,7 +94,7 @@ fn split_at_stamp(line: &str) -> Option<(&str, Stamp, &str)> {
             return Some((&line[..start], stamp, rest.strip_prefix(']')?.trim_ascii_start()));
         }
         // What follows a level such as `[error]` is a message, which can quote anything.
-        if inside.starts_with(char::is_alphabetic) {
+        if starts_with_level(inside) {
             return None;
         }
     }

@@ -83,6 +83,9 @@ fn other_lines_are_no_requests() {
     for line in [
         "[2026-12-05T04:12:45Z] [INFO] loading item 200",
         "[2026-12-05T04:12:45Z] [INFO] starting GET /cart",
+        "[2026-12-05T04:12:45Z] starting GET /cart",
+        "[2026-12-05T04:12:45Z] shop.INFO: attempt 2 of GET /cart",
+        "[Sat Dec 05 04:12:45 2026] [php:error] no stock, referer: @",
         "[05/Dec/2026 04:12:45] job done",
         r#"[error] 7#7: refused, request: "GET / HTTP/1.1", referrer: "@""#,
         r#"{"req":{"method":"GET","url":"/"},"msg":"arrived"}"#,
