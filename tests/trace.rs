@@ -402,6 +402,30 @@ fn a_format_of_nginx_has_its_fields_in_any_order() {
 }
 
 #[test]
+fn a_request_that_a_server_and_its_application_log_counts_once() {
+    const NGINX: &str = r#"192.0.2.1 - - [%d/%b/%Y:%T +0000] "GET / HTTP/1.1" 200 5"#;
+    const RAILS: &str = "%FT%TZ INFO Completed 200 OK in 2ms";
+    const PINO: &str = r#"{"time":%s000,"req":{"url":"/"},"res":{"statusCode":200}}"#;
+    const CADDY: &str = r#"{"ts":%s.1,"request":{"uri":"/"},"status":200}"#;
+    const HANDLER: &str =
+        r#"{"ts":%s.1,"logger":"http.handlers.reverse_proxy","request":{"uri":"/"},"status":200}"#;
+
+    for lines in [
+        [NGINX, RAILS],
+        [RAILS, NGINX],
+        [NGINX, PINO],
+        [PINO, NGINX],
+        [HANDLER, CADDY],
+        ["192.0.2.1 [%FT%TZ] GET / 200", RAILS],
+    ] {
+        assert_eq!(rates(&read(&log_of(&lines.join("\n"))).unwrap()), [1.0; 2], "{lines:?}");
+    }
+
+    let with_stray = log_of(RAILS) + log_of(NGINX).lines().next().unwrap();
+    assert_eq!(rates(&read(&with_stray).unwrap()), [1.0; 2]);
+}
+
+#[test]
 fn a_log_without_a_zone_takes_the_option() {
     let time_zone = Some(TimeZone::fixed(jiff::tz::offset(1)));
     let options = TraceOptions { time_zone, ..TraceOptions::default() };

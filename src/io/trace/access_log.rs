@@ -6,13 +6,14 @@ use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use jiff::tz::Offset;
+use jiff::tz::{Offset, TimeZone};
 
 use super::options::{TraceError, TraceOptions};
 use super::source::LineCounts;
 use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
 use crate::io::logs::{find_target, find_time_after, read_request};
 use crate::model::cluster::Sample;
+use crate::model::log_summary::{Layer, LayerCounts};
 use crate::util::input::LimitedReader;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -26,18 +27,23 @@ const MAX_MINUTES: usize = 5_000_000;
 /// A file in which lines have a time and a request.
 pub struct AccessLog<'a> {
     pub first_request: &'a str,
-    names_zone: bool,
     /// Completes dates without a year.
     now: Timestamp,
+}
+
+/// What one layer has written into the file.
+#[derive(Default)]
+struct LayerLog {
+    requests: RequestCounts,
+    names_zone: bool,
 }
 
 impl<'a> AccessLog<'a> {
     pub fn find(head: &'a str) -> Option<Self> {
         let now = Timestamp::now();
-        let in_utc = |line| request_time(line, now, Offset::UTC);
-        let first_request = head.lines().find(|line| in_utc(line).is_some())?;
-        let names_zone = in_utc(first_request) == request_time(first_request, now, Offset::MAX);
-        Some(Self { first_request, names_zone, now })
+        let first_request =
+            head.lines().find(|line| find_request(line, now, Offset::UTC).is_some())?;
+        Some(Self { first_request, now })
     }
 
     /// Returns true for the formats of web servers and proxies. The lines of all others could also
@@ -52,14 +58,15 @@ impl<'a> AccessLog<'a> {
         line.contains("\"request\"") || (has_uri && find_time_after('"', line).is_some())
     }
 
-    /// Returns the requests in each minute.
+    /// Returns the requests in each minute. If several layers have logged them, only one counts.
     pub fn read(
         &self,
         reader: impl Read,
         options: &TraceOptions,
     ) -> Result<(Trace, TraceSource), TraceError> {
         let mut reader = BufReader::new(LimitedReader::new(reader, usize::MAX, MAX_LINE_MIB));
-        let mut requests = RequestCounts::default();
+        let mut logs = BTreeMap::new();
+        let mut layers = LayerCounts::default();
         let mut lines = LineCounts::default();
         let mut bytes = Vec::new();
         while reader.read_until(b'\n', &mut bytes)? > 0 {
@@ -69,33 +76,54 @@ impl<'a> AccessLog<'a> {
                 Err(_) => String::from_utf8_lossy(&bytes),
             };
             lines.all += 1;
-            if let Some(minute) = self.request_minute(&line, options) {
-                lines.requests += 1;
-                requests.add(minute);
+            if let Some((layer, at)) = find_request(&line, self.now, Offset::UTC) {
+                let log = logs.entry(layer).or_insert_with(|| LayerLog {
+                    names_zone: self.names_zone(&line),
+                    ..LayerLog::default()
+                });
+                let zone = if log.names_zone { None } else { options.time_zone.as_ref() };
+                if let Some(minute) = minute_of(at, zone) {
+                    log.requests.add(minute);
+                    layers.add(layer);
+                }
             }
             bytes.clear();
         }
 
-        let is_zone_known = self.names_zone || options.time_zone.is_some();
+        let layer = layers.choose().unwrap_or(Layer::Application);
+        let LayerLog { requests, names_zone } = logs.remove(&layer).unwrap_or_default();
+        lines.requests = layers.get(layer) as usize;
+
+        let is_zone_known = names_zone || options.time_zone.is_some();
         let zone = if is_zone_known { TraceZone::Known } else { TraceZone::Assumed };
         Ok((requests.into_trace(zone)?, TraceSource::of_log(lines)))
     }
 
-    /// Returns the minute since 1970 in which a request was logged. `None` for any other line.
-    fn request_minute(&self, line: &str, options: &TraceOptions) -> Option<i64> {
-        let mut at = request_time(line, self.now, Offset::UTC)?;
-        if let Some(zone) = &options.time_zone
-            && !self.names_zone
-        {
-            at = zone.to_timestamp(Offset::UTC.to_datetime(at)).ok()?;
-        }
-        Some(at.as_second().div_euclid(60))
+    fn names_zone(&self, line: &str) -> bool {
+        find_request(line, self.now, Offset::UTC) == find_request(line, self.now, Offset::MAX)
     }
 }
 
-fn request_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
+/// Returns the minute since 1970 of a time that was read as UTC, but may belong to another zone.
+fn minute_of(mut at: Timestamp, zone: Option<&TimeZone>) -> Option<i64> {
+    if let Some(zone) = zone {
+        at = zone.to_timestamp(Offset::UTC.to_datetime(at)).ok()?;
+    }
+    Some(at.as_second().div_euclid(60))
+}
+
+/// Returns who has logged a request, and when. `None` for any other line.
+fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(Layer, Timestamp)> {
     let line = line.trim_ascii();
-    read_request(line)?.time(line, now, zone)
+    let request = read_request(line)?;
+    let layer = if request.has_server_format {
+        Layer::Proxy
+    } else if request.has_custom_format {
+        Layer::OtherServer
+    } else {
+        Layer::Application
+    };
+    Some((layer, request.time(line, now, zone)?))
 }
 
 /// Returns an error if most lines name a request. A hint about columns or dates would mislead.

@@ -26,6 +26,9 @@ pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", 
 /// Caddy logs a failed request a second time, with the cause.
 const CADDY_ERROR: &str = "\"http.log.error";
 
+/// Caddy's handlers log their own calls to the application, such as health checks.
+const CADDY_HANDLER: &str = "\"logger\":\"http.handlers.";
+
 /// What a line says about a request. Each text is as the visitor sent it.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Request<'a> {
@@ -50,7 +53,7 @@ pub(crate) struct Request<'a> {
 pub(crate) fn read_request(line: &str) -> Option<Request<'_>> {
     let record = record::find(line);
     let known = match record {
-        Some(json) if json.contains(CADDY_ERROR) => return None,
+        Some(json) if is_message_of_caddy(json) => return None,
         Some(json) => record::read(json),
         None => server::read(line),
     };
@@ -73,11 +76,15 @@ pub(crate) fn abridge_request(line: &str) -> Option<String> {
         Some(json) => record::read(json)?,
         None => server::read(line)?,
     };
-    if !request.has_server_format || line.contains(CADDY_ERROR) {
+    if !request.has_server_format || is_message_of_caddy(line) {
         return None;
     }
     let duration = request.duration_ms.map(|ms| format!(" {ms:.0} ms")).unwrap_or_default();
     Some(format!("{} {} {}{duration}", request.method?, request.target?, request.status?))
+}
+
+fn is_message_of_caddy(json: &str) -> bool {
+    json.contains(CADDY_ERROR) || json.contains(CADDY_HANDLER)
 }
 
 fn read_by_patterns(line: &str) -> Option<Request<'_>> {
