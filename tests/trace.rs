@@ -426,6 +426,23 @@ fn a_request_that_a_server_and_its_application_log_counts_once() {
 }
 
 #[test]
+fn a_table_of_requests_keeps_the_rows_without_a_response() {
+    for (titles, rows) in [
+        ("time,message\n", ["%FT%T.120Z,GET /a 500 3ms", "%FT%T.170Z,GET /a"]),
+        (
+            "",
+            [
+                r#"{"time":"%FT%T.120Z","path":"/a","status":200}"#,
+                r#"{"time":"%FT%T.170Z","path":"/a","status":0}"#,
+            ],
+        ),
+    ] {
+        let table = titles.to_owned() + &log_of(&rows.join("\n"));
+        assert_eq!(rates(&read(&table).unwrap()), [2.0; 2], "{rows:?}");
+    }
+}
+
+#[test]
 fn a_log_without_a_zone_takes_the_option() {
     let time_zone = Some(TimeZone::fixed(jiff::tz::offset(1)));
     let options = TraceOptions { time_zone, ..TraceOptions::default() };

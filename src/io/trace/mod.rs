@@ -109,7 +109,7 @@ fn explain_refusal(error: TraceError, head: &str) -> TraceError {
 fn is_csv(head: &str, options: &TraceOptions) -> bool {
     Separators::find(head).has_data(head)
         || read_csv(head.as_bytes(), head, options)
-            .is_ok_and(|(_, source)| !source.has_counted_all_rows())
+            .is_ok_and(|(_, source)| source.has_titles || !source.has_counted_all_rows())
 }
 
 fn read_csv(

@@ -23,6 +23,8 @@ pub(crate) struct TraceSource {
     pub ignored_numbers: Option<String>,
     /// How many cells were empty while another series had a number.
     pub(super) missing_numbers: usize,
+    /// Whether the rows that were counted have titles above several columns, which no log has.
+    pub(super) has_titles: bool,
     /// `None` unless the file is a log.
     lines: Option<LineCounts>,
 }
@@ -49,7 +51,9 @@ impl TraceSource {
         requests: &RequestTable,
         filter: Option<RowFilter>,
     ) -> Self {
+        let titled = table.all_columns().filter(|column| !table.title(*column).is_empty());
         Self {
+            has_titles: titled.count() > 1,
             time: names(table, &requests.time),
             filter,
             ignored_numbers: requests.ignored_numbers.map(|column| name(table, column)),

@@ -94,6 +94,7 @@ pub(super) fn read(json: &str) -> Option<Request<'_>> {
 
     match request.status? {
         100..600 => Some(request),
+        0 if request.target.is_some() => Some(request),
         0..100 if request.has_server_format => Some(request),
         _ => None,
     }
