@@ -443,6 +443,16 @@ fn a_table_of_requests_keeps_the_rows_without_a_response() {
 }
 
 #[test]
+fn a_log_can_have_any_line_ends() {
+    for format in [SINATRA, r#"{"time":"%FT%TZ","uri":"/","status":200}"#] {
+        for end in ["\r", "\r\n"] {
+            let log = log_of(format).repeat(12).replace('\n', end);
+            assert_eq!(rates(&read(&log).unwrap()), [12.0; 2], "{format} {end:?}");
+        }
+    }
+}
+
+#[test]
 fn a_log_without_a_zone_takes_the_option() {
     let time_zone = Some(TimeZone::fixed(jiff::tz::offset(1)));
     let options = TraceOptions { time_zone, ..TraceOptions::default() };

@@ -17,6 +17,33 @@ pub struct Text<R> {
     pub reader: R,
 }
 
+impl<R: Read> Text<R> {
+    /// Ends the lines with LF if they end with only CR.
+    pub fn with_line_feeds(self) -> Text<impl Read> {
+        let lines = self.head.trim_end();
+        let has_only_cr = lines.contains('\r') && !lines.contains('\n');
+        let head = if has_only_cr { self.head.replace('\r', "\n") } else { self.head };
+        Text { head, reader: LineFeedReader { input: self.reader, has_only_cr } }
+    }
+}
+
+struct LineFeedReader<R> {
+    input: R,
+    has_only_cr: bool,
+}
+
+impl<R: Read> Read for LineFeedReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.input.read(buffer)?;
+        if self.has_only_cr {
+            for byte in buffer[..count].iter_mut().filter(|byte| **byte == b'\r') {
+                *byte = b'\n';
+            }
+        }
+        Ok(count)
+    }
+}
+
 pub fn decode(mut input: impl Read) -> io::Result<Text<impl Read>> {
     let mut raw_head = Vec::new();
     input.by_ref().take(HEAD_BYTES).read_to_end(&mut raw_head)?;

@@ -87,7 +87,7 @@ pub(crate) fn read_with_source(
     input: impl Read,
     options: &TraceOptions,
 ) -> Result<(Trace, TraceSource), TraceError> {
-    let text = decode(input)?;
+    let text = decode(input)?.with_line_feeds();
     let head = &text.head;
     match AccessLog::find(head) {
         Some(log) if log.is_unmistakable() => log.read(text.reader, options),
