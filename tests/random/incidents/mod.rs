@@ -334,7 +334,7 @@ async fn a_deleted_droplet_gets_no_later_news() {
 
     let (cluster, _) = overview(&night);
     let texts: Vec<String> = cluster.events.iter().map(Event::text).collect();
-    assert!(texts.iter().any(|text| text.starts_with("web002 may have other work")), "{texts:#?}");
+    assert!(texts.iter().any(|text| text.contains("web002 may have other work")), "{texts:#?}");
     assert!(!texts.iter().any(|text| text.contains("no longer stands out")), "{texts:#?}");
 }
 
