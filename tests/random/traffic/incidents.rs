@@ -1,4 +1,4 @@
-//! What a person is told on each kind of bad day: the headline, the commands and the notifications.
+//! Checks the headline, the commands and the notifications in each kind of incident.
 
 use super::agreement::contradiction_with;
 use super::causes::causes;

@@ -136,7 +136,7 @@ impl Stage {
         Controller::new(self.cloud.clone(), spec, policy, &[], Duration::ZERO, self.nonces.clone())
     }
 
-    /// Starts a control loop that nobody looks at, so that it only reads what it needs.
+    /// Starts a control loop without a screen, so that it reads no metrics for charts.
     pub fn start_service(&self) -> Handle {
         let setup =
             Setup { focus: None, ..Setup::new(vec![self.setup.clone()], self.nonces.clone()) };

@@ -14,7 +14,7 @@ use super::rivals::run_kubernetes;
 use super::run::{Outcome, run};
 use crate::random::seeds::{chosen_seeds, on_all_cores};
 
-/// A quiet day has 24 hours, so only every so many seeds have one.
+/// The number of seeds for each quiet day. These days are rare because they simulate 24 hours.
 const QUIET_INTERVAL: u64 = 20;
 
 const STORED_SCORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/random/traffic/score.json");

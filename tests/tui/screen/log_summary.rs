@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 
 use super::*;
 
-/// Returns five minutes of a shop, in the last four of which web002 has no database.
+/// Returns five minutes of a shop's logs. After one minute, web002 loses its database.
 pub fn failing_droplet(state: &AppState) -> LogBatch {
     const PAGES: [&str; 7] =
         ["/", "/products/18", "/search?q=tea", "/products/4", "/", "/cart", "/products/7"];

@@ -353,7 +353,7 @@ impl Alerts {
         alert.cause = current.cause;
         alert.has_lasted = current.has_lasted;
 
-        // Whoever was woken by the errors is looking for their cause.
+        // A new cause is worth another notification, because it says where to look.
         if key == SERVER_ERRORS && alert.is_open && alert.has_new_cause() {
             alert.is_open = false;
             alert.notified_at = None;

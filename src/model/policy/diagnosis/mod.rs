@@ -13,7 +13,7 @@
 //! 3. The errors end. Each droplet had served 50 requests a second while they lasted, which is stored
 //!    as the limit. It keeps the five droplets, although the CPU alone would return to three.
 //!
-//! Had the errors begun at the usual 45, a database would be as likely as the workers. One clone is
+//! If the errors begin at the usual 45, a database is as likely a cause as the workers. One clone is
 //! then tried, and more follow only if more requests succeed.
 //!
 //! The code uses four terms. The *load* is the requests a second for each droplet. A *trouble* is a

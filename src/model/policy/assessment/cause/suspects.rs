@@ -1,4 +1,4 @@
-//! Causes that lie in single droplets. A low CPU usage accuses nobody, because a new clone, sticky
+//! Finds causes on single droplets. Low CPU usage is no evidence, because a new clone, sticky
 //! sessions or a neighbour's backup look the same.
 
 use std::collections::BTreeMap;
