@@ -96,17 +96,17 @@ impl Outlook {
 
     fn blocked(obstacle: &str, decision: &Decision, context: &Context) -> Self {
         let theme = context.theme();
-        let (title, style) = match decision.wanted {
-            ScalingAction::Up if is_misleading(decision, context) => {
-                ("No change".to_owned(), theme.label)
-            }
-            ScalingAction::Up => (describe_need(decision), theme.warning),
+        let is_held = match decision.wanted {
+            ScalingAction::Up => !is_misleading(decision, context),
             // A quiet night at the minimum needs no attention.
-            _ if decision.target().is_none() => ("No change".to_owned(), theme.label),
-            _ => (describe_need(decision), theme.warning),
+            _ => decision.target().is_some(),
+        };
+        let (title, style) = if is_held {
+            (describe_need(decision), theme.warning)
+        } else {
+            ("No change".to_owned(), theme.label)
         };
         let cause = context.sentence(&context.cluster.why(decision));
-        let is_held = decision.wanted == ScalingAction::Up || decision.target().is_some();
         let outlook = Self::changing(title, style, context.sentence(obstacle));
         Self { cause: Some(cause), is_steady: !is_held, is_held, ..outlook }
     }
