@@ -71,7 +71,7 @@ impl Alerts {
             let Some(alert) = self.known.get_mut(&key) else { continue };
             if alert.is_open && !has_expired {
                 alert.last_seen = now;
-            } else if alert.is_open && alert.last_seen < now {
+            } else if alert.is_open && (alert.last_seen < now || alert.is_assumed) {
                 alert.owes_recovery = false;
             }
         }
