@@ -46,7 +46,8 @@ pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<S
     let capacity_in =
         |text: &str| Some(text.split_once("/s of about ")?.1.split_once("/s")?.0.to_owned());
     let has_chart = overview.contains("╭ Requests");
-    let has_plan = dialog.contains("Deletes") && !moment.0.clusters[0].is_operating();
+    // During an operation, the dialog plans for the droplets after it, and `down` has no plan.
+    let has_plan = dialog.contains("Deletes") && !dialog.contains("after this operation");
     let down_overloads = warnings_of_down.iter().any(|(name, text)| {
         dialog.contains(&format!("Deletes   {name}")) && text.contains("would be overloaded")
     });

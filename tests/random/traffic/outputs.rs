@@ -60,14 +60,19 @@ pub fn visits(day: &Day, interval_minutes: u32) -> Vec<(Moment, CommandOutputs)>
         // No sample arrives and no refresh starts at this second of a minute.
         sleep(MINUTE / 3).await;
         let period = MINUTE * interval_minutes;
-        let mut ticks = interval_at(Instant::now() + period, period);
+        let mut ticks = interval_at(Instant::now() + period - MINUTE, period);
         loop {
             ticks.tick().await;
             let mut interface = stage.start_interface(false);
+            // The interface spreads the first requests of a large cluster over several refreshes.
+            sleep(MINUTE).await;
+            let now = stage.cloud.world().clock().now();
+            let is_current = |state: &Arc<AppState>| {
+                state.clusters[0].observation.as_ref().is_some_and(|seen| seen.at >= now)
+            };
+            let state = Arc::clone(&interface.state.wait_for(is_current).await.unwrap());
             let commands = CommandOutputs::read(&stage.cloud, &stage.setup, &stage.nonces).await;
-            let state =
-                interface.state.wait_for(|state| state.clusters[0].decision.is_some()).await;
-            visits.push((Moment(Arc::clone(&state.unwrap())), commands.unwrap()));
+            visits.push((Moment(state), commands.unwrap()));
         }
     });
     visits
