@@ -160,6 +160,30 @@ fn a_bug_is_neither_a_database_nor_an_overload() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
+    let site = collapsing(Day { max: 12, ..site(60) });
+    let full_workers = site.clone().with(Trouble::always(Kind::Workers(Workers::full_at(0.6))));
+    let surge = full_workers.clone().with_step(2, 150.0);
+    let full_database = site
+        .with(Trouble::always(Kind::Throughput { rate: 170.0, timeout_s: 2 }))
+        .with(Trouble::always(Kind::Retries(3)))
+        .with_step(2, 70.0);
+
+    for (day, is_database) in [
+        (surge.clone().with(Trouble::always(Kind::Sticky)), false),
+        (surge.with(Trouble::since(Kind::Crash, 6)), false),
+        (full_workers.with_step(2, 1500.0), false),
+        (full_database, true),
+    ] {
+        let causes = causes(&day).0.split_off(40);
+        let blamed = causes.iter().flatten().filter(|it| it.contains("did not help")).count();
+        let is_right = if is_database { blamed * 2 > causes.len() } else { blamed == 0 };
+        assert!(is_right, "{day:?}\n{causes:?}");
+    }
+}
+
+#[test]
 fn steal_is_no_backup_and_leaves_no_room() {
     let day = Day { max: 3, ..site(10) }.with(Trouble::always(Kind::Steal(0.47)).on("web001"));
     let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C (select web001)"]);

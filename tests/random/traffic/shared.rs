@@ -70,10 +70,13 @@ fn a_full_database_gets_few_droplets_and_is_named() {
             full_database(rise_minutes, timeout_s).with(Trouble::always(Kind::Retries(retries)));
         let outcome = run_with(&day, Stage::run_with_receiver);
         assert!(outcome.most_droplets() <= most, "{day:?}\n{outcome}");
-        assert!(
-            outcome.says("has served about 400 requests a second with 7 and with"),
-            "{outcome}"
-        );
+        // Errors without a wait could be those of bots, so they only get the numbers.
+        let words = if timeout_s == 0 {
+            "did not help: the site has served about 400 requests a second with 7 and with"
+        } else {
+            "did not help: about 400/s succeed with 7 and with"
+        };
+        assert!(outcome.says(words) && !outcome.says("dropscale up"), "{outcome}");
     }
 }
 

@@ -39,7 +39,14 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
     if !signs.has_errors || !do_requests_queue || !(signs.was_slow() || are_working) {
         return None;
     }
+    if has_application_stopped(signs) {
+        return None;
+    }
     if let Some(detail) = evidence_of_bottleneck(signs) {
+        // Droplets that get no requests say nothing about what they share.
+        if signs.are_added_ones_idle() {
+            return None;
+        }
         let step = "check what they share, such as a database".to_owned();
         return Some(LikelyCause::of_cluster(
             CauseKind::Bottleneck,
@@ -59,6 +66,21 @@ fn work_share(signs: &Signs<'_>) -> Option<f64> {
 
 pub(super) fn has_work_fallen(signs: &Signs<'_>) -> bool {
     work_share(signs).is_some_and(|share| share < LESS_WORK)
+}
+
+fn is_each_nearly_idle(signs: &Signs<'_>) -> bool {
+    let percents = signs.cpu_percent().zip(signs.cpu_percent_before());
+    percents.is_some_and(|(now, before)| now < before * HARDLY_ANY_WORK)
+}
+
+/// Returns true if every request fails at once, whatever the trouble was when it began.
+fn has_application_stopped(signs: &Signs<'_>) -> bool {
+    let Evidence { observation, spec, .. } = signs.evidence;
+    let recent = observation.recent_responses(&spec.timing).unwrap_or_default();
+    let do_all_fail_quickly = recent
+        .iter()
+        .all(|step| step.error_share() > ALL_FAIL && signs.last_slow_at < Some(step.at));
+    do_all_fail_quickly && is_each_nearly_idle(signs)
 }
 
 fn was_slow_while_idle(signs: &Signs<'_>) -> bool {
@@ -116,8 +138,10 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
     let visitors = &signs.diagnosis.visitors;
 
     // If nearly everything times out, as little succeeds with any number that is still too few.
+    let served_share = signs.change_of(|step| step.all - step.server_errors);
+    let serves_as_before = served_share.is_some_and(|share| share * CLEARLY_MORE >= 1.0);
     if let Some(plateau) = visitors.plateau
-        && is_each_idler
+        && (is_each_idler || serves_as_before)
         && !signs.do_checks_fail()
     {
         let rate = format_rate(plateau.successes_per_second);
@@ -126,7 +150,9 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
             plateau.fewer_droplets, plateau.droplets
         ));
     }
-    if signs.count_settled() >= before * 2 && is_each_idler && signs.are_settled_ones_enough() {
+    // Retries can make the load look too high for droplets that have hardly anything to do.
+    let are_enough = signs.are_settled_ones_enough() || is_each_nearly_idle(signs);
+    if signs.count_settled() >= before * 2 && is_each_idler && are_enough {
         return Some(format!("requests still fail after the growth from {before} to {now}"));
     }
     None

@@ -182,6 +182,27 @@ impl<'a> Signs<'a> {
         harm.load * self.droplets.len() as f64 <= good_load * self.count_settled() as f64
     }
 
+    /// Returns true if the droplets that were added do far less than the older ones, as with sticky
+    /// sessions. The busiest of the last samples counts, because overloaded droplets rest in turns.
+    pub fn are_added_ones_idle(&self) -> bool {
+        let peak = |member: &Member| {
+            let samples = last(self.samples(member, Metric::Cpu), LASTING_SAMPLES);
+            samples.iter().map(|sample| sample.value).reduce(f64::max)
+        };
+        let (older, added): (Vec<&Member>, Vec<&Member>) =
+            self.droplets.iter().partition(|it| it.droplet.created_at < self.started_at);
+        let older_percent = quantile(older.into_iter().filter_map(peak), 50);
+        let added_percent = quantile(added.into_iter().filter_map(peak), 50);
+        added_percent.zip(older_percent).is_some_and(|(added, older)| added < older / 2.0)
+    }
+
+    /// Returns true if there was a step without errors after a droplet had joined.
+    pub fn has_served_without_errors(&self, member: &Member) -> bool {
+        let Some(first) = self.samples(member, Metric::Cpu).first() else { return false };
+        let mut steps = self.evidence.observation.responses.iter().flatten();
+        steps.any(|step| step.at >= first.at && step.error_share() <= HARMLESS_ERROR_SHARE)
+    }
+
     /// Returns the last responses before a time.
     pub fn responses_before(&self, at: Timestamp) -> Option<&'a Responses> {
         self.evidence.observation.responses.as_ref()?.iter().rfind(|step| step.at < at)

@@ -125,7 +125,7 @@ pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
 /// Finds droplets that pass their health check, but seem to fail their requests.
 pub(super) fn failing(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCause> {
     let Some(suspects) = silent_droplets(signs) else {
-        return Some(blame_new_clones(&harmful_addition(signs)?, signs, decision));
+        return blame_new_clones(&harmful_addition(signs)?, signs, decision);
     };
     if suspects.0.iter().all(|member| is_new(member, signs)) {
         // Clones that get no requests are silent too, but they add no errors.
@@ -133,7 +133,7 @@ pub(super) fn failing(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCa
         if signs.responses_before(created_at)?.error_share() > signs.error_share / 2.0 {
             return None;
         }
-        return Some(blame_new_clones(&suspects, signs, decision));
+        return blame_new_clones(&suspects, signs, decision);
     }
 
     let summary = format!("{} may be failing", suspects.names());
@@ -191,9 +191,17 @@ fn harmful_addition<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
     Suspects::of(added.iter().copied().filter(|it| it.role == Role::Clone && sends_less(it)))
 }
 
-fn blame_new_clones(clones: &Suspects<'_>, signs: &Signs<'_>, decision: &Decision) -> LikelyCause {
+fn blame_new_clones(
+    clones: &Suspects<'_>,
+    signs: &Signs<'_>,
+    decision: &Decision,
+) -> Option<LikelyCause> {
     let Evidence { observation, spec, policy, .. } = signs.evidence;
     let first = clones.0[0];
+    if signs.has_served_without_errors(first) {
+        return None;
+    }
+
     let had_errors = signs
         .responses_before(first.droplet.created_at)
         .is_some_and(|it| it.error_share() > HARMLESS_ERROR_SHARE);
@@ -208,7 +216,7 @@ fn blame_new_clones(clones: &Suspects<'_>, signs: &Signs<'_>, decision: &Decisio
         matches!(ErrorLevel::of(observation, &spec.timing, policy), ErrorLevel::Lasting { .. });
     let is_taken_back = decision.wanted == ScalingAction::Down;
     if !has_lasted || is_taken_back {
-        return clones.accuse(CauseKind::NewClones, summary, detail, clones.see_errors());
+        return Some(clones.accuse(CauseKind::NewClones, summary, detail, clones.see_errors()));
     }
 
     let which = clones.number("it", "the new clones");
@@ -219,7 +227,7 @@ fn blame_new_clones(clones: &Suspects<'_>, signs: &Signs<'_>, decision: &Decisio
     if spec.clone.check.is_empty() {
         step += ". `clone.check` prevents this in future";
     }
-    clones.accuse(CauseKind::NewClones, summary, detail, step)
+    Some(clones.accuse(CauseKind::NewClones, summary, detail, step))
 }
 
 /// Takes over what the diagnosis says about overloaded droplets beside others with room.
