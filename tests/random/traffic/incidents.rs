@@ -184,6 +184,21 @@ fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_crash_that_fills_the_processors_is_no_overload() {
+    let outcome = notified(&site(40).with(soon(Kind::Crash)).with(soon(Kind::Backup)));
+    assert!(outcome.says("dropscale logs") && !outcome.says("verloaded"));
+    assert!(!outcome.says("Raise it"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_rush_that_grows_to_the_maximum_is_told_to_raise_it() {
+    let outcome = notified(&Day { max: 4, ..site(20) }.with_step(2, 400.0));
+    assert!(notifications(&outcome, "at_maximum")[0].contains("`dropscale limits --max"));
+}
+
+#[test]
 fn steal_is_no_backup_and_leaves_no_room() {
     let day = Day { max: 3, ..site(10) }.with(Trouble::always(Kind::Steal(0.47)).on("web001"));
     let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C (select web001)"]);

@@ -191,6 +191,13 @@ impl CurrentAlerts {
                 Some(cause) if report.advice.is_empty() => {
                     self.add_with_cause(NO_HELP, report.evidence.clone(), Some(cause));
                 }
+                None if report.advice.is_empty() && diagnosis.has_harm() => {
+                    let text = format!(
+                        "{}. See what fails with `dropscale logs --summary`",
+                        report.evidence
+                    );
+                    self.add_with_cause(NO_HELP, text, None);
+                }
                 _ => self.add_with_cause(NO_HELP, Notice::from(report.clone()).text(), None),
             }
         }

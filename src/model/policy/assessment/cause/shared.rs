@@ -13,6 +13,7 @@ use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
 const LESS_WORK: f64 = 0.85;
 const HARDLY_ANY_WORK: f64 = 0.35;
 
+const MOST_FAIL: f64 = 0.5;
 const ALL_FAIL: f64 = 0.99;
 
 pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause> {
@@ -26,6 +27,9 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
     // A backup can fill the only droplet, and slow it down.
     let may_be_backup = signs.count_before() == 1 && !signs.diagnosis.visitors.has_load_risen;
     if signs.are_processors_full() && !may_be_backup {
+        if may_be_bug(signs) {
+            return None;
+        }
         return Some(overload(signs));
     }
     if let Some(detail) = evidence_of_waiting(signs) {
@@ -47,7 +51,9 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         if signs.are_added_ones_idle() {
             return None;
         }
-        let step = "check what they share, such as a database".to_owned();
+        let step = format!(
+            "see their errors with {SUMMARY_OF_LOGS}, and check what they share, such as a database"
+        );
         return Some(LikelyCause::of_cluster(
             CauseKind::Bottleneck,
             "More droplets did not help",
@@ -56,6 +62,18 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         ));
     }
     is_overloaded(signs).then(|| overload(signs))
+}
+
+/// Returns the successful responses, as a share of those before the trouble.
+fn served_share(signs: &Signs<'_>) -> Option<f64> {
+    signs.change_of(|step| step.all - step.server_errors)
+}
+
+/// An application that keeps restarting fills its processors too. It serves less than before,
+/// although no more requests arrive and none waits.
+fn may_be_bug(signs: &Signs<'_>) -> bool {
+    let serves_less = served_share(signs).is_some_and(|share| share * CLEARLY_MORE < 1.0);
+    serves_less && !signs.was_slow() && !signs.diagnosis.visitors.has_load_risen
 }
 
 /// Returns the work of the whole cluster, as a share of that before the trouble.
@@ -109,9 +127,9 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
 
     let is_nearly_idle = work_share(signs).is_some_and(|share| share < HARDLY_ANY_WORK);
     // A bug or a full disk saves the work of the requests that fail, but not that of the others.
-    let served_share = signs.change_of(|step| step.all - step.server_errors);
-    let is_each_cheaper =
-        work_share(signs).zip(served_share).is_some_and(|(work, served)| work < served * LESS_WORK);
+    let is_each_cheaper = work_share(signs)
+        .zip(served_share(signs))
+        .is_some_and(|(work, served)| work < served * LESS_WORK);
     let is_waiting = (is_nearly_idle && (signs.was_slow() || is_each_cheaper))
         || (signs.diagnosis.is_stall() && has_work_fallen(signs));
     if is_waiting && do_most_work_less(signs) {
@@ -138,8 +156,7 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
     let visitors = &signs.diagnosis.visitors;
 
     // If nearly everything times out, as little succeeds with any number that is still too few.
-    let served_share = signs.change_of(|step| step.all - step.server_errors);
-    let serves_as_before = served_share.is_some_and(|share| share * CLEARLY_MORE >= 1.0);
+    let serves_as_before = served_share(signs).is_some_and(|share| share * CLEARLY_MORE >= 1.0);
     if let Some(plateau) = visitors.plateau
         && (is_each_idler || serves_as_before)
         && !signs.do_checks_fail()
@@ -168,6 +185,10 @@ fn is_overloaded(signs: &Signs<'_>) -> bool {
     if signs.do_checks_fail() && signs.was_slow() && !signs.are_settled_ones_enough() {
         return true;
     }
+    // Only a site that has collapsed gains nothing from one more droplet.
+    if signs.diagnosis.has_failed_trial() && signs.error_share < MOST_FAIL {
+        return false;
+    }
     (visitors.has_load_risen || visitors.show_overload())
         && (is_each_as_busy || signs.do_checks_fail())
 }
@@ -177,19 +198,29 @@ fn overload(signs: &Signs<'_>) -> LikelyCause {
     let is_certain = signs.are_processors_full();
     let summary = if is_certain { "Overloaded" } else { "Probably overloaded" };
 
+    let room = policy.room_for_clones(observation, spec);
+    let raise = format!("`dropscale {}`", LikelyCause::RAISE_MAXIMUM);
+
     let coming = observation.members.iter().filter(|it| observation.is_expected(it)).count();
     if coming > 0 {
         let are = if coming == 1 { "is on its" } else { "are on their" };
         let detail = format!("{} {are} way", plural(coming, "droplet"));
-        return LikelyCause::of_cluster(CauseKind::Overload, summary, detail, String::new());
+        // No further notification follows if they turn out to be too few.
+        let step = match room {
+            (0, Refusal::AtMaximum { .. }) => {
+                format!("if that is not enough, raise the maximum with {raise}")
+            }
+            _ => String::new(),
+        };
+        return LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step);
     }
 
     let detail = describe_load(signs);
-    match policy.room_for_clones(observation, spec) {
+    match room {
         (0, Refusal::AtMaximum { max, .. }) => {
             let full = if is_certain { "Full" } else { "Probably full" };
             let summary = format!("{full} at the maximum of {max}");
-            let step = format!("raise it with `dropscale {}`", LikelyCause::RAISE_MAXIMUM);
+            let step = format!("raise it with {raise}");
             LikelyCause::of_cluster(CauseKind::AtLimit, &summary, detail, step)
         }
         (0, limit) => {
