@@ -76,8 +76,8 @@ impl LayerCounts {
 
     /// Returns the first layer that the traffic passes. A server beside it only has stray requests.
     pub fn choose(&self) -> Option<Layer> {
-        /// Less than half, because an application can log each request twice.
-        const MIN_SHARE_OF_BUSIEST: f64 = 0.4;
+        /// For each request, an application can also log several calls to other services.
+        const MIN_SHARE_OF_BUSIEST: f64 = 0.1;
 
         let least = f64::from(self.0.into_iter().max()?) * MIN_SHARE_OF_BUSIEST;
         let layers = [Layer::Proxy, Layer::Apache, Layer::OtherServer, Layer::Application];

@@ -167,7 +167,7 @@ fn the_application_only_counts_where_no_web_server_logs() {
 fn a_stray_request_to_a_web_server_hides_no_outage() {
     let mut failure = request("/", 500);
     failure.request.as_mut().unwrap().layer = Layer::Application;
-    for (of_server, counted) in [(1, 200), (99, 99)] {
+    for (of_server, counted) in [(1, 200), (15, 200), (30, 30), (99, 99)] {
         let mut tally = Tally::default();
         add(&mut tally, &[1], of_server, &request("/.env", 404));
         add(&mut tally, &[1], 200, &failure);
