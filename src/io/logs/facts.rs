@@ -76,8 +76,7 @@ pub(super) fn read_facts(line: &LogLine, balancer: &BalancerTraits) -> LineFacts
         return LineFacts::default();
     }
 
-    // An application can report a failed request and its cause in one line.
-    let has_message = is_error && !request.has_server_format && Severity::states_error(&line.text);
+    let has_message = is_error && request.has_error_message(&line.text);
     #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
     let duration_ms = request.duration_ms.map(|ms| ms as f32);
     LineFacts {
@@ -85,7 +84,7 @@ pub(super) fn read_facts(line: &LogLine, balancer: &BalancerTraits) -> LineFacts
             layer: layer(&line.source, &request),
             outcome: Outcome::of_status(request.status),
             duration_ms,
-            is_in_error_message: has_message,
+            is_in_error_message: has_message && !request.has_server_format,
         }),
         path: request.target.as_ref().map(|target| fold::path(request.method.as_deref(), target)),
         agent,
@@ -105,6 +104,7 @@ fn is_served(request: &Request, is_error: bool) -> bool {
 
 fn layer(source: &str, request: &Request) -> Layer {
     match source {
+        "nginx" if request.has_custom_format => Layer::Proxy,
         _ if !request.has_server_format => Layer::Application,
         "nginx" | "caddy" | "traefik" | "haproxy" => Layer::Proxy,
         "apache2" | "httpd" => Layer::Apache,
@@ -225,8 +225,21 @@ mod tests {
             r#"[error] 7#7: *9 no stock, client: ::1, request: "GET /?key=a HTTP/1.1""#,
             r#"{"level":50,"pid":7,"msg":"no stock"}"#,
             r#"{"level":"error","path":"/","status":500,"error":"no stock"}"#,
+            r#"{"level":"error","uri":"/","status":500,"error":"no stock"}"#,
+            r#"{"levelname":"ERROR","message":"no stock","status_code":500,"request":"<GET '/'>"}"#,
         ]) {
             assert_eq!(facts(line, "/up").error.unwrap().example, "no stock", "{line}");
+        }
+    }
+
+    #[test]
+    fn a_failed_request_of_a_web_server_is_no_message() {
+        for line in [
+            r#"{"level":"error","logger":"http.log.access","request":{"uri":"/a"},"status":502}"#,
+            r#"{"request":"GET /a HTTP/1.1","status":"502"}"#,
+        ] {
+            let facts = facts(line, "/");
+            assert!(facts.request.is_some() && facts.error.is_none(), "{line}");
         }
     }
 

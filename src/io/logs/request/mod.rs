@@ -18,13 +18,16 @@ pub(crate) use server::find_time_after;
 pub(super) use server::read_stock_line;
 
 use super::formats::{DURATIONS, LEVEL_NAMES, STATUSES, TARGETS, without_colors};
-use super::severity::wrapped_line;
+use super::severity::{Severity, wrapped_line};
 use super::time::split_time;
 
 pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
 /// Caddy logs a failed request a second time, with the cause.
 const CADDY_ERROR: &str = "\"http.log.error";
+
+/// Caddy gives a failed request the level of an error, but no message.
+const CADDY_ACCESS: &str = "http.log.access";
 
 /// Caddy's handlers log their own calls to the application, such as health checks.
 const CADDY_HANDLER: &str = "\"logger\":\"http.handlers.";
@@ -76,7 +79,7 @@ pub(crate) fn abridge_request(line: &str) -> Option<String> {
         Some(json) => record::read(json)?,
         None => server::read(line)?,
     };
-    if !request.has_server_format || is_message_of_caddy(line) {
+    if !request.has_server_format || is_message_of_caddy(line) || request.has_error_message(line) {
         return None;
     }
     let duration = request.duration_ms.map(|ms| format!(" {ms:.0} ms")).unwrap_or_default();
@@ -127,11 +130,16 @@ fn is_custom_format(line: &str) -> bool {
     // A message such as "starting GET /cart" has no further fields.
     let has_address = fields().any(|field| field.parse::<IpAddr>().is_ok());
     if fields().any(is_method) {
-        return has_address || fields().any(|field| field.parse::<f64>().is_ok());
+        let follows_time = fields().filter(|field| !field.is_empty()).nth(1).is_some_and(is_method);
+        return has_address
+            || (follows_time && fields().any(is_path))
+            || fields().any(|field| field.parse::<f64>().is_ok());
     }
-    has_address
-        && fields().any(is_path)
-        && fields().any(|field| matches!(field.parse(), Ok(100..600_u16)))
+
+    let has_status = fields().any(|field| matches!(field.parse(), Ok(100..600_u16)));
+    let has_duration = fields().any(|field| field.contains('.') && field.parse::<f64>().is_ok());
+    let other_fields = [has_address, fields().any(is_path), has_duration];
+    has_status && other_fields.into_iter().filter(|is_there| *is_there).count() >= 2
 }
 
 /// Returns true if the text after a bracket starts like `error]` or `php:warn]`.
@@ -204,6 +212,14 @@ impl Request<'_> {
         }
         // In a format of one's own, nginx can have the time anywhere.
         find_time_after(if line.starts_with('{') { '"' } else { '[' }, line)
+    }
+
+    /// Returns true if an application reports this request and its error in the same line.
+    pub fn has_error_message(&self, line: &str) -> bool {
+        // An application's record can have the same fields as that of a web server.
+        let may_be_application = !self.has_server_format
+            || record::find(line).is_some_and(|json| !json.contains(CADDY_ACCESS));
+        may_be_application && Severity::states_error(line)
     }
 
     fn into_owned(self) -> Request<'static> {

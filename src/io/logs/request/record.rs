@@ -133,7 +133,8 @@ impl<'a> ValueReader<'_, 'a> {
     fn set_text(self, text: Cow<'a, str>) {
         let request = self.request;
         match self.field {
-            Field::Request => {
+            // Django writes the name of an object there.
+            Field::Request if !text.starts_with('<') => {
                 request.has_server_format = true;
                 if let Some((method, target)) = split_request_line(&text) {
                     request.method = Some(method.to_owned().into());
@@ -226,6 +227,9 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
     fn visit_u64<E>(self, number: u64) -> Result<(), E> {
         if self.field == Field::Status {
             self.request.status = number.try_into().ok();
+        } else if self.field == Field::PlainDuration {
+            // Seconds would have a fraction.
+            self.request.duration_ms = Some(number as f64);
         } else {
             self.set_number(number as f64);
         }

@@ -8,7 +8,8 @@ use jiff::civil::DateTime;
 use jiff::tz::Offset;
 
 use super::{
-    Request, find_status, find_target, parse_duration_ms, split_request_line, starts_with_level,
+    Request, find_status, find_target, is_level, parse_duration_ms, split_request_line,
+    starts_with_level,
 };
 use crate::util::zone::split_offset;
 
@@ -33,7 +34,7 @@ impl Stamp {
 }
 
 pub(super) fn read(line: &str) -> Option<Request<'_>> {
-    let (before, stamp, after) = split_at_stamp(line)?;
+    let (before, stamp, after) = split_at_stamp(line).or_else(|| split_at_iso_time(line))?;
     let mut request = Request { has_server_format: true, stamp: Some(stamp), ..Request::default() };
 
     if read_common(after, &mut request).is_some() {
@@ -45,8 +46,9 @@ pub(super) fn read(line: &str) -> Option<Request<'_>> {
         return Some(request);
     }
 
-    // Applications also write messages after such a time, but not with a zone.
-    if matches!(stamp, Stamp::WithoutZone(_)) {
+    // Applications also write messages after such a time, but with a level or without a zone.
+    let has_level = is_level(split_word(after).0.trim_matches(['[', ']']));
+    if has_level || matches!(stamp, Stamp::WithoutZone(_)) {
         return None;
     }
     if let Some((quoted, rest)) = split_quoted(after)
@@ -99,6 +101,15 @@ fn split_at_stamp(line: &str) -> Option<(&str, Stamp, &str)> {
         }
     }
     None
+}
+
+/// Many applications start their lines with such a time, so the rest has to be in the common format.
+fn split_at_iso_time(line: &str) -> Option<(&str, Stamp, &str)> {
+    let (before, rest) = line.split_once(" [")?;
+    let (time, after) = rest.split_once("] ")?;
+    let (_, after_request) = split_quoted(after)?;
+    split_status(after_request)?;
+    Some((before, Stamp::Exact(parse_exact_time(time)?), after))
 }
 
 fn split_stamp(text: &str) -> Option<(Stamp, &str)> {

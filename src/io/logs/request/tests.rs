@@ -41,6 +41,12 @@ fn the_fields_of_text_are_read() {
         (r#"@ "GET / HTTP/1.1" 200 5 "-" "a 9.000" 7 3ms"#, "GET / 200 3ms a 9.000 192.0.2.7"),
         (r#"@ "\x16\x03" 400 5"#, "400 192.0.2.7"),
         (r#"@ "GET / HTTP/1.1""#, "GET /"),
+        (
+            r#"::1 - - [2026-12-05T04:12:45+01:00] "GET / HTTP/1.1" 502 5 "-" "a" 0.020"#,
+            "GET / 502 20ms a ::1",
+        ),
+        ("[2026-12-05T04:12:45Z] GET /a", "GET /a"),
+        ("192.0.2.7 [2026-12-05T04:12:45Z] shop.example 200 0.003", ""),
         (r#"[2026-12-05T04:12:45+01:00] "GET / HTTP/1.1""#, "GET /"),
         (
             r#"haproxy[8]: 192.0.2.7:4 [05/Dec/2026:04:12:45.100] a b/c 0/0/1/-1/10 504 2 - - sH-- 1/1/0/0/0 0/0 "PUT /a HTTP/1.1""#,
@@ -72,6 +78,7 @@ fn the_fields_of_json_are_read() {
             r#"{"req":{"url":"/a","headers":{"status":"500","user-agent":"b"}},"res":{"statusCode":200}}"#,
             "/a 200 b",
         ),
+        (r#"{"uri":"/a","status":200,"duration":12}"#, "/a 200 12ms"),
         (r#"{"log":"@ \"GET /a HTTP/1.1\" 502 9\n"}"#, "GET /a 502 192.0.2.7"),
     ] {
         assert_eq!(fields(line).as_deref(), Some(expected), "{line}");
@@ -87,6 +94,9 @@ fn other_lines_are_no_requests() {
         "[2026-12-05T04:12:45Z] shop.INFO: attempt 2 of GET /cart",
         "[Sat Dec 05 04:12:45 2026] [php:error] no stock, referer: @",
         "[05/Dec/2026 04:12:45] job done",
+        "[05/Dec/2026:04:12:45 +0000] ERROR no stock",
+        "[2026-12-05T04:12:45Z] loaded 200 items from /srv/stock",
+        "[2026-12-05T04:12:45Z] DELETE FROM carts",
         r#"[error] 7#7: refused, request: "GET / HTTP/1.1", referrer: "@""#,
         r#"{"req":{"method":"GET","url":"/"},"msg":"arrived"}"#,
         r#"{"msg":"job done","status":0}"#,
