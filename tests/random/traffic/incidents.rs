@@ -199,6 +199,18 @@ fn a_rush_that_grows_to_the_maximum_is_told_to_raise_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn steal_only_explains_slow_responses_on_a_busy_droplet() {
+    for (stolen, is_named) in [(0.35, true), (0.22, false)] {
+        let day = Day { max: 3, ..site(14) }
+            .with(soon(Kind::Steal(stolen)).on("web001"))
+            .with(soon(Kind::ThirdParty(900)));
+        let cause = causes(&day).0.pop().unwrap().unwrap();
+        assert_eq!(cause.contains("takes CPU time"), is_named, "{stolen}: {cause}");
+    }
+}
+
+#[test]
 fn steal_is_no_backup_and_leaves_no_room() {
     let day = Day { max: 3, ..site(10) }.with(Trouble::always(Kind::Steal(0.47)).on("web001"));
     let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C (select web001)"]);

@@ -138,7 +138,7 @@ impl LikelyCause {
             return None;
         }
         if let Some(steal) = steal
-            && steal.suspects.iter().any(|id| signs.is_full(*id))
+            && steal.suspects.iter().any(|id| signs.is_busy(*id))
         {
             return Some(steal);
         }

@@ -6,7 +6,7 @@ use crate::model::cluster::{
     DropletId, FEW_ERRORS, Health, Member, Metric, Responses, Sample, last, quantile,
 };
 use crate::model::policy::diagnosis::{Diagnosis, Evidence, HARMLESS_ERROR_SHARE, is_far_slower};
-use crate::model::policy::levels::{IDLE_PERCENT, OVERLOADED_PERCENT};
+use crate::model::policy::levels::{BUSY_PERCENT, IDLE_PERCENT, OVERLOADED_PERCENT};
 use crate::model::policy::{CLEARLY_MORE, LASTING_SAMPLES};
 
 /// This many samples stand for the time before.
@@ -149,9 +149,10 @@ impl<'a> Signs<'a> {
         self.cpu_percent().is_some_and(|percent| percent >= OVERLOADED_PERCENT)
     }
 
-    pub fn is_full(&self, id: DropletId) -> bool {
+    /// Returns true if the requests of a droplet wait for its processors.
+    pub fn is_busy(&self, id: DropletId) -> bool {
         let percent = self.evidence.observation.member(id).and_then(|it| self.now(it, Metric::Cpu));
-        percent.is_some_and(|percent| percent >= OVERLOADED_PERCENT)
+        percent.is_some_and(|percent| percent >= BUSY_PERCENT)
     }
 
     /// Returns true if a droplet has started to fail its health check during the trouble.
