@@ -31,6 +31,7 @@ mod release;
 mod released;
 #[path = "../random/actors/run/recording.rs"]
 mod request_log;
+mod reserved_port;
 mod rewritten_api;
 #[path = "../sample.rs"]
 mod sample;

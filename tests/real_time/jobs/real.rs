@@ -15,8 +15,8 @@ use tempfile::TempDir;
 
 use super::commands::{QUICK, program};
 use super::configuration;
-use crate::poll;
 use crate::simulated_api::Api;
+use crate::{poll, reserved_port};
 
 const JOBS: usize = 16;
 
@@ -112,8 +112,7 @@ impl Site {
             ),
         );
         write("drain.sh", DRAIN);
-        let prometheus_port =
-            TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let prometheus_port = reserved_port::reserve().port();
         let settings = format!(
             "{QUICK}\nmax = 6\nscaling_interval = '10s'\nscale_down_after = '2s'\nclone.drain = ['sh', '{}/drain.sh']\n\
              metrics.backlog = {{ prometheus = 'http://127.0.0.1:{prometheus_port}', query = 'sum(jobs)', per_droplet = 4 }}",
@@ -137,8 +136,13 @@ impl Site {
 
     fn start_prometheus(&self) -> Process {
         let address = format!("--web.listen-address=127.0.0.1:{}", self.prometheus_port);
-        let flags = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", &address];
-        Process::start_quietly(Command::new("prometheus").current_dir(self.home.path()).args(flags))
+        let flags = [
+            "--config.file=prometheus.yml",
+            "--storage.tsdb.path=data",
+            "--log.level=error",
+            &address,
+        ];
+        Process::start(Command::new("prometheus").current_dir(self.home.path()).args(flags))
     }
 
     fn start_dropscale(&self) -> Process {

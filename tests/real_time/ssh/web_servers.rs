@@ -9,7 +9,7 @@ use std::process::{Child, Command};
 use std::{fs, thread};
 
 use super::fleet::Fleet;
-use crate::poll;
+use crate::{poll, reserved_port};
 
 pub const DROPLETS: [&str; 3] = ["base", "web001", "web002"];
 const ACCESS_LOGS: [&str; 3] =
@@ -94,8 +94,7 @@ impl<'a> WebServers<'a> {
 
     fn start_apache(&mut self, droplet: &str, application: SocketAddr) -> String {
         let home = self.fleet.path(droplet).display().to_string();
-        // No other test uses this address, so the port stays free.
-        let address = TcpListener::bind("127.0.0.80:0").unwrap().local_addr().unwrap();
+        let address = reserved_port::reserve();
         let modules = ["mpm_event", "authz_core", "proxy", "proxy_http"]
             .map(|name| {
                 format!("LoadModule {name}_module /usr/lib/apache2/modules/mod_{name}.so\n")
