@@ -1,4 +1,4 @@
-//! Removals while a source is unknown. It may hide a trouble, but it may also never be known on this
+//! Removals while a source is unknown. It may hide errors, but it may also never be known on this
 //! account. So a removal waits until the load has been low for a long time. The samples tell that, and
 //! a timer decides like the service.
 

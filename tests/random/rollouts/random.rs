@@ -1,4 +1,4 @@
-//! Random shifts. Every second seed has late reads, every fifth a limit of workers, and every
+//! Random rollouts. Every second seed has late reads, every fifth a limit of workers, and every
 //! seventh a version that hangs.
 
 use std::time::Duration;

@@ -65,7 +65,7 @@ async fn choose_droplet(
     choose_least_healthy(subject, console).await
 }
 
-/// Returns the droplet that is the likely cause of a trouble. Without one, the symptoms decide.
+/// Returns the droplet that is the likely cause of errors or slow responses. Without one, the symptoms decide.
 async fn choose_suspect(session: &Session, console: Console) -> Option<Droplet> {
     if !session.spec().has_load_balancer() {
         return None;

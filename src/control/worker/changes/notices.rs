@@ -1,4 +1,4 @@
-//! Reports each notice once, and the end of a diagnosed trouble.
+//! Reports each notice once, and the end of a diagnosed problem.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,7 @@ impl ReportedNotices {
                 return true;
             }
             let NoticeKind::Diagnosis(cause) = kind else { return false };
-            // A gap in the metrics ends nothing, and neither does a trouble that outlasts its evidence.
+            // A gap in the metrics ends nothing, and neither does a problem that outlasts its evidence.
             if !diagnosis.is_measured() || (cause == Cause::Shared && diagnosis.has_harm()) {
                 return true;
             }

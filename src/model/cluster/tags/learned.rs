@@ -119,7 +119,7 @@ impl Observation {
         resets.collect()
     }
 
-    /// Returns the time up to which troubles teach no limit.
+    /// Returns the time up to which no limit is learned.
     pub(crate) fn forgotten_until(&self, spec: &ClusterSpec) -> Timestamp {
         let resets = self.limit_resets(spec).into_iter().filter(|reset| reset.applies(self.at));
         resets.map(|reset| reset.at).max().unwrap_or(Timestamp::MIN)

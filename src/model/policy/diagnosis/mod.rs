@@ -16,9 +16,9 @@
 //! If the errors begin at the usual 45, a database is as likely a cause as the workers. One clone is
 //! then tried, and more follow only if more requests succeed.
 //!
-//! The code uses four terms. The *load* is the requests a second for each droplet. A *trouble* is a
-//! period with unusual errors or slow responses. A *trial* is an addition that may not help, and is
-//! judged afterwards. The *limit* is the load at which the application is full.
+//! The code uses four terms. The *load* is the requests a second for each droplet, which the manual
+//! calls the rate. *Trouble* means unusual errors or slow responses. A *trial* is an addition that may
+//! not help, and is judged afterwards. The *limit* is the load at which the application is full.
 //!
 //! `visitors` has the rules of the example. `spread` compares the droplets, and `only_droplet` stands
 //! in for that if there is just one. `steady` tells noise from change, and `outage` notices vanished
@@ -206,7 +206,7 @@ impl Diagnosis {
         }
     }
 
-    /// Returns false if a trouble may only be hidden by a gap in the metrics.
+    /// Returns false if trouble may only be hidden by a gap in the metrics.
     pub fn is_measured(&self) -> bool {
         self.is_measured
     }

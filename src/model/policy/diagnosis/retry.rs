@@ -11,7 +11,7 @@ use crate::model::policy::stepwise::HELPED;
 pub const FIRST_WAIT: Duration = Duration::from_secs(15 * 60);
 const WAITS: [Duration; 3] = [FIRST_WAIT, Duration::from_secs(30 * 60), Duration::from_secs(3600)];
 
-/// Failed trials that are further apart belong to different troubles.
+/// Failed trials that are further apart belong to different periods of trouble.
 const MAX_GAP: Duration = Duration::from_secs(2 * 3600);
 
 /// An addition is judged by this many samples.

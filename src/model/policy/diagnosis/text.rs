@@ -119,7 +119,7 @@ impl Diagnosis {
         self.reports(decision).into_iter().next()
     }
 
-    /// Tells all troubles, in that order.
+    /// Tells all problems, in that order.
     pub fn reports(&self, decision: &Decision) -> Vec<Report> {
         let mut reports = Vec::new();
         if let Some(trial) = &self.health_trial

@@ -202,7 +202,7 @@ impl Diagnosis {
         limit.droplets_to_keep(current).min(current).saturating_sub(needed)
     }
 
-    /// One trouble may have taught a false limit, which a target would keep for ever.
+    /// One overload may have taught a false limit, which a target would keep for ever.
     fn advise_on_limit(&self, limit: &Limit) -> String {
         let forget = "if the limit is wrong, run `dropscale limits --forget`";
         if !limit.learned.is_confirmed() {

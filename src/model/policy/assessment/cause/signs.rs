@@ -1,4 +1,4 @@
-//! How the responses and the droplets have changed since the time before a trouble.
+//! How the responses and the droplets have changed since the time before the trouble.
 
 use jiff::Timestamp;
 

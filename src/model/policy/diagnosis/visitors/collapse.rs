@@ -1,4 +1,4 @@
-//! A trouble in which most requests fail. Droplets then show no effect until there are nearly enough,
+//! An overload in which most requests fail. Droplets then show no effect until there are nearly enough,
 //! and the site must not get used to it. Bots can look the same, so both exceptions have an end.
 
 use super::step::{LEAST_LOAD, TrafficStep};
@@ -20,7 +20,7 @@ fn have_most_failed(steps: &[TrafficStep]) -> bool {
     rates >= LEAST_LOAD * steps.len() as f64 && rates - successes > rates * COLLAPSED_SHARE
 }
 
-/// Returns true if the steps of a trouble are a collapse, or have turned into one.
+/// Returns true if the steps of the trouble are a collapse, or have turned into one.
 pub(super) fn is_collapse(steps: &[TrafficStep]) -> bool {
     have_most_failed(steps) || have_most_failed(last(steps, HALF_HOUR_STEPS))
 }

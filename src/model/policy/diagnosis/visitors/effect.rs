@@ -1,4 +1,4 @@
-//! Judges what droplets that were added during a trouble have done for the visitors.
+//! Judges what droplets that were added during the trouble have done for the visitors.
 
 use jiff::Timestamp;
 
@@ -27,7 +27,7 @@ pub(super) enum Effect {
     None,
 }
 
-/// Droplets that were added during a trouble.
+/// Droplets that were added during the trouble.
 pub(super) struct Addition<'a> {
     pub record: &'a ScalingRecord,
     pub trouble: &'a Trouble,
@@ -40,7 +40,7 @@ pub(super) struct Addition<'a> {
 }
 
 impl<'a> Addition<'a> {
-    /// Returns the additions of a trouble, the newest last.
+    /// Returns the additions of the trouble, the newest last.
     pub fn find_all(trouble: &'a Trouble, timeline: &'a Timeline<'_>) -> Vec<Self> {
         let start = timeline.steps[trouble.first].at;
         // A decision comes up to two steps after its sample.
@@ -111,7 +111,7 @@ impl<'a> Addition<'a> {
         }
     }
 
-    /// Returns true if it has eased a trouble that went on. A stall that ends cannot look like that.
+    /// Returns true if it has eased trouble that went on. A stall that ends cannot look like that.
     pub fn has_eased_trouble(&self) -> bool {
         let has_helped =
             |step| matches!(self.effect_in(step), Effect::FewerErrors | Effect::Better);

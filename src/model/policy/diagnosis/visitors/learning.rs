@@ -1,4 +1,4 @@
-//! What one trouble says about the load at which the application is full. A stall that ends by
+//! What one period of trouble says about the load at which the application is full. A stall that ends by
 //! itself must teach nothing, so a new limit needs all of this: added droplets ended the trouble, it
 //! looked like overload, and the load or a removal explains its start.
 
@@ -13,13 +13,13 @@ use crate::model::policy::levels::FULL_PERCENT;
 /// If the trouble does not show the limit, it is assumed this far above the load that was fine.
 const ASSUMED_ROOM: f64 = 1.1;
 
-/// Droplets have ended a trouble if they joined within this many steps. Full queues take time.
+/// Droplets have ended the trouble if they joined within this many steps. Full queues take time.
 const ENDING_STEPS: u32 = 4;
 
 /// With a long timeout, a queue fills for this many steps until its first requests fail.
 const QUEUEING_STEPS: usize = 3;
 
-/// The good steps that show how a trouble has ended.
+/// The good steps that show how the trouble has ended.
 const STEPS_AFTER: usize = 4;
 
 /// Returns the successful responses per second for each droplet while requests failed, unless the
@@ -43,13 +43,13 @@ pub(super) fn served_load(trouble: &Trouble, fine: f64, timeline: &Timeline<'_>)
     quantile(loads, 50).map(|usual| usual.max(at_first)).filter(|served| *served * NOISE >= fine)
 }
 
-/// Returns true if the droplets have answered every request of a trouble, only late.
+/// Returns true if the droplets have answered every request of the trouble, only late.
 pub(super) fn is_only_slow(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let mut symptoms = timeline.steps_of(trouble).iter().filter_map(|step| step.symptom);
     symptoms.all(|symptom| symptom == Symptom::SlowResponses)
 }
 
-/// Returns true if droplets have ended a trouble at a load that had been fine before.
+/// Returns true if droplets have ended the trouble at a load that had been fine before.
 pub(super) fn disproves_earlier_loads(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let Some(ending) = Ending::find(trouble, timeline) else { return false };
     let start = timeline.steps[trouble.first].at - timeline.evidence.policy.paced(MEMORY);
@@ -58,7 +58,7 @@ pub(super) fn disproves_earlier_loads(trouble: &Trouble, timeline: &Timeline<'_>
         && good_load.is_some_and(|good| ending.demanded_load <= good * NOISE)
 }
 
-/// The end of a trouble that came with more droplets. Loads are per droplet.
+/// The end of trouble that came with more droplets. Loads are per droplet.
 struct Ending {
     /// The requests per second of the first good samples. Unlike the samples of the trouble, they
     /// have no retries or bots, and no visitors are missing.
@@ -124,7 +124,7 @@ impl Ending {
     }
 
     /// Returns true if the processors would have been full, so that nothing else has to be. They do
-    /// not explain a trouble that went on when they were half idle.
+    /// not explain trouble that went on when they were half idle.
     fn has_filled_processors(&self, timeline: &Timeline<'_>) -> bool {
         let Some(percent) = cpu_per_request(timeline) else { return false };
         percent * self.demanded_load >= FULL_PERCENT
@@ -142,7 +142,7 @@ impl Ending {
     }
 }
 
-/// Returns true if a trouble may only be several of the site's usual bursts in a row.
+/// Returns true if the trouble may only be several of the site's usual bursts in a row.
 fn resembles_bursts(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let bursts = timeline.steps[..trouble.first].iter().filter(|step| step.is_in_burst);
     let Some(largest_share) = bursts.map(TrafficStep::error_share).reduce(f64::max) else {
@@ -162,7 +162,7 @@ fn have_droplets_failed(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     })
 }
 
-/// Returns by which factor the requests of a trouble's first steps exceeded what was served. Without
+/// Returns by which factor the requests of the trouble's first steps exceeded what was served. Without
 /// errors, the rest has gone into a queue, whose length is the response time.
 fn queue_growth(trouble: &Trouble, timeline: &Timeline<'_>) -> f64 {
     let times_ms = timeline.steps_of(trouble).iter().take(2).filter_map(TrafficStep::p95_ms);
@@ -170,7 +170,7 @@ fn queue_growth(trouble: &Trouble, timeline: &Timeline<'_>) -> f64 {
     1.0 + queue_s / timeline.step_length().as_secs_f64()
 }
 
-/// Returns the load right before a trouble, and before the removal that may have caused it.
+/// Returns the load right before the trouble, and before the removal that may have caused it.
 fn load_before(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<f64> {
     let index = match trouble.removal {
         Some(removal) => removal.step_before,
@@ -196,7 +196,7 @@ pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>)
     (load >= LEAST_LOAD).then_some(load)
 }
 
-/// What one trouble says about the limit.
+/// What one period of trouble says about the limit.
 pub(super) struct ObservedLimit {
     pub load: f64,
     pub certainty: Certainty,

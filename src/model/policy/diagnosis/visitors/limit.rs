@@ -21,7 +21,7 @@ const LIFETIME: Duration = Duration::from_secs(25 * 3600);
 pub(super) const PLANNED_SHARE: f64 = 0.85;
 pub(super) const ADDING_SHARE: f64 = 0.92;
 
-/// Two troubles are similar if their limits differ by at most this factor.
+/// Two overloads are similar if their limits differ by at most this factor.
 const SIMILAR: f64 = 1.25;
 
 /// This many good samples erase a limit if they exceed it by more than noise.
@@ -127,7 +127,7 @@ pub(super) fn recent_rate(timeline: &Timeline<'_>) -> Option<f64> {
     highest_rate(timeline.evidence.policy.stabilization_down, timeline)
 }
 
-/// Leaves out the rates of a trouble, because retries raise them.
+/// Leaves out the rates during trouble, because retries raise them.
 pub(super) fn highest_rate(period: Duration, timeline: &Timeline<'_>) -> Option<f64> {
     let newest = timeline.newest()?;
     let recent = timeline.steps.iter().rev().take_while(|it| elapsed(it.at, newest.at) <= period);
@@ -158,7 +158,7 @@ pub(super) fn cpu_per_request(timeline: &Timeline<'_>) -> Option<f64> {
     quantile(ratios, 20)
 }
 
-/// Returns the limit that follows from the stored one and the troubles since.
+/// Returns the limit that follows from the stored one and the periods of trouble since.
 pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
     let Evidence { observation, spec, policy, .. } = timeline.evidence;
     let lifetime = policy.paced(LIFETIME);
@@ -171,7 +171,7 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
 
     for trouble in &timeline.troubles {
         let first = &timeline.steps[trouble.first];
-        // For an older trouble, the hours before it are no longer read.
+        // For older trouble, the hours before it are no longer read.
         if first.at <= known_until || timeline.age(first) > policy.paced(MEMORY) {
             continue;
         }

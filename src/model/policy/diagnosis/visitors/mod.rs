@@ -40,17 +40,17 @@ use super::Evidence;
 use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed};
 use crate::model::policy::target::round_up;
 
-/// How long a trouble holds back removals, and the time before it that tells what is usual.
+/// How long trouble holds back removals, and the time before it that tells what is usual.
 const MEMORY: Duration = Duration::from_secs(6 * 3600);
 
-/// Troubles that are closer together than this are related, and a tried clone that did not
+/// Periods of trouble that are closer together than this are related, and a tried clone that did not
 /// help holds the next one back for this long.
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// How long a collapse holds back removals.
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// Additions stop at this multiple of the droplets before related troubles, unless more requests succeed.
+/// Additions stop at this multiple of the droplets before related periods of trouble, unless more requests succeed.
 /// Retries and bots could otherwise raise the requests, and so the bill, without limit.
 const MAX_GROWTH: f64 = 4.0;
 
@@ -75,7 +75,7 @@ pub struct Visitors {
     pub has_disproved_limit: bool,
     /// The fewest droplets that one removal may leave.
     pub fewest_after_removal: Option<usize>,
-    /// Whether removals are smaller because of a trouble that has ended.
+    /// Whether removals are smaller because of trouble that has ended.
     pub has_recent_trouble: bool,
     /// Whether removals wait because the newest sample is slow, which is no trouble yet.
     pub is_briefly_slow: bool,
@@ -92,7 +92,7 @@ pub struct Visitors {
     pub troubled_periods: Vec<RangeInclusive<Timestamp>>,
 }
 
-/// A trouble that goes on, or has only just ended.
+/// Trouble that goes on, or has only just ended.
 #[derive(Debug, Clone)]
 pub struct RecentTrouble {
     pub started_at: Timestamp,
@@ -235,10 +235,10 @@ pub(super) fn are_visitors_fine(evidence: Evidence<'_>) -> Option<bool> {
     Some(newest.is_none_or(|newest| trouble::is_as_on_good_days(newest, all)))
 }
 
-/// The responses of up to twelve hours, and the troubles in them.
+/// The responses of up to twelve hours, and the periods of trouble in them.
 struct Timeline<'a> {
     evidence: Evidence<'a>,
-    /// The oldest first, like the troubles.
+    /// The oldest first, like the periods of trouble.
     steps: Vec<TrafficStep>,
     troubles: Vec<Trouble>,
     /// Nothing that droplets have served before this time says anything about those of today.
@@ -260,7 +260,7 @@ impl<'a> Timeline<'a> {
         self.evidence.policy.targets.get(&Metric::ResponseTime).copied()
     }
 
-    /// Returns true if a trouble may get more droplets than the cluster had before it.
+    /// Returns true if the trouble may get more droplets than the cluster had before it.
     fn may_grow(&self) -> bool {
         let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
         (!self.evidence.ignores_errors || misses_target) && !bottleneck::forbids_trial(self)
@@ -352,7 +352,7 @@ impl<'a> Timeline<'a> {
         observation.booted_at(member) + observation.preparation_time() + self.step_length()
     }
 
-    /// Returns the troubles that lead up to the last one without a long rest, the oldest first.
+    /// Returns the periods of trouble that lead up to the last one without a long rest, the oldest first.
     fn related_troubles(&self) -> &[Trouble] {
         let max_gap = self.evidence.policy.paced(HOUR);
         let is_close = |earlier: &Trouble, later: &Trouble| {

@@ -89,7 +89,7 @@ pub(super) fn has_removed_before(at: Timestamp, evidence: Evidence<'_>) -> bool 
     })
 }
 
-/// Returns true if a trouble began at a load that only a probe allows.
+/// Returns true if the trouble began at a load that only a probe allows.
 pub(super) fn may_have_caused(
     trouble: &Trouble,
     limit: &LearnedLimit,

@@ -11,18 +11,18 @@ use crate::model::policy::target::round_up;
 /// One removal may take the load to this multiple of the known-good one.
 const MAX_STEP: f64 = 1.25;
 
-/// After a trouble, the application may take less than is known. One removal then raises the present
+/// After a period of trouble, the application may take less than is known. One removal then raises the present
 /// load by at most this factor, so that a failure shows where the limit is.
 const MAX_LEAP: f64 = 1.5;
 
-/// By this time, the droplets that a trouble has brought are gone.
+/// By this time, the droplets that the trouble has brought are gone.
 const RECENT_TROUBLE: Duration = Duration::from_secs(2 * 3600);
 
 /// Returns the fewest droplets that the next removal may leave.
 pub(super) fn fewest_droplets(known_good: Option<f64>, timeline: &Timeline<'_>) -> Option<usize> {
     let newest = timeline.newest()?;
     let present = timeline.present_droplets();
-    // The next samples tell whether a trouble has begun.
+    // The next samples tell whether trouble has begun.
     if newest.is_briefly_slow {
         return Some(present);
     }

@@ -1,4 +1,4 @@
-//! A trouble lasts, and the load does not explain it. The application may take less than it did, or
+//! The trouble lasts, and the load does not explain it. The application may take less than it did, or
 //! visitors may give up before they are counted. One clone finds out whether more would help.
 
 use super::effect::{Addition, Effect};
@@ -15,7 +15,7 @@ const PATIENCE_STEPS: usize = 4;
 /// A target for the response time asks for droplets, so only chance has to be ruled out.
 const PATIENCE_STEPS_WITH_TARGET: usize = 2;
 
-/// After this many trials that did not help, a trouble only gets another if requests queue and fail.
+/// After this many trials that did not help, the trouble only gets another if requests queue and fail.
 const MAX_USELESS_TRIALS: usize = 2;
 
 /// Each count includes the droplets that fail their check.
@@ -147,7 +147,7 @@ fn do_droplets_fail_in_turns(trouble: &Trouble, timeline: &Timeline<'_>) -> bool
     is_any_slow && timeline.newly_failing().any(has_passed_since)
 }
 
-/// Returns true unless the clones tried in related troubles show that another would be useless.
+/// Returns true unless the clones tried in related periods of trouble show that another would be useless.
 /// Otherwise each stall of a series would add one. No such verdict is final.
 fn may_try(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) -> bool {
     let additions =

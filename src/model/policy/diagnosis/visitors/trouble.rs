@@ -39,7 +39,7 @@ const MAX_USUAL_STEPS: usize = RESPONSE_STEPS as usize / 2;
 /// Medians of hours move slowly, so they are calculated once in this many steps.
 const USUAL_REFRESH_STEPS: u32 = 15;
 
-/// A trouble that shows within this many steps after a removal may be its result.
+/// Trouble that shows within this many steps after a removal may be its result.
 const REMOVAL_STEPS: u32 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,14 +58,14 @@ pub(super) struct Trouble {
     /// That of the last bad step.
     pub symptom: Symptom,
     pub usual: Option<Usual>,
-    /// Whether enough good steps have followed that the next bad one starts another trouble.
+    /// Whether enough good steps have followed that the next bad one starts another period of trouble.
     pub is_over: bool,
     /// The droplets that served before it, including any that were just being removed.
     pub droplets_before: Option<f64>,
     pub removal: Option<Removal>,
 }
 
-/// What autoscaling has removed right before a trouble.
+/// What autoscaling has removed right before the trouble.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Removal {
     /// The index of the last step before it.
@@ -180,14 +180,14 @@ impl Calm {
         Self { usual: Some(usual), ..Self::default() }
     }
 
-    /// Takes a trouble for the new normal.
+    /// Takes the trouble for the new normal.
     fn of_lasting(steps: &[TrafficStep]) -> Self {
         let responses: Vec<Responses> = steps.iter().map(|step| step.responses).collect();
         Self { usual: Usual::of(&responses, 50), responses, period: 0 }
     }
 }
 
-/// Returns the troubles, the oldest first, and marks their steps.
+/// Returns the periods of trouble, the oldest first, and marks their steps.
 pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec<Trouble> {
     let Evidence { spec, policy, .. } = evidence;
     let max_gap = spec.timing.metrics_step * (MAX_GAP_STEPS + 1);
@@ -290,7 +290,7 @@ fn find_symptom(
     None
 }
 
-/// Starts a trouble at the last of these steps.
+/// Starts a period of trouble at the last of these steps.
 fn begin(
     steps: &[TrafficStep],
     symptom: Symptom,
