@@ -91,7 +91,7 @@ pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> 
     let stale_after = input.read(
         &CLUSTER,
         duration("stale_after", seconds(10)..=DAY).default("10m"),
-        "Metrics older than this count as missing. Missing metrics prevent scaling down.",
+        "Metrics older than this count as missing. Missing metrics hold back scaling down.",
     );
     let replace_unhealthy_after = input.read(
         &CLUSTER,

@@ -15,7 +15,7 @@ use crate::util::text::escape;
 
 #[derive(Debug, Clone, Args)]
 pub struct SshArgs {
-    /// Name or ID of any droplet of the account [default: the least healthy of the cluster]
+    /// Name or ID of any droplet of the account [default: the suspect, or the least healthy of the cluster]
     #[arg(value_name = "NAME|ID")]
     pub name: Option<String>,
 }
