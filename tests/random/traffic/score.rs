@@ -150,11 +150,22 @@ impl Totals {
     }
 }
 
+/// Returns forty seeds in a row, and two more for each kind of day that is rare among them.
+fn stored_seeds() -> Vec<u64> {
+    let end = FIRST_COLLAPSING_SEED + 40;
+    let mut seeds: Vec<u64> = (FIRST_COLLAPSING_SEED..end).collect();
+    for row in ["only traffic", "bots", "a full database", "one busy droplet"] {
+        let has_row = |seed: &u64| days_of(*seed).iter().any(|day| row_of(day) == row);
+        seeds.extend((end..end + 1000).filter(has_row).take(2));
+    }
+    seeds
+}
+
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn no_kind_of_day_scores_clearly_worse_than_stored() {
     let by_row: Mutex<BTreeMap<String, Totals>> = Mutex::default();
-    on_all_cores((FIRST_COLLAPSING_SEED..FIRST_COLLAPSING_SEED + 40).collect(), |seed| {
+    on_all_cores(stored_seeds(), |seed| {
         for day in days_of(seed) {
             let outcome = run(&day);
             assert_eq!(check(&day, &outcome), [""; 0], "seed {seed}\n{outcome}");
