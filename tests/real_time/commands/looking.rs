@@ -12,6 +12,10 @@ use crate::tui::terminal::pty::Pty;
 
 const MINUTE_LIMIT: u64 = 250;
 
+/// A `status` with cached metrics takes eight requests. The other lookups expire by the local clock,
+/// so two more follow if that reaches a new step during the test.
+const MOST_REQUESTS_WITH_CACHE: u64 = 10;
+
 fn ten_droplets(settings: &str) -> Site {
     let mut account = scenario(9, 0.4);
     account.metrics.step = Duration::from_secs(120);
@@ -46,7 +50,7 @@ fn the_interface_and_status_share_what_they_have_read() {
     interface.wait_for("the cache", |_| cache.exists());
 
     let status = site.run("status", 0).document;
-    assert!(sent(&status) <= 8, "{status}");
+    assert!(sent(&status) <= MOST_REQUESTS_WITH_CACHE, "{status}");
 }
 
 /// Two droplets that scale by a forecast. `others` come first, and so change their IDs.
@@ -112,7 +116,7 @@ fn a_cached_status_decides_alike_and_a_change_reads_again() {
     let site = ten_droplets("target.cpu = 60");
     let fresh = site.run("status", 0).document;
     let cached = site.run("status", 0).document;
-    assert!(sent(&cached) <= 10, "{cached}");
+    assert!(sent(&cached) <= MOST_REQUESTS_WITH_CACHE, "{cached}");
     assert_eq!(cached["recommendation"], fresh["recommendation"]);
 
     let change = site.run("auto --dry-run -vvv", 0);
