@@ -5,16 +5,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::launcher;
 use crate::release::site::{NAMES, Site};
 use crate::simulated_api::scenario;
 use crate::tui::terminal::pty::Pty;
+use crate::{launcher, poll};
 
 const MINUTE_LIMIT: u64 = 250;
-
-/// A `status` with cached metrics takes eight requests. The other lookups expire by the local clock,
-/// so two more follow if that reaches a new step during the test.
-const MOST_REQUESTS_WITH_CACHE: u64 = 10;
 
 fn ten_droplets(settings: &str) -> Site {
     let mut account = scenario(9, 0.4);
@@ -42,15 +38,27 @@ fn ten_looks_at_ten_droplets_fit_into_a_minute() {
     }
 }
 
-#[test]
-fn the_interface_and_status_share_what_they_have_read() {
+fn status_beside_the_interface() -> Value {
     let site = ten_droplets("target.cpu = 60\nforecast = 'full'");
     let cache = launcher::state_folder(site.home.path()).join("requests-web.json");
     let mut interface = Pty::run(&mut site.command("--read-only"), (120, 36));
     interface.wait_for("the cache", |_| cache.exists());
 
-    let status = site.run("status", 0).document;
-    assert!(sent(&status) <= MOST_REQUESTS_WITH_CACHE, "{status}");
+    site.run("status", 0).document
+}
+
+#[test]
+fn the_interface_and_status_share_what_they_have_read() {
+    // A part of the cache expires when the real clock reaches a new step, which starts at a whole minute.
+    let minute = || jiff::Timestamp::now().as_second() / 60;
+    let mut status = Value::Null;
+    poll::until("run within one minute of the clock", || {
+        let started = minute();
+        status = status_beside_the_interface();
+        minute() == started
+    });
+
+    assert!(sent(&status) <= 8, "{status}");
 }
 
 /// Two droplets that scale by a forecast. `others` come first, and so change their IDs.
@@ -116,7 +124,7 @@ fn a_cached_status_decides_alike_and_a_change_reads_again() {
     let site = ten_droplets("target.cpu = 60");
     let fresh = site.run("status", 0).document;
     let cached = site.run("status", 0).document;
-    assert!(sent(&cached) <= MOST_REQUESTS_WITH_CACHE, "{cached}");
+    assert!(sent(&cached) <= 10, "{cached}");
     assert_eq!(cached["recommendation"], fresh["recommendation"]);
 
     let change = site.run("auto --dry-run -vvv", 0);
