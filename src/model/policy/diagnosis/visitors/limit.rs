@@ -171,7 +171,7 @@ pub(super) fn learn(timeline: &Timeline<'_>) -> Option<LearnedLimit> {
 
     for trouble in &timeline.troubles {
         let first = &timeline.steps[trouble.first];
-        // For older trouble, the hours before it are no longer read.
+        // The timeline does not reach back far enough to show what was usual before old trouble.
         if first.at <= known_until || timeline.age(first) > policy.paced(MEMORY) {
             continue;
         }

@@ -22,7 +22,7 @@ const RECENT_TROUBLE: Duration = Duration::from_secs(2 * 3600);
 pub(super) fn fewest_droplets(known_good: Option<f64>, timeline: &Timeline<'_>) -> Option<usize> {
     let newest = timeline.newest()?;
     let present = timeline.present_droplets();
-    // The next samples tell whether trouble has begun.
+    // Remove nothing until further samples show whether the slowness lasts.
     if newest.is_briefly_slow {
         return Some(present);
     }
