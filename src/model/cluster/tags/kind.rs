@@ -85,6 +85,14 @@ impl TagKind {
         SECTIONS.iter().flat_map(|(_, kinds)| *kinds)
     }
 
+    /// Most starts begin with the same word, so their last byte rules them out much sooner.
+    #[inline]
+    pub(super) fn is_start_of(&self, text: &str) -> bool {
+        let [earlier @ .., last] = self.start.as_bytes() else { return true };
+        let bytes = text.as_bytes();
+        bytes.len() > earlier.len() && bytes[earlier.len()] == *last && bytes.starts_with(earlier)
+    }
+
     pub(super) fn strip_start<'a>(&self, text: &'a str) -> Option<&'a str> {
         text.strip_prefix(self.start).filter(|rest| rest.is_empty() || !self.fields.is_empty())
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
+use super::table::SECTIONS;
 use crate::model::cluster::{
     Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
     Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
@@ -95,9 +96,13 @@ impl<'a> Tag<'a> {
             return None;
         }
         // A tag is large, and each droplet's stage needs this, so no adapter passes it on.
-        for kind in TagKind::all().filter(|kind| text.starts_with(kind.start)) {
-            if let Some(tag) = Self::parse_as(kind, text) {
-                return Some(tag);
+        for (_, kinds) in SECTIONS {
+            for kind in *kinds {
+                if kind.is_start_of(text)
+                    && let Some(tag) = Self::parse_as(kind, text)
+                {
+                    return Some(tag);
+                }
             }
         }
         None
