@@ -47,9 +47,10 @@ impl Processors {
         // Requests that fail or wait are less work than those that are served.
         let troubles = &diagnosis.visitors.troubled_periods;
         let history = evidence.observation.history.iter();
+        let serving: Vec<&Member> = evidence.observation.serving().collect();
         let usages: Vec<Usage> = history
             .filter(|sample| !troubles.iter().any(|period| period.contains(&sample.at)))
-            .filter_map(|sample| Usage::read(sample, evidence))
+            .filter_map(|sample| Usage::read(sample, &serving, evidence))
             .collect();
 
         let line = usual_line(&usages)?;
@@ -66,10 +67,10 @@ impl Processors {
 
         // Unlike a backup, a host does not give way to requests. If most droplets lose time, the line
         // includes that already.
-        let serving = || evidence.observation.serving().map(|member| member.droplet.id);
+        let serving_ids = || serving.iter().map(|member| member.droplet.id);
         let stolen_from = |id| stolen_percents.get(&id).copied().unwrap_or(0.0);
-        let usual_steal = quantile(serving().map(stolen_from), 50)?;
-        for id in serving() {
+        let usual_steal = quantile(serving_ids().map(stolen_from), 50)?;
+        for id in serving_ids() {
             let excess = stolen_from(id) - usual_steal;
             if excess >= HIGH_STEAL_PERCENT && FULL_PERCENT - excess < full_percent {
                 busiest = Some(id);
@@ -90,8 +91,7 @@ struct Usage {
 }
 
 impl Usage {
-    fn read(sample: &LoadSample, evidence: Evidence<'_>) -> Option<Self> {
-        let Evidence { observation, past, .. } = evidence;
+    fn read(sample: &LoadSample, serving: &[&Member], evidence: Evidence<'_>) -> Option<Self> {
         if sample.values.is_empty() || sample.serving < 1.0 {
             return None;
         }
@@ -101,14 +101,14 @@ impl Usage {
         let previous_rate =
             rate_at(sample.at - evidence.policy.metrics_step, evidence).unwrap_or(rate);
         let load = rate.min(rate.midpoint(previous_rate)) / sample.serving;
-        let fewest_vcpus = observation.serving().map(|member| member.droplet.size.vcpus).min()?;
+        let fewest_vcpus = serving.iter().map(|member| member.droplet.size.vcpus).min()?;
 
         let mut percents = BTreeMap::new();
-        for member in observation.serving() {
+        for member in serving {
             let droplet = &member.droplet;
             // A droplet that is full while visitors are fine runs a backup, which gives way to them.
             if let Some(percent) =
-                past.series(droplet.id, Metric::Cpu).and_then(|cpu| cpu.at(sample.at))
+                evidence.past.series(droplet.id, Metric::Cpu).and_then(|cpu| cpu.at(sample.at))
                 && percent < NEARLY_FULL_PERCENT
                 && is_settled(member, sample.at, evidence)
             {
