@@ -7,7 +7,8 @@ use jiff::Timestamp;
 
 /// Returns the time from `from` to `to`, or zero if `from` is later.
 pub fn elapsed(from: Timestamp, to: Timestamp) -> Duration {
-    to.duration_since(from).try_into().unwrap_or(Duration::ZERO)
+    let difference = to.duration_since(from);
+    if difference.is_negative() { Duration::ZERO } else { difference.unsigned_abs() }
 }
 
 /// A value and the time of its newest sample.
