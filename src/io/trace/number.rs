@@ -55,6 +55,7 @@ pub fn parse(text: &str, mark: DecimalMark) -> Option<f64> {
 
     let suffix_start = text.find(char::is_alphabetic)?;
     let (digits, suffix) = text.split_at(suffix_start);
+    let number = parse_digits(digits.trim_end(), mark)?;
     let (factor, unit) = split_factor(suffix);
     let counts_requests =
         unit.is_empty() || matches!(Meaning::of(unit), Meaning::Rate(_) | Meaning::Count);
@@ -62,7 +63,6 @@ pub fn parse(text: &str, mark: DecimalMark) -> Option<f64> {
         return None;
     }
 
-    let number = parse_digits(digits.trim_end(), mark)?;
     match factor {
         // `1.813 K` is a whole number, but 1.813 * 1000.0 is not until it is rounded.
         Some(factor) => Some((number * factor * 1e3).round() / 1e3),
