@@ -20,7 +20,23 @@ pub const THINNING: i64 = 10;
 pub type LabelledSamples = (BTreeMap<String, String>, Vec<(i64, f64)>);
 
 /// A label besides that of the load balancer.
-type Label = Option<(&'static str, String)>;
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Label {
+    None,
+    Droplet(u64),
+    /// The first digit of the status.
+    StatusClass(u8),
+}
+
+impl Label {
+    fn name_and_value(self) -> Option<(String, String)> {
+        match self {
+            Self::None => None,
+            Self::Droplet(id) => Some(("server".to_owned(), format!("node-{id}"))),
+            Self::StatusClass(digit) => Some(("code".to_owned(), format!("{digit}xx"))),
+        }
+    }
+}
 
 /// The metrics of a droplet at one moment, and whether its agent reported them.
 #[derive(Debug)]
@@ -209,9 +225,7 @@ impl Telemetry {
         let mut all = Vec::new();
         for (label, values) in values_by_label {
             let mut labels = BTreeMap::from([("lb_id".to_owned(), id.to_owned())]);
-            if let Some((name, value)) = label {
-                labels.insert(name.to_owned(), value);
-            }
+            labels.extend(label.name_and_value());
             all.push((labels, values));
         }
         all
@@ -269,8 +283,8 @@ fn balancer_values(sample: &BalancerSample, series: LoadBalancerSeries) -> Vec<(
     let has_responses = traffic.responses_per_second > 0.0;
     match series {
         S::HealthChecks => health_by_droplet(&sample.health),
-        S::RequestsPerSecond if has_requests => vec![(None, traffic.requests_per_second)],
-        S::ResponseTimeP95 if has_responses => vec![(None, traffic.p95_s)],
+        S::RequestsPerSecond if has_requests => vec![(Label::None, traffic.requests_per_second)],
+        S::ResponseTimeP95 if has_responses => vec![(Label::None, traffic.p95_s)],
         S::Responses if has_requests => responses_by_status(sample),
         // Without requests there is neither a rate nor a response time.
         S::RequestsPerSecond | S::ResponseTimeP95 | S::Responses => Vec::new(),
@@ -278,8 +292,7 @@ fn balancer_values(sample: &BalancerSample, series: LoadBalancerSeries) -> Vec<(
 }
 
 fn health_by_droplet(health: &[(u64, f64)]) -> Vec<(Label, f64)> {
-    let label = |id| Some(("server", format!("node-{id}")));
-    health.iter().map(|&(id, percent)| (label(id), percent)).collect()
+    health.iter().map(|&(id, percent)| (Label::Droplet(id), percent)).collect()
 }
 
 fn responses_by_status(sample: &BalancerSample) -> Vec<(Label, f64)> {
@@ -289,10 +302,10 @@ fn responses_by_status(sample: &BalancerSample) -> Vec<(Label, f64)> {
     let failures = (traffic.requests_per_second - successes - client_errors).max(0.0);
     let server_errors = if sample.answers_failures { failures } else { 0.0 };
 
-    let label = |class: &str| Some(("code", class.to_owned()));
-    let mut rates = vec![(label("2xx"), successes), (label("5xx"), server_errors)];
+    let mut rates =
+        vec![(Label::StatusClass(2), successes), (Label::StatusClass(5), server_errors)];
     if client_errors > 0.0 {
-        rates.push((label("4xx"), client_errors));
+        rates.push((Label::StatusClass(4), client_errors));
     }
     rates
 }

@@ -52,7 +52,9 @@ impl World {
                     members.push(droplet.id);
                 }
             }
-            balancer.set_members(members);
+            if !balancer.members.keys().eq(&members) {
+                balancer.set_members(members);
+            }
         }
     }
 
