@@ -1,11 +1,12 @@
 //! What people ask for around releases, in any order. In the end, someone does what a blocked
 //! release advises.
 
+use std::cell::RefCell;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use dropscale::cluster::{Lock, Observation, Pause, TemporaryLimits};
 use dropscale::commands::{Cli, CliCommand};
 use dropscale::findings::{FindingKind, ReleaseFinding, findings};
@@ -271,7 +272,7 @@ impl Living {
             lock(&self.run.checker).requested.insert(id.0);
             id
         };
-        let change = match Cli::try_parse_from(line.split_whitespace()).unwrap().command.unwrap() {
+        let change = match parse_command(line) {
             CliCommand::Deploy(args) => {
                 return self.deploy(&args, seen, machine).await.unwrap_or_default();
             }
@@ -302,8 +303,8 @@ impl Living {
         seen: &Observation,
         machine: &mut Machine,
     ) -> Option<()> {
-        let words = ["dropscale", "deploy"].into_iter().chain(arguments.split(' '));
-        let Some(CliCommand::Deploy(args)) = Cli::parse_from(words).command else { unreachable!() };
+        let line = format!("dropscale deploy {arguments}");
+        let CliCommand::Deploy(args) = parse_command(&line) else { unreachable!() };
         let retires_base = args.retire_base == Some(true);
         let rollback = NamedRollback::new(args.snapshot.as_ref()?, retires_base, seen).unwrap();
         let plan = &self.run.plan;
@@ -403,4 +404,14 @@ fn erase_tags(world: &mut World, base: u64) {
     {
         world.untag_droplet(tag, base).unwrap();
     }
+}
+
+fn parse_command(line: &str) -> CliCommand {
+    thread_local! {
+        /// Building it takes far longer than parsing a line.
+        static PARSER: RefCell<clap::Command> = RefCell::new(Cli::command());
+    }
+    let words = line.split_whitespace();
+    let matches = PARSER.with_borrow_mut(|parser| parser.try_get_matches_from_mut(words)).unwrap();
+    Cli::from_arg_matches(&matches).unwrap().command.unwrap()
 }
