@@ -13,6 +13,8 @@ if [ -f /etc/debian_version ]; then
 
   # For tests/multiplexers/run.
   hash tmux screen expect 2> /dev/null || .ci/apt-install tmux screen expect
+  # A faster allocator, for the tests in virtual time.
+  dpkg-query -s libjemalloc2 2> /dev/null | grep '^Status: .* installed$' > /dev/null || .ci/apt-install libjemalloc2
   # For the lints.
   hash shellcheck 2> /dev/null || .ci/apt-install shellcheck
 fi
