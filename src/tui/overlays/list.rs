@@ -10,6 +10,7 @@ use super::filter::draw_input;
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area, scrolled_text};
+use crate::util::sort::Sort;
 
 type Check = Box<dyn Fn(&Context) -> bool>;
 
@@ -30,12 +31,35 @@ const MAX_HEIGHT: u16 = 22;
 /// The index of the entry that the text itself is.
 const TYPED: u64 = u64::MAX;
 
+/// With fewer letters, the person may mean something else than a name that starts with them.
+const TELLING_LETTERS: usize = 3;
+
+/// How well an entry of the palette matches the text, the best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Name,
+    Command,
+    StartOfName,
+    Words,
+}
+
+/// What it costs to choose an entry of the palette by mistake, after one or two letters.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Risk {
+    Harmless,
+    /// It leads to a change of the cluster, or stops autoscaling. So it never moves up.
+    Change,
+    /// It changes the demo's cluster without a question. So it is not listed yet.
+    Immediate,
+}
+
 pub struct ListEntry {
     pub label: String,
     /// More about it, such as its key.
     pub detail: String,
     /// Returns whether it is switched on. An entry without this closes the list.
     pub is_on: Option<Check>,
+    pub risk: Risk,
     /// What happens when it is chosen.
     pub choose: Box<dyn Fn() -> Vec<Effect>>,
 }
@@ -47,7 +71,37 @@ impl ListEntry {
         detail: impl Into<String>,
         choose: impl Fn() -> Vec<Effect> + 'static,
     ) -> Self {
-        Self { label: label.into(), detail: detail.into(), is_on: None, choose: Box::new(choose) }
+        Self {
+            label: label.into(),
+            detail: detail.into(),
+            is_on: None,
+            risk: Risk::Harmless,
+            choose: Box::new(choose),
+        }
+    }
+
+    fn contains_words(&self, text: &str) -> bool {
+        let searched = format!("{} {}", self.label, self.detail).to_lowercase();
+        text.split_whitespace().all(|word| searched.contains(word))
+    }
+
+    /// Ranks an entry of the palette, whose detail starts with the name of its action.
+    fn rank(&self, text: &str) -> Option<Match> {
+        let name = self.detail.split("  ").next().unwrap_or_default();
+        if text.is_empty() {
+            return Some(Match::Words);
+        }
+        if name == text {
+            return Some(Match::Name);
+        }
+
+        let is_short = text.len() < TELLING_LETTERS && text.chars().all(char::is_alphabetic);
+        match self.risk {
+            Risk::Immediate if is_short => None,
+            Risk::Change if is_short => Some(Match::Words),
+            _ if name.starts_with(text) => Some(Match::StartOfName),
+            _ => Some(Match::Words),
+        }
     }
 }
 
@@ -90,32 +144,29 @@ impl List {
         Self { selection: RowSelection::new(index as u64), ..self }
     }
 
-    /// Returns the indices of the entries that contain all words of the filter. In the palette, an
-    /// action with exactly that name comes first, followed by `TYPED` if the filter is a command.
+    /// Returns the indices of the entries that contain all words of the filter, and `TYPED` if the
+    /// filter is a command. The palette puts the best ones first.
     fn matches(&self) -> Vec<u64> {
         let text =
             self.input.as_ref().map(|input| input.value().to_lowercase()).unwrap_or_default();
 
-        let mut best = Vec::new();
-        let mut others = Vec::new();
+        let mut matches = Vec::new();
         for (index, entry) in (0..).zip(&self.entries) {
-            let searched = format!("{} {}", entry.label, entry.detail).to_lowercase();
-            if !text.split_whitespace().all(|word| searched.contains(word)) {
+            if !entry.contains_words(&text) {
                 continue;
             }
-            // In the palette, the detail starts with the name of the action.
-            let name = entry.detail.split("  ").next();
-            if self.parser.is_some() && name == Some(text.trim()) {
-                best.push(index);
-            } else {
-                others.push(index);
+            if self.parser.is_none() {
+                matches.push((Match::Words, index));
+            } else if let Some(rank) = entry.rank(text.trim()) {
+                matches.push((rank, index));
             }
         }
-
         if matches!(self.typed, Typed::Command(_)) {
-            best.push(TYPED);
+            matches.push((Match::Command, TYPED));
         }
-        [best, others].concat()
+
+        matches.stable_sort();
+        matches.into_iter().map(|(_, index)| index).collect()
     }
 
     fn width(&self) -> u16 {

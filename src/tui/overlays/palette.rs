@@ -4,7 +4,7 @@
 use super::auto::{AutoDialog, stops_without_asking};
 use super::choices::sortable;
 use super::confirm::{confirm_change, confirm_replacement};
-use super::list::Typed;
+use super::list::{Risk, Typed};
 use super::setting::explain_setting;
 use super::{Confirm, List, ListEntry, Question, ResizeDialog};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
@@ -34,7 +34,8 @@ pub fn palette(context: &Context) -> List {
         let action = binding.action;
         let detail = format!("{}  {}", binding.name, keymap.format_keys(binding));
         let label = describe_binding(binding, context);
-        entries.push(ListEntry::new(label, detail, move || vec![Effect::Press(action)]));
+        let entry = ListEntry::new(label, detail, move || vec![Effect::Press(action)]);
+        entries.push(ListEntry { risk: risk_of(binding), ..entry });
     }
     for (name, range) in Settings::RANGES {
         let label = format!("Show the last {name}");
@@ -61,6 +62,19 @@ fn describe_binding(binding: &Binding, context: &Context) -> &'static str {
         return TURN_OFF;
     }
     binding.description
+}
+
+fn risk_of(binding: &Binding) -> Risk {
+    if binding.is_demo() {
+        return Risk::Immediate;
+    }
+    // A suspended program does not scale.
+    if binding.action.needs_confirmation()
+        || matches!(binding.action, KeyAction::NewRelease | KeyAction::Suspend)
+    {
+        return Risk::Change;
+    }
+    Risk::Harmless
 }
 
 fn is_command(binding: &Binding, context: &Context) -> bool {

@@ -276,3 +276,21 @@ fn a_pause_may_be_short_or_end_west_of_greenwich() {
         assert_eq!(screen.keys("y"), [run(Change::Pause(Some(Pause { until })))], "{line}");
     }
 }
+
+#[test]
+fn the_start_of_a_name_comes_before_other_words() {
+    for text in ["q", "qu", "qui"] {
+        let mut screen = typed(Fixture::new(4).manual().demo(), text);
+        assert_eq!(screen.press(KeyCode::Enter), [Task::Quit], "{text}");
+    }
+}
+
+#[test]
+fn one_or_two_letters_neither_stop_autoscaling_nor_break_the_demo() {
+    for text in ["a", "s", "c", "f", "fa", "cr", "eq", "wl", "su", "ru", "st"] {
+        let tasks = typed(Fixture::new(4).demo(), text).press(KeyCode::Enter);
+        let is_change = |task: &Task| matches!(task, Task::Send(_) | Task::Suspend);
+        assert!(!tasks.iter().any(is_change), "{text}: {tasks:?}");
+    }
+    typed(Fixture::new(4).demo(), "fai").expect("Fail the droplet's requests");
+}
