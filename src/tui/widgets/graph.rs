@@ -187,7 +187,8 @@ impl Graph {
         if self.is_braille { braille(left_dots[left] | right_dots[right]) } else { BLOCKS[left] }
     }
 
-    /// Draws values as a line of steps. It stays in front of an area, where it matters most.
+    /// Draws values as a line of steps. The line runs behind an area, because a cell has only one
+    /// colour, and may be all that shows of a value.
     pub fn draw_steps(self, buffer: &mut Buffer, values: &[Option<f64>], top: f64, style: Style) {
         if self.area.is_empty() {
             return;
@@ -216,11 +217,13 @@ impl Graph {
 
         for ((x, row), symbol) in symbols {
             let y = self.area.bottom() - 1 - u16::try_from(row).unwrap_or(0);
-            if let Some(cell) = buffer.cell_mut((x, y))
-                && cell.symbol().chars().all(is_of_area)
-            {
+            let Some(cell) = buffer.cell_mut((x, y)) else { continue };
+            let drawn = cell.symbol().chars().next().unwrap_or(' ');
+            if drawn == ' ' {
                 cell.reset();
                 cell.set_char(symbol).set_style(style);
+            } else if is_braille(drawn) {
+                cell.set_char(braille(u32::from(drawn) | u32::from(symbol)));
             }
         }
     }
@@ -244,9 +247,8 @@ fn step_symbol(row: usize, from: usize, to: usize) -> char {
     }
 }
 
-/// Returns false for the cursor and for labels.
-fn is_of_area(symbol: char) -> bool {
-    BLOCKS.contains(&symbol) || (braille(0)..=braille(0xff)).contains(&symbol)
+fn is_braille(symbol: char) -> bool {
+    (braille(0)..=braille(0xff)).contains(&symbol)
 }
 
 fn braille(dots: u32) -> char {
@@ -290,6 +292,33 @@ mod tests {
         };
         assert_eq!(symbols(3, true), ["  ⣼", "⣸ ⣿"].concat());
         assert_eq!(symbols(6, false), ["    ▄█", "▁█  ██"].concat());
+    }
+
+    #[test]
+    fn a_line_of_steps_erases_no_value() {
+        let area = Rect::new(0, 0, 3, 2);
+        let style = &|_, _| Style::new().fg(Color::Blue);
+        let in_braille = [None, None, Some(10.0), Some(10.0), Some(100.0), Some(100.0)];
+        let in_blocks = [None, Some(10.0), Some(100.0)];
+
+        for (is_braille, values, expected) in
+            [(true, &in_braille[..], "  ⣿⠒⣒⣿"), (false, &in_blocks[..], "  █─▂█")]
+        {
+            let mut buffer = draw(area, is_braille, &Curve { values, top: 100.0, style });
+            let shades = Shades::of(&crate::tui::Theme::default());
+            let graph = Graph { area, gap_steps: 0, is_braille, fill: Modifier::DIM, shades };
+            graph.draw_steps(
+                &mut buffer,
+                &vec![Some(40.0); values.len()],
+                100.0,
+                Color::Red.into(),
+            );
+
+            let symbols: String =
+                buffer.content.iter().map(ratatui::buffer::Cell::symbol).collect();
+            assert_eq!(symbols, expected);
+            assert_eq!([buffer[(0, 1)].fg, buffer[(1, 1)].fg], [Color::Red, Color::Blue]);
+        }
     }
 
     #[test]
