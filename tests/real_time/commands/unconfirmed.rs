@@ -111,6 +111,24 @@ fn scale_only_succeeds_once_that_many_droplets_serve() {
 }
 
 #[test]
+fn a_dry_run_names_what_is_deleted_after_the_wait() {
+    let (site, clock) = with_failing_clone();
+    let only_needed = site.run("scale 3 --dry-run", 0);
+    only_needed.says("A clone that fails will be deleted");
+    assert!(!only_needed.text.contains("too many"), "{}", only_needed.text);
+
+    let id = site.api.id("web001");
+    site.api.world.with(|world| world.set_unhealthy(id, true));
+    clock.skip(SKIPPED_TIME / 10);
+    let now = Timestamp::now().as_second();
+    site.api.tag("web001", &format!("dropscale:pending:{}:476ba9be24b2df3e01", now - 600));
+    site.api.tag("web001", &format!("dropscale-unconfirmed:{now}:476ba9be24b2df3e01"));
+    site.run("scale 2 --dry-run", 0)
+        .says("1 clone too many will be deleted, out of web001, web002");
+    assert!(site.api.is_unchanged());
+}
+
+#[test]
 fn scale_removes_it_only_after_a_confirmation() {
     let (site, clock) = with_failing_clone();
     clock.skip(SKIPPED_TIME);

@@ -9,7 +9,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::{CountedDroplets, OperationState, Outcome};
 use crate::control::worker::{ClusterController, Evaluation};
-use crate::model::cluster::{Arrival, DropletId, Observation, plural};
+use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Observation, plural};
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
 
@@ -22,16 +22,22 @@ pub fn needed_clones(wanted: usize, observation: &Observation) -> Vec<DropletId>
 
 /// Asks before the wait, because that removes a clone that fails. Returns false in a dry run.
 pub fn ask(
+    wanted: usize,
     clones: &[DropletId],
     yes: bool,
     observation: &Observation,
     session: &Session,
     console: Console,
 ) -> Result<bool, Failure> {
-    let text = format!(
-        "The number depends on the addition of {}. A clone that fails will be replaced",
+    let mut text = format!(
+        "The number depends on the addition of {}. A clone that fails will be deleted, and \
+         replaced if the number needs it",
         droplet_names(clones, observation)
     );
+    // After a question, any other removal is refused.
+    if yes || session.dry_run {
+        text += &describe_later_removals(wanted, clones, observation, session.spec());
+    }
     if session.dry_run {
         let line = || console.style.wrap(&format!("{}\n", safe(&text, console.style)));
         console.show(|| json!({ "success": true, "msg": text, "dryRun": true }), line)?;
@@ -44,6 +50,43 @@ pub fn ask(
     console.note(&safe(&text, console.style));
     confirm(yes, "Wait for that?", console)?;
     Ok(true)
+}
+
+/// Returns further sentences about the clones that may be deleted once the `awaited` ones serve.
+fn describe_later_removals(
+    wanted: usize,
+    awaited: &[DropletId],
+    observation: &Observation,
+    spec: &ClusterSpec,
+) -> String {
+    let counted = CountedDroplets::of(observation);
+    let is_requested = true;
+    let mut idle: Vec<DropletId> = Vec::new();
+    let mut first_to_leave = awaited.to_vec();
+    for clone in observation.removable(spec, is_requested) {
+        let id = clone.droplet.id;
+        if !counted.contains(id) {
+            idle.push(id);
+        } else if observation.is_outdated(clone, spec) && !awaited.contains(&id) {
+            first_to_leave.push(id);
+        }
+    }
+    let half_removed = observation.unfinished().filter(|clone| clone.is_draining());
+    idle.extend(half_removed.map(|clone| clone.droplet.id));
+
+    let mut text = String::new();
+    if counted.len() > wanted {
+        text = format!(
+            ". If none fails, {} too many will be deleted, out of {}",
+            plural(counted.len() - wanted, "clone"),
+            droplet_names(&first_to_leave, observation)
+        );
+    }
+    if !idle.is_empty() {
+        let names = droplet_names(&idle, observation);
+        text = format!("{text}. Clones that do not serve may be deleted too: {names}");
+    }
+    text
 }
 
 /// Waits for the outcome of these clones, and evaluates the cluster again.

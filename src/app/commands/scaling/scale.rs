@@ -263,7 +263,7 @@ async fn scale_to(
                     arrival::describe_shortfall(&evaluation.observation),
                 ));
             }
-            if !arrival::ask(&awaited, yes, &evaluation.observation, session, console)? {
+            if !arrival::ask(wanted, &awaited, yes, &evaluation.observation, session, console)? {
                 return Ok(Exit::Done);
             }
             waits += 1;
