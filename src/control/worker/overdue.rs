@@ -27,7 +27,8 @@ pub(super) fn find(
         return None;
     }
 
-    let due_since = decision.scale_up_due_since(observation, policy, policy.min.min(scaler.min))?;
+    let min = policy.min.min(scaler.min);
+    let due_since = decision.scale_up_due_since(observation, policy, &spec.timing, min)?;
     // A pause that was ended by hand leaves no trace, so a single run may have had to wait.
     let ran_at = observation.last_single_run(scaler, spec);
     let delay = elapsed(due_since.max(ran_at.unwrap_or_default()), observation.at);

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use super::target::hidden_load;
 use super::{Decision, Policy, Rule, ScalingAction, Vote};
-use crate::model::cluster::{LoadSample, Observation, elapsed};
+use crate::model::cluster::{LoadSample, Observation, Timing, elapsed};
 
 /// A load this little above the target may not have asked for a droplet.
 const TOLERANCE: f64 = 1.06;
@@ -20,6 +20,7 @@ impl Decision {
         &self,
         observation: &Observation,
         policy: &Policy,
+        timing: &Timing,
         min: usize,
     ) -> Option<Timestamp> {
         if self.action != ScalingAction::Up {
@@ -37,7 +38,7 @@ impl Decision {
 
         // A sample arrives up to one step after its time.
         let known_at = starts.into_iter().min()?.checked_add(policy.metrics_step).ok()?;
-        Some(known_at.max(last_hold_ended_at(observation, policy)))
+        Some(known_at.max(last_hold_ended_at(observation, policy, timing)))
     }
 
     fn first_busy_sample(
@@ -87,12 +88,17 @@ fn unbroken_run(
 }
 
 /// Returns when the last thing ended that may have kept autoscaling from adding a droplet.
-fn last_hold_ended_at(observation: &Observation, policy: &Policy) -> Timestamp {
+fn last_hold_ended_at(observation: &Observation, policy: &Policy, timing: &Timing) -> Timestamp {
     let mut ends = Vec::new();
     // A cooldown tag is deleted soon, but a new droplet shows that the cluster was scaled, too.
     let created_at = observation.members.iter().map(|member| observation.booted_at(member)).max();
     if let Some(scaled_at) = observation.last_scaled_at().max(created_at) {
         ends.extend(scaled_at.checked_add(policy.scaling_interval).ok());
+    }
+    // A new clone counts as capacity until it is late, and its addition holds the lock that long.
+    for clone in observation.members.iter().filter(|member| member.lacks_confirmation()) {
+        let late_at = clone.droplet.expected_healthy_at(timing);
+        ends.extend(late_at.map(|at| at.min(observation.at)));
     }
     ends.extend(observation.pauses.iter().map(|pause| pause.until));
     ends.extend(observation.backoffs.iter().map(|backoff| backoff.until));

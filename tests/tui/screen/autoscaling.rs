@@ -1,6 +1,6 @@
 //! The one state of autoscaling, in the header, in the footer and in its dialog.
 
-use dropscale::cluster::{Marker, Pause, Presence};
+use dropscale::cluster::{Health, Marker, Pause, Presence};
 use jiff::SignedDuration;
 
 use super::headline::with_targets;
@@ -159,6 +159,25 @@ fn a_machine_gets_time_to_act() {
 
     after_samples(&long, |seen| run_once(seen, "bastion", 1)).expect("auto ran 1m ago");
     after_samples(&long, |seen| run_once(seen, "bastion", 9)).expect("AUTO OVERDUE");
+}
+
+#[test]
+fn a_substitute_is_only_due_once_its_clone_is_late() {
+    /// Makes the newest clone one that has been failing its check since it joined.
+    fn add_slow_clone(seen: &mut Observation, joined_minutes_ago: i64) {
+        let joined_at = minutes_ago(joined_minutes_ago);
+        let deadline = (joined_at + SignedDuration::from_mins(15)).as_second();
+        let clone = &mut seen.members[2];
+        clone.health = Health::Unhealthy;
+        clone.droplet.created_at = joined_at - SignedDuration::from_mins(2);
+        clone.droplet.tags.extend([
+            format!("dropscale:pending:{}:476ba9be24b2df3e00", joined_at.as_second()),
+            format!("dropscale-unconfirmed:{deadline}:476ba9be24b2df3e00"),
+        ]);
+    }
+
+    after_samples(&[100.0; 8], |seen| add_slow_clone(seen, 6)).expect_absent("has not acted");
+    after_samples(&[100.0; 8], |seen| add_slow_clone(seen, 13)).expect("has not acted");
 }
 
 #[test]
