@@ -367,6 +367,31 @@ fn a_request_with_several_lines_counts_once() {
 }
 
 #[test]
+fn an_application_may_log_a_level_and_no_status() {
+    const FAILURE: &str = "[2026-03-02T13:00:30Z] ERROR GET /a 500";
+    for format in [
+        "[%FT%TZ] INFO GET /a from 192.0.2.7",
+        "[%FT%TZ] [INFO] default - GET /a",
+        "[%FT%TZ] INFO: GET /a 12ms",
+        "%F %T DEBUG GET /a",
+        "[%FT%TZ] INFO GET /a\n[%FT%TZ] INFO cache miss\n[%FT%TZ] WARN GET /a is slow",
+        "[%FT%TZ] INFO GET /a\n[%FT%TZ] DEBUG GET /a is cached\n[%FT%TZ] INFO GET /a 200",
+    ] {
+        assert_eq!(rates(&read(&log_of(format)).unwrap()), [1.0; 2], "{format}");
+    }
+
+    let with_failure = format!("{FAILURE}\n{}", log_of("[%FT%TZ] INFO GET /a"));
+    assert_eq!(rates(&read(&with_failure).unwrap()), [1.0; 2]);
+    refusal(&log_of("[%FT%TZ] INFO started GET /a\n[%FT%TZ] INFO finished GET /a"));
+    let calls = "\n[%FT%TZ] INFO upstream call GET /b".repeat(12);
+    assert_eq!(
+        rates(&read(&log_of(&format!("[%FT%TZ] INFO GET /a 200{calls}"))).unwrap()),
+        [1.0; 2]
+    );
+    refusal(&log_of("[%FT%TZ] [error] upstream timed out, request: GET /a"));
+}
+
+#[test]
 fn a_format_of_nginx_needs_no_status() {
     for format in [
         r#"192.0.2.1 - - [%d/%b/%Y:%T +0000] "GET / HTTP/1.1""#,

@@ -40,7 +40,9 @@ use jiff::Timestamp;
 pub use notice::LogNotice;
 pub(crate) use notices::{Caveat, Notices};
 pub(crate) use remote::WithWebLogs;
-pub(crate) use request::{METHODS, abridge_request, find_target, find_time_after, read_request};
+pub(crate) use request::{
+    METHODS, abridge_request, find_target, find_time_after, read_mention, read_request,
+};
 pub use severity::Severity;
 use tokio::sync::mpsc;
 

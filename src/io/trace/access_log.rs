@@ -11,7 +11,7 @@ use jiff::tz::{Offset, TimeZone};
 use super::options::{TraceError, TraceOptions};
 use super::source::LineCounts;
 use super::{MAX_LINE_MIB, Trace, TraceSource, TraceUnit, TraceZone};
-use crate::io::logs::{find_target, find_time_after, read_request};
+use crate::io::logs::{find_target, find_time_after, read_mention, read_request};
 use crate::model::cluster::Sample;
 use crate::model::log_summary::{Layer, LayerCounts};
 use crate::util::input::LimitedReader;
@@ -24,6 +24,18 @@ const MAX_SILENT_MINUTES: i64 = 7 * 24 * 60;
 /// Ten years.
 const MAX_MINUTES: usize = 5_000_000;
 
+/// An application may mention a request several times, so its mentions only count if they outnumber
+/// the requests with a status by this factor. Those are then only the failed ones.
+const MOST_MENTIONS_PER_REQUEST: usize = 10;
+
+/// Who has logged a request.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Author {
+    Layer(Layer),
+    /// A message of the application names the request, but not its outcome.
+    Message,
+}
+
 /// A file in which lines have a time and a request.
 pub struct AccessLog<'a> {
     pub first_request: &'a str,
@@ -31,9 +43,10 @@ pub struct AccessLog<'a> {
     now: Timestamp,
 }
 
-/// What one layer has written into the file.
+/// What one author has written into the file.
 #[derive(Default)]
-struct LayerLog {
+struct AuthorLog {
+    lines: usize,
     requests: RequestCounts,
     names_zone: bool,
 }
@@ -76,23 +89,32 @@ impl<'a> AccessLog<'a> {
                 Err(_) => String::from_utf8_lossy(&bytes),
             };
             lines.all += 1;
-            if let Some((layer, at)) = find_request(&line, self.now, Offset::UTC) {
-                let log = logs.entry(layer).or_insert_with(|| LayerLog {
+            if let Some((author, at)) = find_request(&line, self.now, Offset::UTC) {
+                let log = logs.entry(author).or_insert_with(|| AuthorLog {
                     names_zone: self.names_zone(&line),
-                    ..LayerLog::default()
+                    ..AuthorLog::default()
                 });
                 let zone = if log.names_zone { None } else { options.time_zone.as_ref() };
                 if let Some(minute) = minute_of(at, zone) {
                     log.requests.add(minute);
-                    layers.add(layer);
+                    log.lines += 1;
+                    if let Author::Layer(layer) = author {
+                        layers.add(layer);
+                    }
                 }
             }
             bytes.clear();
         }
 
         let layer = layers.choose().unwrap_or(Layer::Application);
-        let LayerLog { requests, names_zone } = logs.remove(&layer).unwrap_or_default();
-        lines.requests = layers.get(layer) as usize;
+        let mut log = logs.remove(&Author::Layer(layer)).unwrap_or_default();
+        if let Some(messages) = logs.remove(&Author::Message)
+            && messages.lines > log.lines * MOST_MENTIONS_PER_REQUEST
+        {
+            log = messages;
+        }
+        let AuthorLog { requests, names_zone, .. } = log;
+        lines.requests = log.lines;
 
         let is_zone_known = names_zone || options.time_zone.is_some();
         let zone = if is_zone_known { TraceZone::Known } else { TraceZone::Assumed };
@@ -113,9 +135,11 @@ fn minute_of(mut at: Timestamp, zone: Option<&TimeZone>) -> Option<i64> {
 }
 
 /// Returns who has logged a request, and when. `None` for any other line.
-fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(Layer, Timestamp)> {
+fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(Author, Timestamp)> {
     let line = line.trim_ascii();
-    let request = read_request(line)?;
+    let Some(request) = read_request(line) else {
+        return Some((Author::Message, read_mention(line)?.time(line, now, zone)?));
+    };
     let layer = if request.has_server_format {
         Layer::Proxy
     } else if request.has_custom_format {
@@ -123,7 +147,7 @@ fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(Layer, Time
     } else {
         Layer::Application
     };
-    Some((layer, request.time(line, now, zone)?))
+    Some((Author::Layer(layer), request.time(line, now, zone)?))
 }
 
 /// Returns an error if most lines name a request. A hint about columns or dates would mislead.

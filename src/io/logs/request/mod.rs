@@ -17,7 +17,7 @@ use server::Stamp;
 pub(crate) use server::find_time_after;
 pub(super) use server::read_stock_line;
 
-use super::formats::{DURATIONS, LEVEL_NAMES, STATUSES, TARGETS, without_colors};
+use super::formats::{DURATIONS, LEVEL_NAMES, LEVELS, STATUSES, TARGETS, without_colors};
 use super::severity::{Severity, wrapped_line};
 use super::time::split_time;
 
@@ -71,6 +71,20 @@ pub(crate) fn read_request(line: &str) -> Option<Request<'_>> {
         Cow::Borrowed(line) => read_by_patterns(line),
         Cow::Owned(line) => read_by_patterns(&line).map(Request::into_owned),
     }
+}
+
+/// Returns the request with which a plain message starts, as in `INFO GET /cart`. A warning or an error
+/// only names the few requests that went wrong.
+pub(crate) fn read_mention(line: &str) -> Option<Request<'_>> {
+    let (method, target) = find_target(line)?;
+    let (level_at, _) = LEVELS.first(line)?;
+    let before = line.get(level_at..line.find(method)?)?.trim_end();
+    // After other words, as in `upstream call GET /prices`, it may be any request.
+    let starts_message = !before.contains(' ') || before.ends_with(['-', ':', ']']);
+    if !starts_message || line.starts_with('{') || Severity::of_text(line) != Severity::Info {
+        return None;
+    }
+    Some(Request { method: Some(method.into()), target: Some(target.into()), ..Request::default() })
 }
 
 /// Shortens a web server's line, whose address and time alone would fill a narrow screen.
