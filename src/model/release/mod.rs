@@ -43,5 +43,6 @@ pub use step::blockage::Blockage;
 pub(crate) use step::next_step;
 pub(crate) use step::pace::{LoadHold, PacedStep, next_paced_step};
 pub use step::{NextStep, StepAction, Waiting};
+pub(crate) use verdict::baseline::usual_errors_below;
 pub(crate) use verdict::blame::{Aftermath, RejectingErrors, find_rise, remark_on_share};
 pub(crate) use verdict::{JUDGED_STEPS, differences, remark_on_times};

@@ -68,10 +68,6 @@ fn a_plain_restart_loses_requests() {
 #[cfg_attr(all(has_sshd, has_haproxy), ignore = "slow: .ci/run runs it")]
 fn a_version_with_a_fifth_of_errors_is_taken_back() {
     let (fleet, proxy) = start(3);
-    // The canary's first errors can be reported before its health, and then count as earlier ones.
-    // On a site without a past, that one sample would be the whole baseline.
-    poll::until("ten samples of the old version", || proxy.responses().0 > 2000.0);
-
     run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses were server errors");
     assert_eq!(fleet.api.members(), ["base", "web001", "web002", "web003"]);
     assert_eq!(

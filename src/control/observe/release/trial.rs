@@ -18,7 +18,7 @@ use crate::model::cluster::{
     Observation, Problem, Responses, Role, Sample, Series, Timing, Trial, elapsed, last,
 };
 use crate::model::policy::Policy;
-use crate::model::release::{JUDGED_STEPS, Rollout};
+use crate::model::release::{JUDGED_STEPS, Rollout, usual_errors_below};
 
 /// The baseline has this many steps.
 const STEPS_BEFORE: u32 = 180;
@@ -409,9 +409,11 @@ fn summarize(
 ) -> Trial {
     // A later failure must not make the version's own errors a part of the baseline.
     let first_joined_at = new_clones.iter().filter_map(|clone| first_pass(health, clone)).min();
-    let (before_joining, after_joining): (Vec<_>, Vec<_>) = during_release
+    let (mut before_joining, after_joining): (Vec<_>, Vec<_>) = during_release
         .into_iter()
         .partition(|step| first_joined_at.is_none_or(|joined_at| step.at < joined_at));
+
+    drop_early_errors(&mut before_joining, &before_release, health, new_clones);
 
     let old_version_steps = [last(&before_release, SUMMED_STEPS), &before_joining].concat();
     let old_sum = Responses::sum(last(&old_version_steps, SUMMED_STEPS));
@@ -432,6 +434,32 @@ fn summarize(
         between: before_joining,
         since: after_joining,
         good_cpu: None,
+    }
+}
+
+/// Keeps a version's first errors out of the baseline. They can be reported before its health, from
+/// when the load balancer checks its clone. On a new site, one sample would set the whole baseline,
+/// so there every sample since the clone's creation is in doubt.
+fn drop_early_errors(
+    before_joining: &mut Vec<Responses>,
+    before_release: &[Responses],
+    health: &HealthChecks,
+    new_clones: &[&Droplet],
+) {
+    let is_site_new = before_release.len() < SUMMED_STEPS;
+    let earliest_request = |clone: &&Droplet| {
+        if is_site_new {
+            return Some(clone.created_at);
+        }
+        health.grades(clone).first().map(|result| result.at)
+    };
+    let Some(start) = new_clones.iter().filter_map(earliest_request).min() else { return };
+
+    let in_doubt = before_joining.split_off(before_joining.partition_point(|it| it.at < start));
+    let earlier = [before_release, before_joining].concat();
+    if !earlier.is_empty() {
+        let is_as_before = |sample: &Responses| usual_errors_below(sample, &earlier).is_none();
+        before_joining.extend(in_doubt.into_iter().filter(is_as_before));
     }
 }
 
@@ -565,4 +593,32 @@ async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f6
         values.extend(read_cpu(cloud, droplet, window).await.ok()?);
     }
     values.into_iter().map(|sample| sample.value).max_by(f64::total_cmp)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_that_are_reported_before_the_health_of_the_canary_are_no_baseline() {
+        let step = Duration::from_secs(120);
+        let at = |steps: u32| Timestamp::UNIX_EPOCH + step * steps;
+        let canary = Droplet { created_at: at(1) + step / 4, ..Droplet::example(1, "web001") };
+        let mut observation = Observation::empty(at(4));
+        observation.members.push(Member::new(canary.clone(), Role::Clone, true));
+
+        let sample = |steps, server_errors| Responses {
+            at: at(steps),
+            all: 1000.0,
+            server_errors,
+            ..Responses::default()
+        };
+        let between = |during| {
+            summarize(&observation, &HealthChecks::default(), &[&canary], Vec::new(), during)
+                .between
+        };
+        let calm = [sample(1, 0.0), sample(2, 1.0)];
+        assert_eq!(between([&calm[..], &[sample(3, 50.0)]].concat()), calm);
+        assert_eq!(between(vec![sample(2, 50.0)]), []);
+    }
 }

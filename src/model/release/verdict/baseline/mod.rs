@@ -10,7 +10,8 @@ use load::{
     RISEN_LOAD, TimeAtLoad, known_good_load_of, quick_time_ms, successes_per_droplet,
     times_at_loads,
 };
-pub(super) use usual::{DEVIATIONS, chance, usual_errors_below};
+pub(crate) use usual::usual_errors_below;
+pub(super) use usual::{DEVIATIONS, chance};
 use usual::{EarlierSamples, LEVEL_SAMPLES, MOST_USUAL_RISE, UsualValue};
 
 use crate::model::cluster::{Observation, ReleaseFailure, Responses, Trial, last, quantile};
