@@ -113,6 +113,7 @@ impl Scene {
         let evaluation = Evaluation {
             assessment: Arc::new(Assessment::new(&mut diagnosis, evidence, circumstances)),
             ignores_errors: false,
+            unanswered_shares: Arc::default(),
             ruler: Arc::default(),
             diagnosis: Arc::new(diagnosis),
             policy: Arc::clone(self.policy()),

@@ -337,7 +337,7 @@ impl<'a> Replay<'a> {
             self.update_readings(&policy);
         }
 
-        let past = Past { droplets: &self.usages, records: &[] };
+        let past = Past { droplets: &self.usages, ..Past::UNKNOWN };
         // A replay has no responses, so `scale_on_errors` changes nothing.
         let ignores_errors = false;
         let mut diagnosis = diagnose(&self.observation, &self.spec, &policy, past, ignores_errors);

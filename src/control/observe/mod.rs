@@ -55,7 +55,9 @@ pub(crate) use resources::unwritten::UnwrittenTags;
 use self::metrics::own;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary, Window};
 use crate::io::hook::{Hooks, SharedSettings};
-use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, ScalingRecord, Series};
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Metric, Observation, Responses, ScalingRecord, Series,
+};
 use crate::model::policy::ReleasePolicy;
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take
@@ -219,6 +221,12 @@ impl ClusterObserver {
     /// Returns true if most errors of the running release are unanswered requests.
     pub(crate) fn are_release_errors_unanswered(&self) -> bool {
         self.canary.are_errors_unanswered
+    }
+
+    /// Returns the responses of the running release, if it leaves requests unanswered that a
+    /// crawler could explain too.
+    pub(crate) fn doubted_release_responses(&self) -> Option<Responses> {
+        self.canary.doubted_responses
     }
 
     /// The same observer with another handle to the account.

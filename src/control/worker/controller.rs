@@ -189,6 +189,7 @@ impl ClusterController {
             let assessment = Assessment::new(&mut diagnosis, evidence, circumstances);
             Ok(Evaluation {
                 ignores_errors: evidence.ignores_errors,
+                unanswered_shares: Arc::clone(&self.observer.samples().unanswered_shares),
                 ruler: Arc::default(),
                 assessment: Arc::new(assessment),
                 diagnosis: Arc::new(diagnosis),
@@ -300,12 +301,16 @@ impl ClusterController {
     }
 
     fn evidence<'a>(&'a self, observation: &'a Observation, policy: &'a Policy) -> Evidence<'a> {
-        let droplets = self.observer.samples().droplets();
+        let samples = self.observer.samples();
         Evidence {
             observation,
             spec: &self.spec,
             policy,
-            past: Past { droplets, records: self.observer.records() },
+            past: Past {
+                droplets: samples.droplets(),
+                records: self.observer.records(),
+                unanswered_shares: samples.unanswered_shares.samples(),
+            },
             ignores_errors: self.observer.settings.of(&self.spec.name).ignores_errors,
         }
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::overdue;
 use crate::control::next::{Goal, Situation};
-use crate::model::cluster::{ClusterSpec, Observation};
+use crate::model::cluster::{ClusterSpec, Observation, Series};
 use crate::model::findings::{Finding, Notice, ProblemList};
 use crate::model::policy::{Assessment, Decision, Diagnosis, Explanation, Policy, Ruler};
 
@@ -20,6 +20,8 @@ pub(crate) struct Evaluation {
     pub policy: Arc<Policy>,
     /// `scale_on_errors = false`.
     pub ignores_errors: bool,
+    /// The share of each step's server errors that are unanswered requests.
+    pub unanswered_shares: Arc<Series>,
     /// Its marks take dozens of decisions, so they are only worked out if someone looks at them.
     pub ruler: Arc<OnceLock<Option<Ruler>>>,
 }

@@ -244,11 +244,16 @@ impl ClusterState {
     }
 
     fn evidence(&self) -> Option<Evidence<'_>> {
+        let unanswered_shares = self.evaluation.as_ref().map(|it| it.unanswered_shares.samples());
         Some(Evidence {
             observation: self.observation.as_ref()?,
             spec: &self.spec,
             policy: &self.policy,
-            past: Past { droplets: &self.history.droplets, records: &self.log },
+            past: Past {
+                droplets: &self.history.droplets,
+                records: &self.log,
+                unanswered_shares: unanswered_shares.unwrap_or_default(),
+            },
             ignores_errors: self.evaluation.as_ref().is_some_and(|it| it.ignores_errors),
         })
     }
@@ -277,6 +282,7 @@ impl ClusterState {
                 findings: Arc::clone(&self.findings),
                 policy: Arc::clone(&self.policy),
                 ignores_errors: evidence.ignores_errors,
+                unanswered_shares: Arc::new(Series::new(evidence.past.unanswered_shares.to_vec())),
                 ruler: Arc::default(),
             }),
             _ => None,

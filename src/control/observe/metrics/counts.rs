@@ -1,6 +1,6 @@
 //! Compares the load balancer's responses with its requests. Responses that have never matched them
 //! are unknown. If they have, and now fall short, the clients have probably given up. Those
-//! unanswered requests count as errors if visitors seem to be affected.
+//! unanswered requests count as errors unless `unanswered` excuses them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::form::{Defect, RESPONSES_PER_REQUEST};
-use super::unanswered::{HarmlessSteps, Shortfall};
+use super::unanswered::{self, Shortfall, UsualSteps};
 use crate::model::cluster::{
-    FEW_ERRORS, FEW_RESPONSES, LabelledSeries, Responses, Series, Timing, elapsed, quantile,
+    FEW_ERRORS, FEW_RESPONSES, LabelledSeries, Responses, Sample, Series, Timing, elapsed, quantile,
 };
 use crate::model::policy::{RESPONSE_STEPS, is_mostly_served};
 
@@ -122,18 +122,27 @@ impl Counts {
         (count >= FEW_RESPONSES && elapsed(at, now) <= timing.longest_sample_delay()).then_some(at)
     }
 
-    /// Returns the responses of each step, with harmful unanswered requests among the server errors.
-    /// `new_shares` are the shares of the traffic that the droplets of a release had.
-    pub fn complete_responses(
+    /// Returns the responses of each step, with unanswered requests among the server errors.
+    pub fn complete_responses(&self, now: Timestamp, timing: &Timing) -> Vec<Responses> {
+        // As the oldest steps drop out, too few are left to tell how much the answers had varied.
+        let new_steps = RESPONSE_STEPS as usize - unanswered::USUAL_STEPS;
+        let doubts_since = now - timing.metrics_step.mul_f64(new_steps as f64);
+        self.responses_of_release(now, timing, &Series::default(), Some(doubts_since))
+    }
+
+    /// Like [`Self::complete_responses`]. `new_shares` are the shares of the traffic that the new
+    /// droplets had. A shortfall that may be a crawler's only counts from `doubts_since` on.
+    pub fn responses_of_release(
         &self,
         now: Timestamp,
         timing: &Timing,
         new_shares: &Series,
+        doubts_since: Option<Timestamp>,
     ) -> Vec<Responses> {
         let usual = self.usual_ratio();
         let requests_until = self.requests_until(now, timing);
 
-        let mut harmless = HarmlessSteps::default();
+        let mut usual_steps = UsualSteps::default();
         let mut steps = Vec::new();
         for &at in self.responses.keys() {
             let mut step = self.reported(at);
@@ -141,7 +150,13 @@ impl Counts {
             // The health checks can arrive later than the responses.
             let new_share = new_shares.samples().iter().rfind(|share| share.at <= at);
             let new_share = new_share.map_or(0.0, |share| share.value);
-            let missing = harmless.weigh(Shortfall { answers: step, unanswered, new_share });
+            let counts_in_doubt = doubts_since.is_some_and(|since| at >= since);
+            let missing = usual_steps.weigh(Shortfall {
+                answers: step,
+                unanswered,
+                new_share,
+                counts_in_doubt,
+            });
             step.all += missing;
             step.server_errors += missing;
             if step.all > 0.0 {
@@ -161,6 +176,15 @@ impl Counts {
         let errors: f64 = steps.iter().map(|step| step.server_errors).sum();
         let answered: f64 = steps.iter().map(|step| self.reported(step.at).server_errors).sum();
         answered < errors / 2.0
+    }
+
+    /// Returns which share of each complete step's errors are unanswered requests.
+    pub fn unanswered_shares(&self, steps: &[Responses]) -> Series {
+        let share = |step: &Responses| {
+            let unanswered = step.server_errors - self.reported(step.at).server_errors;
+            Sample { at: step.at, value: unanswered / step.server_errors.max(1.0) }
+        };
+        Series::new(steps.iter().map(share))
     }
 
     fn reported(&self, at: Timestamp) -> Responses {
@@ -215,7 +239,6 @@ fn merge<T>(known: &mut BTreeMap<Timestamp, T>, fetched: BTreeMap<Timestamp, T>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::cluster::Sample;
 
     const STEP: Duration = Duration::from_secs(120);
 
@@ -237,7 +260,7 @@ mod tests {
             return Err(defect);
         }
         let now = Timestamp::UNIX_EPOCH + STEP * 7;
-        let steps = counts.complete_responses(now, &Timing::default(), &Series::default());
+        let steps = counts.complete_responses(now, &Timing::default());
         let percent = |step: &Responses| format!("{:.0}", step.error_share() * 100.0);
         Ok(steps.iter().map(percent).collect::<Vec<_>>().join(" "))
     }

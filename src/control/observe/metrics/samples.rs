@@ -1,6 +1,7 @@
 //! Fetched metric samples.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -34,6 +35,8 @@ pub struct Samples {
     pub(super) cpu_defect: Option<Defect>,
     /// The last responses of the load balancer, once they were read.
     pub(crate) responses: Option<Vec<Responses>>,
+    /// The share of each step's server errors that are unanswered requests.
+    pub(crate) unanswered_shares: Arc<Series>,
     /// The response times, kept for as long as the responses.
     response_times: Series,
     /// The number of healthy droplets, kept for as long as the responses.
@@ -118,7 +121,8 @@ impl Samples {
         }
 
         self.counts.set_times(&self.response_times);
-        let responses = self.counts.complete_responses(now, timing, &Series::default());
+        let responses = self.counts.complete_responses(now, timing);
+        self.unanswered_shares = Arc::new(self.counts.unanswered_shares(&responses));
         self.checks.compare_with(&self.counts);
         if self.checks.defect() == Some(Defect::Contradicted) {
             self.healthy_counts.retain(|count| count.value > 0.0);

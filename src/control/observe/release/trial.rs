@@ -90,6 +90,8 @@ pub struct CanaryReader {
     pub are_errors_optional: bool,
     /// Whether most errors since the new version serves are unanswered requests.
     pub are_errors_unanswered: bool,
+    /// All responses since then, with the unanswered requests that only `--strict` would count.
+    pub doubted_responses: Option<Responses>,
     baseline: Option<Baseline>,
     last: Option<LastReading>,
     unread_times: Option<UnreadTimes>,
@@ -136,8 +138,12 @@ struct TimedCounts {
 
 impl TimedCounts {
     /// Returns the responses as far as their requests are known.
-    fn steps(&self, now: Timestamp, timing: &Timing, new_shares: &Series) -> Vec<Responses> {
-        let mut steps = self.counts.complete_responses(now, timing, new_shares);
+    fn steps(&self, rollout: &Rollout<'_>, new_shares: &Series, is_strict: bool) -> Vec<Responses> {
+        let now = rollout.observation.at;
+        let timing = &rollout.spec.timing;
+        // A shortfall from before the canary is no reason to doubt it.
+        let doubts_since = if is_strict { first_traffic(new_shares) } else { None };
+        let mut steps = self.counts.responses_of_release(now, timing, new_shares, doubts_since);
         if let Some(until) = self.counts.requests_until(now, timing) {
             steps.retain(|step| step.at <= until);
         }
@@ -264,11 +270,15 @@ impl CanaryReader {
 
         let mut health = HealthChecks::default();
         health.add(&checks, &new_clones);
-        let steps = responses.steps(now, &rollout.spec.timing, &new_shares(&health, rollout));
+        let new_shares = new_shares(&health, rollout);
+        let steps =
+            responses.steps(rollout, &new_shares, rollout.record.is_strict && rollout.is_trial());
         let before = steps.iter().filter(|it| it.at <= release_start).copied().collect();
         let during = steps.into_iter().filter(|it| it.at >= window.start).collect();
         let trial = summarize(observation, &health, &new_clones, before, during);
         self.are_errors_unanswered = responses.counts.are_errors_unanswered(&trial.since);
+        let strict_steps = responses.steps(rollout, &new_shares, true);
+        self.doubted_responses = sum_with_doubts(&trial.since, &strict_steps);
         Ok((trial, responses.times_error))
     }
 
@@ -397,6 +407,19 @@ fn new_shares(health: &HealthChecks, rollout: &Rollout<'_>) -> Series {
         shares.merge([Sample { at, value: new as f64 / healthy.max(1) as f64 }]);
     }
     shares
+}
+
+fn first_traffic(new_shares: &Series) -> Option<Timestamp> {
+    new_shares.samples().iter().find(|share| share.value > 0.0).map(|share| share.at)
+}
+
+/// Adds up the `strict` steps in place of the `judged` ones, if several of them have more errors.
+fn sum_with_doubts(judged: &[Responses], strict: &[Responses]) -> Option<Responses> {
+    let first_at = judged.first()?.at;
+    let strict = &strict[strict.partition_point(|step| step.at < first_at)..];
+    let pairs = strict.iter().zip(judged);
+    let doubted = pairs.filter(|(strict, judged)| strict.server_errors > judged.server_errors);
+    if doubted.count() > 1 { Responses::sum(strict) } else { None }
 }
 
 /// Compares the responses before and after the first of the new clones started to serve.

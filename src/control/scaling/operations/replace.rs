@@ -389,6 +389,10 @@ impl Run {
     async fn find_caveats(&self, rollout: &Rollout<'_>) -> Caveats {
         let mut caveats = rollout.caveats(has_sticky_sessions(&*self.cloud, rollout.observation));
         caveats.are_errors_unanswered |= self.are_errors_unanswered().await;
+        if let Some(sum) = self.reader.lock().await.observer.doubted_release_responses() {
+            caveats.note_errors(&sum);
+            caveats.are_errors_unanswered = true;
+        }
         caveats
     }
 

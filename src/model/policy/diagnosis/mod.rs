@@ -65,8 +65,8 @@ use visitors::{RecentTrouble, VisitorTrial, Visitors};
 
 use super::{CauseKind, Decision, Policy, ScalingAction};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, ScalingRecord,
-    Series, SeriesHold, elapsed,
+    ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, Sample,
+    ScalingRecord, Series, SeriesHold, elapsed,
 };
 
 /// What is known about the past besides the [`Observation`], which is released and cannot grow.
@@ -76,13 +76,27 @@ pub(crate) struct Past<'a> {
     pub droplets: &'a BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     /// The scaling records, the newest last.
     pub records: &'a [ScalingRecord],
+    /// The share of each step's server errors that are unanswered requests.
+    pub unanswered_shares: &'a [Sample],
 }
 
 impl Past<'_> {
-    pub const UNKNOWN: Past<'static> = Past { droplets: &BTreeMap::new(), records: &[] };
+    pub const UNKNOWN: Past<'static> =
+        Past { droplets: &BTreeMap::new(), records: &[], unanswered_shares: &[] };
 
     pub(super) fn series(&self, id: DropletId, metric: Metric) -> Option<&Series> {
         self.droplets.get(&id)?.get(&metric)
+    }
+
+    /// Returns true if most errors of a step are requests that got no response.
+    pub(super) fn is_mostly_unanswered(&self, at: Timestamp) -> bool {
+        self.unanswered_share(at) > 0.5
+    }
+
+    /// A release and the ruler add newer steps, which are taken to be like the last one.
+    pub(super) fn unanswered_share(&self, at: Timestamp) -> f64 {
+        let known = self.unanswered_shares.partition_point(|share| share.at <= at);
+        self.unanswered_shares[..known].last().map_or(0.0, |share| share.value)
     }
 }
 

@@ -44,11 +44,12 @@ impl Diagnosis {
     fn describe_harm(&self, harm: &RecentTrouble) -> String {
         let time = harm.p95_ms.map(|p95_ms| Metric::ResponseTime.format(p95_ms));
         let symptom = match (harm.symptom, harm.has_ended) {
+            (Symptom::Errors, true) if harm.is_unanswered => {
+                return "requests were unanswered recently".to_owned();
+            }
             (Symptom::Errors, true) => return "requests failed recently".to_owned(),
             (Symptom::SlowResponses, true) => return "responses were slow recently".to_owned(),
-            (Symptom::Errors, false) => {
-                format!("{:.0}% of the requests fail", harm.error_share * 100.0)
-            }
+            (Symptom::Errors, false) => describe_errors(harm),
             (Symptom::SlowResponses, false) => {
                 format!("responses take {}", time.unwrap_or_default())
             }
@@ -93,7 +94,7 @@ impl Diagnosis {
             (Symptom::SlowResponses, Some(p95_ms)) => {
                 format!("responses take {}", Metric::ResponseTime.format(p95_ms))
             }
-            _ => format!("{:.0}% of the requests fail", harm.error_share * 100.0),
+            _ => describe_errors(harm),
         };
         let has_other_cause =
             self.likely_cause.is_some_and(|it| it.is_beyond_scaling() || it.mark().is_some());
@@ -246,6 +247,11 @@ impl Diagnosis {
         let good = format_load(self.visitors.known_good_load.unwrap_or(0.0));
         format!("only {good}/s for each droplet are known to be fine so far")
     }
+}
+
+fn describe_errors(harm: &RecentTrouble) -> String {
+    let outcome = if harm.is_unanswered { "are unanswered" } else { "fail" };
+    format!("{:.0}% of the requests {outcome}", harm.error_share * 100.0)
 }
 
 fn describe_backfire(

@@ -29,6 +29,7 @@ pub struct Story {
     pub memory_percent: f64,
     pub spec: ClusterSpec,
     pub records: Vec<ScalingRecord>,
+    pub unanswered_shares: Vec<Sample>,
     pub usages: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     pub ignores_errors: bool,
     pub next_id: u64,
@@ -56,6 +57,7 @@ impl Story {
                 ..ClusterSpec::watched("web", Timing::default())
             },
             records: Vec::new(),
+            unanswered_shares: Vec::new(),
             usages: BTreeMap::new(),
             ignores_errors: false,
             next_id: 0,
@@ -92,6 +94,12 @@ impl Story {
         let usual = self.cpu_per_request;
         self.cpu_per_request *= 0.3;
         Self { cpu_per_request: usual, ..self.with_samples(samples, rate, error_share, 100.0) }
+    }
+
+    /// From the next sample on, this share of the errors are unanswered requests.
+    pub fn unanswered(mut self, share: f64) -> Self {
+        self.unanswered_shares.push(Sample { at: self.observation.at, value: share });
+        self
     }
 
     pub fn with_samples(
@@ -181,7 +189,11 @@ impl Story {
     }
 
     pub fn diagnosis(&self) -> Diagnosis {
-        let past = Past { droplets: &self.usages, records: &self.records };
+        let past = Past {
+            droplets: &self.usages,
+            records: &self.records,
+            unanswered_shares: &self.unanswered_shares,
+        };
         diagnose(&self.observation, &self.spec, &self.policy, past, self.ignores_errors)
     }
 

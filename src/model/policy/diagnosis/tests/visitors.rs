@@ -372,3 +372,23 @@ fn slowness_needs_three_samples_in_a_row_and_then_counts_from_the_first() {
     assert!(!slow(twice.clone().fine(1, 100.0), 2).diagnosis().has_harm());
     assert_eq!(slow(twice, 1).cause(), "responses have been slow since the last removal");
 }
+
+#[test]
+fn unanswered_requests_hold_removals_for_six_hours_and_buy_nothing() {
+    let calm = Story::new(4).fine(40, 100.0).unanswered(1.0);
+    for (rate, share) in [(100.0, 0.15), (130.0, 0.23), (250.0, 0.6)] {
+        let story = calm.clone().with_samples(10, rate, share, 100.0);
+        assert_eq!(story.desired(), 4, "{}", story.cause());
+        assert!(story.cause().contains("of the requests are unanswered"), "{}", story.cause());
+        assert!(story.with_samples(180, rate, share, 100.0).desired() < 4, "{rate}");
+    }
+}
+
+#[test]
+fn unanswered_requests_get_droplets_beside_any_other_sign_of_overload() {
+    let calm = Story::new(4).fine(40, 100.0);
+    let slow = calm.clone().unanswered(1.0).overloaded(10, 100.0, 0.15);
+    let with_errors = calm.clone().unanswered(0.6).with_samples(10, 100.0, 0.3, 100.0);
+    let collapsed = calm.unanswered(1.0).with_samples(10, 100.0, 0.8, 100.0);
+    assert_eq!([slow, with_errors, collapsed].map(|story| story.desired()), [5; 3]);
+}

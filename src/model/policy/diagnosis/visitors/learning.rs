@@ -6,7 +6,7 @@ use super::effect::{Addition, Effect};
 use super::limit::{PLANNED_SHARE, cpu_per_request};
 use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, TrafficStep, whole_droplets};
 use super::trouble::{ERROR_FACTOR, Symptom, Trouble};
-use super::{MEMORY, Timeline};
+use super::{MEMORY, Timeline, unanswered};
 use crate::model::cluster::{Certainty, LearnedLimit, elapsed, last, quantile};
 use crate::model::policy::levels::FULL_PERCENT;
 
@@ -77,6 +77,10 @@ impl Ending {
         let after = &later[..good_steps.count()];
         let during = timeline.steps_of(trouble);
         if !trouble.is_over || during.iter().chain(after).any(|step| step.is_in_release) {
+            return None;
+        }
+
+        if unanswered::is_only_evidence(trouble, timeline) {
             return None;
         }
 

@@ -6,7 +6,8 @@
 //! on those: `overload` returns to a load that was fine, `trial` tries a clone, `bottleneck` takes a
 //! harmful one back, `learning` finds out where the application is full, `limit` stays below that,
 //! `probe` tests it, and `removal` keeps each removal near what is known. `collapse` extends the
-//! ceiling and the hold while most requests fail, and `stall` only chooses words.
+//! ceiling and the hold while most requests fail, `unanswered` leaves only the hold if a crawler may
+//! be the cause, and `stall` only chooses words.
 
 mod bottleneck;
 mod burst;
@@ -21,6 +22,7 @@ mod stall;
 mod step;
 mod trial;
 mod trouble;
+mod unanswered;
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -99,6 +101,8 @@ pub struct RecentTrouble {
     /// What the last bad sample showed.
     pub symptom: Symptom,
     pub error_share: f64,
+    /// Whether most of its errors are requests that got no response.
+    pub is_unanswered: bool,
     pub p95_ms: Option<f64>,
     /// Its requests per second for each droplet.
     pub load: f64,
@@ -135,7 +139,8 @@ impl Visitors {
             visitors.has_load_risen = load > known_good * CLEARLY_MORE;
         }
         visitors.harm = trouble.map(|trouble| RecentTrouble::new(trouble, known_good, &timeline));
-        if let Some(trouble) = trouble {
+        let trouble_with_proof = trouble.filter(|it| !unanswered::is_only_evidence(it, &timeline));
+        if let Some(trouble) = trouble_with_proof {
             visitors.plateau = Plateau::find(trouble, &timeline);
             visitors.backfire = Backfire::find(trouble, &timeline);
             visitors.has_probe_failed =
@@ -208,13 +213,15 @@ impl RecentTrouble {
         let last_bad = &timeline.steps[trouble.last];
         let load = last_bad.rate / timeline.present_droplets().max(1) as f64;
         let is_load_known = known_good.is_none_or(|good| load <= good * CLEARLY_MORE);
-        let longest_hold =
-            if collapse::is_collapse(timeline.steps_of(trouble)) { DAY } else { MEMORY };
+        let is_collapse = collapse::is_collapse(timeline.steps_of(trouble))
+            && !unanswered::is_only_evidence(trouble, timeline);
+        let longest_hold = if is_collapse { DAY } else { MEMORY };
         let hold_end = trouble.started_at + policy.paced(longest_hold);
         Self {
             started_at: trouble.started_at,
             symptom: trouble.symptom,
             error_share: last_bad.error_share(),
+            is_unanswered: timeline.evidence.past.is_mostly_unanswered(last_bad.at),
             p95_ms: last_bad.responses.p95_ms,
             load,
             has_ended: !timeline.is_going_on(trouble),
@@ -262,6 +269,9 @@ impl<'a> Timeline<'a> {
 
     /// Returns true if the trouble may get more droplets than the cluster had before it.
     fn may_grow(&self) -> bool {
+        if self.present_trouble().is_some_and(|it| unanswered::is_only_evidence(it, self)) {
+            return false;
+        }
         let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
         (!self.evidence.ignores_errors || misses_target) && !bottleneck::forbids_trial(self)
     }
