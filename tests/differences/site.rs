@@ -110,12 +110,15 @@ impl Site {
 
     /// Releases a new snapshot with `--strict`. Its name can give it a trouble of the scenario.
     pub async fn release(&self, name: &str) -> Released {
+        self.release_with(name, self.setup.policy.release.error_rise.is_some()).await
+    }
+
+    pub async fn release_with(&self, name: &str, is_strict: bool) -> Released {
         let id = self.world.with(|world| world.add_built_image(name, Flaw::None));
         let mut controller = self.controller();
         let seen = controller.read_for_release().await.unwrap();
         let image = seen.snapshots.iter().find(|image| image.id == id).unwrap();
         let deployment = Deployment::of(image, None, &seen, &self.setup.spec).unwrap();
-        let is_strict = self.setup.policy.release.error_rise.is_some();
         let deployment = Deployment { is_strict, ..deployment };
 
         let outcomes = Arc::new(Mutex::new(Vec::new()));

@@ -208,12 +208,44 @@ async fn a_crawler_that_hangs_up_changes_nothing() {
     for rate in [6.0, 20.0, 150.0] {
         let crawler = format!("{{ kind = 'bots', from = '3m', rate = {rate:?}, work = 0.0 }}");
         let differences = format!("{SILENT}\nworkload.troubles = [{crawler}]");
-        let release = Site::new(&differences, TARGET).release("v2").await;
+        // So small a crawler could be the canary, which a strict release does not risk.
+        let is_strict = rate > 10.0;
+        let release = Site::new(&differences, TARGET).release_with("v2", is_strict).await;
         assert_eq!(release.result, Ok(()), "{rate}: {release:?}");
 
         let site = Site::new(&differences, TARGET);
         let notifications = site.serve(sleep(MINUTE * 35)).await;
         assert!(notifications.is_empty() && site.scalings().is_empty(), "{notifications:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn in_varying_traffic_a_partial_hang_and_a_crawler_cost_one_message_and_no_clone() {
+    let hang = "kind = 'database', failing = 0.15, work = 1.0";
+    let crawler = "kind = 'bots', rate = 25.0, work = 0.0";
+    for trouble in [hang, crawler] {
+        let differences = format!(
+            "{SILENT}\nworkload.noise = 0.2\nworkload.base = 120.0\n\
+             workload.troubles = [{{ from = '3m', {trouble} }}]"
+        );
+        let site = Site::new(&differences, &format!("{TARGET}\nmin = 3"));
+        let notifications = site.serve(sleep(MINUTE * 60)).await;
+
+        assert_eq!(site.scalings(), [], "{trouble}");
+        let [only] = &notifications[..] else { panic!("{trouble}: {notifications:?}") };
+        assert!(only.starts_with("server_errors") && only.contains("unanswered"), "{only}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_shortfall_beside_the_canary_fails_a_strict_release_and_is_named_by_any_other() {
+    let hang = "{ snapshot = 'v2', kind = 'database', failing = 0.14, work = 1.0 }";
+    let differences = format!("{SILENT}\nworkload.noise = 0.1\nworkload.troubles = [{hang}]");
+    for is_strict in sample(2, [true, false]) {
+        let release = Site::new(&differences, TARGET).release_with("v2", is_strict).await;
+        assert!(release.said.contains("unanswered"), "{release:?}");
+        assert!(!is_strict || !release.said.contains("works"), "{release:?}");
     }
 }
 

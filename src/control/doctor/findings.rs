@@ -4,17 +4,17 @@ use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::model::cluster::{Problem, Stage};
 use crate::model::findings::{Finding, FindingKind, Notice, NoticeKind, ReleaseFinding};
-use crate::model::policy::LikelyCause;
+use crate::model::policy::Assessment;
 use crate::util::text::capitalize;
 
-pub fn check(facts: &Facts<'_>, cause: Option<&LikelyCause>) -> Vec<Diagnosis> {
+pub fn check(facts: &Facts<'_>, assessment: Option<&Assessment>) -> Vec<Diagnosis> {
     let is_real = |finding: &&Finding| {
         !is_normal_or_explained(&finding.kind, facts) && !is_outdated(finding, facts)
     };
     let mut notices = Notice::of_findings(facts.findings.iter().filter(is_real));
     notices.extend(Notice::of_setup(facts.observation, facts.policy));
-    if let Some(cause) = cause {
-        Notice::explain_all(&mut notices, cause);
+    if let Some(assessment) = assessment {
+        Notice::explain_all(&mut notices, assessment);
     }
     notices.into_iter().map(|notice| explain(notice, facts)).collect()
 }
@@ -52,7 +52,7 @@ impl Diagnosis {
 
 fn topic(notice: &Notice) -> Topic {
     match notice.kind {
-        NoticeKind::Finding | NoticeKind::Explained => {
+        NoticeKind::Finding | NoticeKind::Explained | NoticeKind::Unanswered => {
             notice.findings.first().map_or(Topic::Cluster, topic_of_finding)
         }
         NoticeKind::Diagnosis(_) | NoticeKind::LikelyCause(_) if notice.droplet.is_some() => {

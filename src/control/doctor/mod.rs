@@ -55,7 +55,7 @@ pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 use crate::io::cloud::digitalocean::ImageOrigin;
 use crate::model::cluster::{Droplet, DropletId};
 use crate::model::findings::Level;
-use crate::model::policy::LikelyCause;
+use crate::model::policy::Assessment;
 use crate::util::sort::Sort;
 
 /// What a problem is about.
@@ -169,15 +169,15 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     diagnose_with(facts, &KeyNeed::of(ImageOrigin { distribution, is_custom: false }), None)
 }
 
-/// Like [`diagnose`], with what a request has shown about the image of clones, and the likely cause.
+/// Like [`diagnose`], with what a request has shown about the image of clones, and the assessment.
 pub(crate) fn diagnose_with(
     facts: &Facts<'_>,
     key_need: &KeyNeed,
-    cause: Option<&LikelyCause>,
+    assessment: Option<&Assessment>,
 ) -> Vec<Diagnosis> {
     let mut found = token::check(facts);
     found.extend(clock::check(facts));
-    found.extend(findings::check(facts, cause));
+    found.extend(findings::check(facts, assessment));
     found.extend(snapshot::check(facts));
     found.extend(load_balancer::check(facts));
     found.extend(jobs::check(facts));

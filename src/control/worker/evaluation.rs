@@ -47,9 +47,7 @@ impl Evaluation {
     ) -> ProblemList {
         let notices = self.listed_notices(spec, scales_here);
         let mut problems = ProblemList::new(&self.findings, certificates, notices);
-        if let Some(cause) = &self.assessment.cause {
-            problems.explain_by(cause);
-        }
+        problems.explain_by(&self.assessment);
         problems
     }
 

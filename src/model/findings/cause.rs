@@ -1,7 +1,8 @@
-//! Gives the problems the words of the likely cause, in place of advice of their own.
+//! Gives the problems the words of the assessment, in place of advice of their own.
 
+use super::text::after_release;
 use super::{Finding, FindingKind, Level, Notice, NoticeKind};
-use crate::model::policy::LikelyCause;
+use crate::model::policy::{Assessment, LikelyCause};
 
 impl Finding {
     /// Returns true for errors that are blamed on a release.
@@ -25,17 +26,28 @@ impl Notice {
     }
 
     /// Adds the cause to the finding about errors, or else as a note.
-    pub fn explain_all(notices: &mut Vec<Self>, cause: &LikelyCause) {
+    pub fn explain_all(notices: &mut Vec<Self>, assessment: &Assessment) {
         for notice in notices.iter_mut() {
-            notice.explain_by(cause);
+            notice.explain_by(assessment);
         }
-        if !notices.iter().any(Self::is_about_errors) {
+        if let Some(cause) = &assessment.cause
+            && !notices.iter().any(Self::is_about_errors)
+        {
             notices.push(Self::of_cause(cause));
         }
     }
 
-    /// Rewords a finding that this cause explains. Its level stays.
-    pub fn explain_by(&mut self, cause: &LikelyCause) {
+    /// Rewords a finding that the assessment knows more about. Its level stays.
+    pub fn explain_by(&mut self, assessment: &Assessment) {
+        if assessment.are_errors_unanswered
+            && let Some(FindingKind::ServerErrors { percent, released }) = self.finding_kind()
+        {
+            let after = after_release(released.as_deref());
+            self.what = format!("{percent:.1}% of all requests are unanswered or fail{after}");
+            self.kind = NoticeKind::Unanswered;
+        }
+
+        let Some(cause) = &assessment.cause else { return };
         if self.is_about_errors() {
             self.kind = NoticeKind::Explained;
             self.consequence = format!("{}.", cause.statement());

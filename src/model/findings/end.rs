@@ -69,7 +69,7 @@ fn is_healthy(member: &Member) -> bool {
 
 impl FindingGroup<'_> {
     /// Says what is true now that the problem has ended.
-    pub(crate) fn describe_end(&self) -> String {
+    pub(crate) fn describe_end(&self, were_errors_unanswered: bool) -> String {
         let who = self.who();
         let is = self.number("is", "are");
         let has = self.number("has", "have");
@@ -92,6 +92,9 @@ impl FindingGroup<'_> {
             }
             FindingKind::NotDrained(_) => format!("the removal of {who} is no longer stuck"),
             FindingKind::MassFailure(_) => "droplets pass the health check again".to_owned(),
+            FindingKind::ServerErrors { .. } if were_errors_unanswered => {
+                "requests are answered again".to_owned()
+            }
             FindingKind::ServerErrors { .. } => "server errors are rare again".to_owned(),
             FindingKind::TooManyDroplets { .. } => {
                 "the cluster is within its maximum again".to_owned()

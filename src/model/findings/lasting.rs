@@ -54,7 +54,9 @@ impl Notice {
         if let Some(group) = self.group() {
             return group.lasting_text();
         }
-        if self.kind == NoticeKind::UntriedSnapshot {
+        let names_rollback = self.kind == NoticeKind::Unanswered
+            && self.findings.iter().any(Finding::has_expiring_advice);
+        if self.kind == NoticeKind::UntriedSnapshot || names_rollback {
             return format!("{}: {SEE_STATUS}", self.what);
         }
         self.text()

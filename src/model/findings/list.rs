@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use serde_json::{Value, json};
 
 use super::{Finding, Level, Notice, NoticeKind};
-use crate::model::policy::LikelyCause;
+use crate::model::policy::Assessment;
 use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
@@ -25,8 +25,8 @@ impl ProblemList {
         Self(problems)
     }
 
-    pub fn explain_by(&mut self, cause: &LikelyCause) {
-        Notice::explain_all(&mut self.0, cause);
+    pub fn explain_by(&mut self, assessment: &Assessment) {
+        Notice::explain_all(&mut self.0, assessment);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Notice> {
@@ -53,10 +53,10 @@ impl ProblemList {
         for problem in self.iter() {
             for finding in &problem.findings {
                 let mut document = json!(finding);
-                let text = if problem.kind == NoticeKind::Explained {
-                    problem.text()
-                } else {
+                let text = if problem.kind == NoticeKind::Finding {
                     finding.text()
+                } else {
+                    problem.text()
                 };
                 document["text"] = complete(&text).into();
                 documents.push(document);

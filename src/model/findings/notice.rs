@@ -15,6 +15,8 @@ pub(crate) enum NoticeKind {
     Finding,
     /// Such a finding, in the words of its likely cause.
     Explained,
+    /// The finding about errors, if most of them are requests that got no response.
+    Unanswered,
     LikelyCause(CauseKind),
     /// The load is not what it seems.
     Diagnosis(Cause),
@@ -215,7 +217,7 @@ impl Notice {
     }
 
     pub(super) fn group(&self) -> Option<FindingGroup<'_>> {
-        if self.findings.is_empty() || self.kind == NoticeKind::Explained {
+        if self.kind != NoticeKind::Finding {
             return None;
         }
         Some(FindingGroup(self.findings.iter().collect()))

@@ -32,6 +32,11 @@ pub fn group_findings<'a>(
     groups
 }
 
+/// Returns the end of a sentence about errors that may be those of a version.
+pub(super) fn after_release(version: Option<&str>) -> String {
+    version.map(|version| format!(" after the release of {version}")).unwrap_or_default()
+}
+
 /// Returns true if one line can describe both findings and their solution.
 fn belong_together(first: &Finding, other: &Finding) -> bool {
     let are_about_droplets = first.droplet.is_some() && other.droplet.is_some();
@@ -87,10 +92,7 @@ impl FindingGroup<'_> {
             }
             FindingKind::MassFailure(failure) => failure.to_string(),
             FindingKind::ServerErrors { percent, released } => {
-                let after = released
-                    .as_ref()
-                    .map(|version| format!(" after the release of {version}"))
-                    .unwrap_or_default();
+                let after = after_release(released.as_deref());
                 format!("{percent:.1}% of all responses are server errors{after}")
             }
             FindingKind::DuplicateName { name, count } => {

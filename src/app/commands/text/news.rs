@@ -71,7 +71,11 @@ impl News<'_> {
 
         let is_too_high = self.assessment.harm.and_then(Harm::error_percent).is_some();
         let share = Metric::Errors.format(errors.value);
-        let text = format!("{}: {share} of all responses", Metric::Errors.title());
+        let text = if self.assessment.are_errors_unanswered {
+            format!("Unanswered or failed: {share} of all requests")
+        } else {
+            format!("{}: {share} of all responses", Metric::Errors.title())
+        };
         self.add(if is_too_high { Rank::Harm } else { Rank::Note }, &text);
     }
 

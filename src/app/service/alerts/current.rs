@@ -98,7 +98,7 @@ impl CurrentAlerts {
 
     fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList, known: Known<'_>) {
         if let Some(evaluation) = &cluster.evaluation {
-            self.add_diagnosis(evaluation);
+            self.add_diagnosis(evaluation, problems);
             self.add_errored_balancer(evaluation);
         }
         let (explained, others): (Vec<&Notice>, Vec<&Notice>) =
@@ -107,6 +107,9 @@ impl CurrentAlerts {
             // Droplets that fail their check in turns have one problem, and not one each.
             let key = if problem.is_about_errors() { SERVER_ERRORS } else { FAILING_CHECKS };
             self.add_with_cause(key, problem.what.clone(), cluster.cause());
+        }
+        if let Some(problem) = others.iter().find(|it| it.kind == NoticeKind::Unanswered) {
+            self.add(AlertEvent::ServerErrors, None, problem.lasting_text());
         }
         for finding in others.into_iter().flat_map(|problem| &problem.findings) {
             if is_mistake(finding) {
@@ -166,13 +169,12 @@ impl CurrentAlerts {
     }
 
     /// A diagnosis is sent as the event that it explains. It says more than the finding would.
-    fn add_diagnosis(&mut self, evaluation: &Evaluation) {
-        let Evaluation { diagnosis, decision, findings, .. } = evaluation;
+    fn add_diagnosis(&mut self, evaluation: &Evaluation, problems: &ProblemList) {
+        let Evaluation { diagnosis, decision, .. } = evaluation;
         let mut reports = diagnosis.reports(decision);
         reports.retain(|report| report.needs_attention);
 
-        let errors = findings.iter().find(|it| matches!(it.kind, FindingKind::ServerErrors { .. }));
-        if let Some(errors) = errors
+        if let Some(errors) = problems.iter().find(|problem| problem.is_about_errors())
             && diagnosis.has_probe_failed()
         {
             let text = format!("{}. {AFTER_PROBE}", errors.lasting_text());

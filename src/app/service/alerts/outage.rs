@@ -40,7 +40,7 @@ impl Suffering {
     /// Returns true if the newest responses are at least half as bad.
     fn goes_on(self, newest: &Responses) -> bool {
         match self.harm {
-            Harm::Errors { percent } | Harm::UnusualErrors { percent } => {
+            Harm::Errors { percent, .. } | Harm::UnusualErrors { percent, .. } => {
                 newest.error_share() * 100.0 >= percent / 2.0
             }
             Harm::Slow { response_ms } => newest.p95_ms >= Some(response_ms / 2.0),

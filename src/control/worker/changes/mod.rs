@@ -22,7 +22,7 @@ use crate::model::cluster::{
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, GONE, Level, Notice, group_findings,
 };
-use crate::model::policy::{Decision, ErrorLevel, LikelyCause, Refusal, ScalingAction};
+use crate::model::policy::{Assessment, Decision, ErrorLevel, Refusal, ScalingAction};
 
 /// Requests that fail again and again are reported after this time, and resolved after this time
 /// without a failure.
@@ -33,6 +33,7 @@ const RELAPSE: Duration = Duration::from_secs(3600);
 
 /// The reported state, to find changes.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent states")]
 pub struct Changes {
     /// The droplets of the last refresh.
     droplets: Option<BTreeMap<DropletId, Member>>,
@@ -50,6 +51,8 @@ pub struct Changes {
     recommendation: Option<Recommendation>,
     notices: ReportedNotices,
     errors_lasted_at: Option<Timestamp>,
+    /// Whether the last event about errors was about unanswered requests.
+    were_errors_unanswered: bool,
     is_clock_off: bool,
     are_requests_low: bool,
 }
@@ -106,11 +109,7 @@ impl Changes {
         let mut events = self.compare_droplets(observation, spec);
         let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
         findings.extend(self.find_returning_errors(situation));
-        events.extend(self.compare_findings(
-            &findings,
-            evaluation.assessment.cause.as_ref(),
-            situation,
-        ));
+        events.extend(self.compare_findings(&findings, Some(&evaluation.assessment), situation));
         events.extend(self.notices.compare(evaluation, spec));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
@@ -255,11 +254,11 @@ impl Changes {
     fn compare_findings(
         &mut self,
         findings: &[Finding],
-        cause: Option<&LikelyCause>,
+        assessment: Option<&Assessment>,
         situation: Situation<'_>,
     ) -> Vec<NewEvent> {
         let previous = mem::replace(&mut self.findings, findings.to_vec());
-        let mut events = self.find_new_problems(&previous, findings, cause);
+        let mut events = self.find_new_problems(&previous, findings, assessment);
         events.extend(self.find_ended_problems(&previous, findings, situation));
         events
     }
@@ -268,7 +267,7 @@ impl Changes {
         &mut self,
         previous: &[Finding],
         current: &[Finding],
-        cause: Option<&LikelyCause>,
+        assessment: Option<&Assessment>,
     ) -> Vec<NewEvent> {
         let known: HashSet<FindingKey> = previous.iter().map(Finding::key).collect();
         let mut unreported: Vec<&Finding> =
@@ -282,8 +281,11 @@ impl Changes {
 
         let mut events = Vec::new();
         for mut problem in Notice::of_findings(unreported) {
-            if let Some(cause) = cause {
-                problem.explain_by(cause);
+            if let Some(assessment) = assessment {
+                problem.explain_by(assessment);
+                if problem.is_about_errors() {
+                    self.were_errors_unanswered = assessment.are_errors_unanswered;
+                }
             }
             if problem.findings.iter().any(is_release) {
                 events.push(EventKind::done_elsewhere(None, problem.what).into());
@@ -321,17 +323,19 @@ impl Changes {
             }
         }
 
-        Self::describe_ended_problems(resolved, gone)
+        self.describe_ended_problems(resolved, gone)
     }
 
     /// `gone` are the problems of droplets that no longer exist.
-    fn describe_ended_problems(resolved: Vec<&Finding>, gone: Vec<&Finding>) -> Vec<NewEvent> {
+    fn describe_ended_problems(
+        &self,
+        resolved: Vec<&Finding>,
+        gone: Vec<&Finding>,
+    ) -> Vec<NewEvent> {
         let mut events = Vec::new();
         for group in group_findings(resolved) {
-            events.push(NewEvent::from(EventKind::FindingResolved {
-                droplet: group.only_droplet(),
-                text: group.describe_end(),
-            }));
+            let text = group.describe_end(self.were_errors_unanswered);
+            events.push(EventKind::FindingResolved { droplet: group.only_droplet(), text }.into());
         }
         for group in group_findings(gone) {
             events.push(NewEvent::from(EventKind::Finding {

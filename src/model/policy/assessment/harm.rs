@@ -18,6 +18,8 @@ pub(crate) enum Harm {
     /// More requests fail than `warn_errors` allows.
     Errors {
         percent: f64,
+        /// Whether most of them got no response at all.
+        are_unanswered: bool,
     },
     Overloaded {
         cpu_percent: f64,
@@ -27,6 +29,7 @@ pub(crate) enum Harm {
     /// Far more requests fail than usual, but `warn_errors` allows that.
     UnusualErrors {
         percent: f64,
+        are_unanswered: bool,
     },
     Slow {
         response_ms: f64,
@@ -43,14 +46,20 @@ impl Harm {
         if let ErrorLevel::High { percent } | ErrorLevel::Lasting { percent, .. } =
             ErrorLevel::of(observation, &spec.timing, policy)
         {
-            return Some(Self::Errors { percent });
+            return Some(Self::Errors {
+                percent,
+                are_unanswered: evidence.are_errors_unanswered(),
+            });
         }
 
         if let Some(trouble) = &diagnosis.visitors.harm
             && !trouble.has_ended
         {
             return Some(match trouble.symptom {
-                Symptom::Errors => Self::UnusualErrors { percent: trouble.error_share * 100.0 },
+                Symptom::Errors => Self::UnusualErrors {
+                    percent: trouble.error_share * 100.0,
+                    are_unanswered: trouble.is_unanswered,
+                },
                 Symptom::SlowResponses => Self::Slow { response_ms: trouble.p95_ms? },
             });
         }
@@ -86,7 +95,7 @@ impl Harm {
 
     pub fn error_percent(self) -> Option<f64> {
         match self {
-            Self::Errors { percent } | Self::UnusualErrors { percent } => Some(percent),
+            Self::Errors { percent, .. } | Self::UnusualErrors { percent, .. } => Some(percent),
             Self::Down | Self::Overloaded { .. } | Self::Slow { .. } => None,
         }
     }
@@ -103,9 +112,13 @@ impl Harm {
     pub fn evidence(self) -> String {
         match self {
             Self::Down => "No droplet is serving".to_owned(),
-            Self::Errors { percent } if percent < 0.1 => format!("{percent:.2}% errors"),
-            Self::Errors { percent } | Self::UnusualErrors { percent } => {
-                format!("{} errors", Metric::Errors.format(percent))
+            Self::Errors { percent, are_unanswered }
+            | Self::UnusualErrors { percent, are_unanswered } => {
+                let what = if are_unanswered { "unanswered" } else { "errors" };
+                if percent < 0.1 {
+                    return format!("{percent:.2}% {what}");
+                }
+                format!("{} {what}", Metric::Errors.format(percent))
             }
             Self::Overloaded { cpu_percent, is_expected } => {
                 let remark = if is_expected { " expected" } else { "" };

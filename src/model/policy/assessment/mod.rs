@@ -34,6 +34,8 @@ use crate::model::cluster::{DropletId, Metric, Outliers};
 pub(crate) struct Assessment {
     /// The worst that visitors are known to suffer.
     pub harm: Option<Harm>,
+    /// Whether most of the present errors are requests that got no response.
+    pub are_errors_unanswered: bool,
     pub cause: Option<LikelyCause>,
     pub outliers: Outliers,
     /// `None` without request counts, or if the droplets have been too idle to tell.
@@ -72,7 +74,16 @@ impl Assessment {
         );
         let cause = LikelyCause::find(harm, diagnosis, evidence, circumstances);
         diagnosis.likely_cause = cause.as_ref().map(|cause| cause.kind);
-        Self { harm, cause, outliers, capacity, harm_of_responses, has_visitors }
+        let are_errors_unanswered = evidence.are_errors_unanswered();
+        Self {
+            harm,
+            are_errors_unanswered,
+            cause,
+            outliers,
+            capacity,
+            harm_of_responses,
+            has_visitors,
+        }
     }
 
     /// Returns true if [`Self::METRICS_OF_SUSPECTS`] could show the cause.

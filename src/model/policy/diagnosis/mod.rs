@@ -160,6 +160,11 @@ impl Evidence<'_> {
         self.observation.load_balancer.as_ref().is_some_and(|balancer| balancer.forwards_http)
     }
 
+    /// Returns true if most errors of the newest sample are requests that got no response.
+    pub(super) fn are_errors_unanswered(&self) -> bool {
+        self.past.is_mostly_unanswered(self.observation.at)
+    }
+
     pub(super) fn is_fresh(&self, at: Timestamp) -> bool {
         elapsed(at, self.observation.at) <= self.policy.stale_after
     }

@@ -362,7 +362,7 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     let key_need = read_key_need(session, &facts).await;
 
     let mut found = check_configuration(session);
-    found.extend(diagnose_with(&facts, &key_need, evaluation.assessment.cause.as_ref()));
+    found.extend(diagnose_with(&facts, &key_need, Some(&evaluation.assessment)));
     let notices = evaluation.notices_of_load(facts.spec, false);
     found.extend(notices.into_iter().map(Diagnosis::of_notice));
     let harm = evaluation.assessment.harm;

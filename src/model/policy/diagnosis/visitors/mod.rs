@@ -96,6 +96,7 @@ pub struct Visitors {
 
 /// Trouble that goes on, or has only just ended.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct RecentTrouble {
     pub started_at: Timestamp,
     /// What the last bad sample showed.
