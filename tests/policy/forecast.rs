@@ -180,3 +180,60 @@ fn without_history_the_target_decides() {
     let unknown = Observation { requests: Arc::default(), ..cluster(4, 1, |_| 330.0) };
     assert_eq!(decide_with(&unknown, ForecastMode::Full).desired, plain.desired);
 }
+
+/// One droplet whose CPU usage follows from the step and the requests per second, which vary.
+fn quiet_site(rate: impl Fn(i64) -> f64, cpu: impl Fn(i64, f64) -> f64) -> Observation {
+    let varying = |step: i64| {
+        rate(step) * [0.8, 1.0, 1.2, 0.9, 1.1][usize::try_from(step.rem_euclid(5)).unwrap()]
+    };
+    let usage: Vec<(f64, f64)> =
+        (0..45).rev().map(|step| (1.0, cpu(step, varying(step)))).collect();
+    Observation {
+        requests: cluster(1, 14, varying).requests,
+        ..with_history(history(Metric::Cpu, &usage))
+    }
+}
+
+/// The traffic of a night, which ends in two minutes on every day.
+fn before_morning(night: f64, day: f64) -> impl Fn(i64) -> f64 {
+    move |step| if step.rem_euclid(DAY) < DAY / 2 { night } else { day }
+}
+
+#[test]
+fn a_night_with_few_requests_and_other_work_still_prepares_the_morning() {
+    let idles = |step: i64, _| 16.0 + (step % 2) as f64;
+    let decision = decide_with(&quiet_site(before_morning(0.8, 40.0), idles), ForecastMode::Full);
+    assert!(decision.desired >= 3, "{decision}");
+}
+
+#[test]
+fn a_backup_before_the_morning_is_not_charged_to_its_requests() {
+    let desired = |cpu: &dyn Fn(i64, f64) -> f64| {
+        decide_with(&quiet_site(before_morning(0.05, 12.0), cpu), ForecastMode::Full).desired
+    };
+    assert_eq!(desired(&|step, _| if step < 6 { 3.0 } else { 50.0 }), 1);
+    assert!(desired(&|step, _| 70.0 + (step % 2) as f64) <= 4);
+}
+
+#[test]
+fn few_requests_cost_what_the_cpu_follows_them_with() {
+    let desired = |night, day, cpu: &dyn Fn(i64, f64) -> f64| {
+        decide_with(&quiet_site(before_morning(night, day), cpu), ForecastMode::Full).desired
+    };
+    // The busiest sample of the day needs 4.8 droplets, or six at 80%.
+    assert!((6..=7).contains(&desired(0.1, 0.8, &|_, rate| rate * 500.0)));
+
+    // A crawler is due beside an idle system, a long job and a backup.
+    assert_eq!(desired(0.1, 3.0, &|step, _| 16.0 + (step % 2) as f64), 1);
+    assert!(desired(0.1, 3.0, &|step, _| if step < 30 { 50.0 } else { 3.0 }) <= 3);
+    assert!(desired(0.1, 3.0, &|step, _| if step < 7 { 100.0 } else { 3.0 }) <= 2);
+}
+
+#[test]
+fn flat_traffic_of_heavy_requests_is_forecast_like_light_ones() {
+    let light = cluster(4, 14, before_morning(296.0, 592.0));
+    let few = light.requests.samples().iter().map(|it| Sample { value: it.value / 1000.0, ..*it });
+    let heavy = Observation { requests: Arc::new(Series::new(few)), ..light.clone() };
+    let decision = decide_with(&heavy, ForecastMode::Full);
+    assert_eq!(decision.desired, 8, "{decision}");
+}

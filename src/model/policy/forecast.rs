@@ -13,11 +13,11 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::Policy;
-use super::levels::{BUSY_PERCENT, CROWDED_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT};
+use super::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
+use super::request_cost::{self, LEAST_RATE, Work};
 use super::target::round_up;
 use crate::model::cluster::{
-    Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed, format_duration, median,
-    plural,
+    Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed, format_duration, plural,
 };
 
 /// How far back the forecast looks.
@@ -67,9 +67,6 @@ const PEAK_ALLOWANCE: f64 = 1.5;
 const NOISE: f64 = 0.05;
 /// Requests explain up to this multiple of their usual work.
 const REQUEST_ALLOWANCE: f64 = 1.05;
-
-/// Fewer requests per second cannot be told from the other work of a droplet's processors.
-const LEAST_RATE: f64 = 1.0;
 
 /// The smallest rise over the previous hour's mean that can count as a spike.
 const MIN_SPIKE_RISE: f64 = 0.2;
@@ -143,7 +140,7 @@ pub(crate) fn capped_cpu_targets() -> RangeInclusive<f64> {
 }
 
 /// Forecasts what a metric with a target will need, given the number of droplets that serve or soon
-/// will. `None` if the requests are unknown, or too few to explain the work.
+/// will. `None` if no recent sample tells how much work a request is.
 pub fn forecast(
     observation: &Observation,
     metric: Metric,
@@ -239,28 +236,28 @@ impl WorkSample {
         }
     }
 
-    /// Returns how much work a request per second was, if this sample can tell.
-    fn work_per_request(&self, target: f64) -> Option<f64> {
-        let mut rate = self.rate?;
+    /// Returns the work beside the requests, if this sample can tell what they cost.
+    fn work(&self, target: f64) -> Option<Work> {
+        let rate = self.rate?;
         if self.is_saturated() || rate <= 0.0 {
             return None;
         }
-
-        // If a few requests were charged with all usage, a crawler would seem to need many droplets.
-        match self.processor_percent() {
-            Some(percent) if percent < IDLE_PERCENT => rate = rate.max(LEAST_RATE * self.serving),
-            Some(_) if rate < LEAST_RATE => return None,
-            _ => {}
-        }
-        Some(self.mean.value * self.serving / planned_limit(self.metric, target) / rate)
+        Some(Work {
+            total: self.mean.value * self.serving / planned_limit(self.metric, target),
+            rate,
+            serving: self.serving,
+            processor_percent: self.processor_percent(),
+        })
     }
 
     /// Returns the work that a crowded CPU hides, as a share of the measured work. At 100%, half as
     /// much again is assumed. It starts above what is planned for, or noise would add droplets.
-    fn hidden_share(&self) -> f64 {
-        // With hardly any requests, a job fills the CPU, and nothing waits behind it.
-        let has_few_requests = matches!(self.rate, Some(rate) if rate < LEAST_RATE);
-        if self.metric != Metric::Cpu || has_few_requests {
+    fn hidden_share(&self, to_work: f64, per_request: f64) -> f64 {
+        // If a few requests explain little, a job fills the CPU, and nothing waits behind it.
+        let is_job = self.rate.is_some_and(|rate| {
+            rate < LEAST_RATE && rate * per_request < self.mean.value * to_work / 2.0
+        });
+        if self.metric != Metric::Cpu || is_job {
             return 0.0;
         }
         0.5 * (self.mean.value - CROWDED_PERCENT).max(0.0) / (100.0 - CROWDED_PERCENT)
@@ -270,7 +267,7 @@ impl WorkSample {
         let limit = planned_limit(self.metric, target);
         // This factor turns a value of the metric into work.
         let to_work = self.serving / limit;
-        let hidden = self.hidden_share();
+        let hidden = self.hidden_share(to_work, per_request);
         let measured = self.mean.value * (1.0 + hidden) * to_work;
         let noise = target * NOISE * to_work;
 
@@ -336,11 +333,11 @@ impl RecentLoad {
             });
         }
 
-        let median_ratio =
-            median(samples.iter().filter_map(|sample| sample.work_per_request(target)))?;
+        let works: Vec<Work> = samples.iter().filter_map(|sample| sample.work(target)).collect();
+        let per_request = request_cost::estimate(&works)?;
 
-        let levels = samples.iter().map(|sample| sample.level(target, median_ratio)).collect();
-        Some(Self { levels, per_request: median_ratio })
+        let levels = samples.iter().map(|sample| sample.level(target, per_request)).collect();
+        Some(Self { levels, per_request })
     }
 
     /// Returns true if all samples within `scale_up_after` show a need for more droplets.
@@ -556,8 +553,10 @@ impl PastRequests {
             let Some(highest_rate) = later_rates.reduce(f64::max) else { continue };
 
             let added_work = (highest_rate - rate_then) * per_request;
+            let extra_jump = self.jump(step_then, rate_then, per_request) - jump_now;
             cases.push(Case {
-                extra_jump: self.jump(step_then, rate_then, per_request) - jump_now,
+                // In flat traffic, errors of rounding would decide which moments are alike.
+                extra_jump: (extra_jump * 1e6).round() / 1e6,
                 // Dividing by the spread makes rises from different levels of work comparable.
                 rise: added_work / spread(rate_then * per_request),
                 weight: moment.weight(),

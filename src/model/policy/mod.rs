@@ -16,6 +16,7 @@ pub(crate) mod levels;
 mod limits;
 mod quiet;
 mod refusal;
+mod request_cost;
 mod schedule;
 mod spare;
 mod stepwise;
