@@ -254,3 +254,33 @@ fn the_text_says_when_a_higher_target_would_change_nothing() {
         );
     }
 }
+
+#[test]
+fn the_time_without_a_forecast_is_named() {
+    let home = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: String| {
+        let path = home.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    let names = "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'";
+    let settings = "load_balancer = 'lb'\ntarget.cpu = 60\nforecast = 'full'";
+    let config = write("config.toml", format!("[clusters.web]\n{names}\n{settings}"));
+
+    for (at_night, has_gap) in [(0, true), (600, false)] {
+        let row = |minute: u32| {
+            let requests = if minute < 60 { at_night } else { 600 };
+            format!("2026-03-02 {:02}:{:02},{requests}\n", minute / 60, minute % 60)
+        };
+        let trace =
+            write("trace.csv", format!("time,requests\n{}", (0..90).map(row).collect::<String>()));
+        let arguments =
+            ["--config", &config, "--trace", &trace, "--capacity", "20", "--targets", "60"];
+        let (code, _, errors) = program(home.path(), None, &arguments);
+        assert_eq!(
+            (code, errors.contains("forecast was not in use for 1h")),
+            (0, has_gap),
+            "{errors}"
+        );
+    }
+}

@@ -18,7 +18,7 @@ use crate::model::cluster::{
 };
 use crate::model::policy::{
     FORECAST_RANGE, ForecastMode, Past, Policy, ScalingAction, ScalingMode, Thresholds,
-    decide_after, diagnose,
+    UnusedForecast, decide_after, diagnose,
 };
 
 /// The time from the request for a droplet until it serves. Several start at the same time.
@@ -108,7 +108,20 @@ pub fn replay(
     spec: &ClusterSpec,
     policy: &Policy,
 ) -> ReplayOutcome {
-    replay_with(traffic, earlier, droplets, &Bottlenecks::default(), spec, policy)
+    replay_with(traffic, earlier, droplets, &Bottlenecks::default(), spec, policy).outcome
+}
+
+pub(super) struct Replayed {
+    pub outcome: ReplayOutcome,
+    pub forecast_gap: Option<ForecastGap>,
+}
+
+/// The time in which a policy had to do without its forecast.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ForecastGap {
+    pub time: Duration,
+    /// The reason at the end of that time.
+    pub why: UnusedForecast,
 }
 
 /// Like [`replay`], with a busier droplet or a learned limit.
@@ -119,7 +132,7 @@ pub(super) fn replay_with(
     bottlenecks: &Bottlenecks,
     spec: &ClusterSpec,
     policy: &Policy,
-) -> ReplayOutcome {
+) -> Replayed {
     let mut replay = Replay::new(traffic, droplets, bottlenecks, spec, policy);
     if policy.forecast != ForecastMode::Off {
         let start = replay.observation.at;
@@ -134,14 +147,23 @@ pub(super) fn replay_with(
 
     let mut ticks = Vec::with_capacity(traffic.rates.len());
     let mut changes = 0;
+    let mut forecast_gap: Option<ForecastGap> = None;
     for rate in &traffic.rates {
         let has_scaled = replay.advance(*rate);
         if has_scaled {
             changes += 1;
         }
+        if rate.is_some()
+            && let Some(why) = replay.unused_forecast
+        {
+            let time = forecast_gap.map_or(TICK, |gap| gap.time + TICK);
+            forecast_gap = Some(ForecastGap { time, why });
+        }
         ticks.push(replay.count());
     }
-    ReplayOutcome::with_bottlenecks(traffic, droplets, bottlenecks, &ticks, Some(changes))
+    let outcome =
+        ReplayOutcome::with_bottlenecks(traffic, droplets, bottlenecks, &ticks, Some(changes));
+    Replayed { outcome, forecast_gap }
 }
 
 /// How many droplets there are during a tick.
@@ -180,6 +202,8 @@ struct Replay<'a> {
     operation: Option<ReplayedOperation>,
     next_decision: Timestamp,
     is_at_maximum: bool,
+    /// Why the last decision had no forecast.
+    unused_forecast: Option<UnusedForecast>,
     step: ReplayStep,
     /// Samples that cannot be read yet.
     delayed: VecDeque<LoadSample>,
@@ -216,6 +240,7 @@ impl<'a> Replay<'a> {
             next_decision: start,
             spec,
             is_at_maximum: false,
+            unused_forecast: None,
             step: ReplayStep::default(),
             delayed: VecDeque::new(),
             series: Default::default(),
@@ -347,6 +372,7 @@ impl<'a> Replay<'a> {
             diagnosis.assume_limit(limit, &self.observation, &policy);
         }
         let decision = decide_after(&diagnosis, &self.observation, &self.spec, &policy);
+        self.unused_forecast = UnusedForecast::find(&decision, &self.observation, &policy);
         match decision.action {
             ScalingAction::NoChange => return false,
             ScalingAction::Up => {

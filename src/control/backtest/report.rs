@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::chart::{ChartColumn, columns};
-use super::replay::{self, Count, Droplets, replay_with, replayable};
+use super::replay::{self, Count, Droplets, ForecastGap, Replayed, replay_with, replayable};
 use super::{Bottlenecks, ReplayOutcome, Traffic};
 use crate::io::trace::TraceUnit;
 use crate::model::cluster::{ClusterSpec, Metric, Sample, Series, elapsed};
@@ -73,17 +73,18 @@ pub fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
 impl Report {
     /// Replays the traffic with each of these CPU targets, and with the configured policy.
     pub fn new(input: BacktestInput, targets: &[f64], spec: &ClusterSpec, policy: &Policy) -> Self {
-        Self::with_bottlenecks(input, &Bottlenecks::default(), targets, spec, policy)
+        Self::with_bottlenecks(input, &Bottlenecks::default(), targets, spec, policy).0
     }
 
-    /// Like [`Self::new`], with a busier droplet or a learned limit.
+    /// Like [`Self::new`], with a busier droplet or a learned limit. Also returns the longest time
+    /// that a row has done without its forecast.
     pub(crate) fn with_bottlenecks(
         input: BacktestInput,
         bottlenecks: &Bottlenecks,
         targets: &[f64],
         spec: &ClusterSpec,
         policy: &Policy,
-    ) -> Self {
+    ) -> (Self, Option<ForecastGap>) {
         let ignored = policy.metrics().filter(|metric| !replay::METRICS.contains(metric)).collect();
         let mut policy = policy.clone();
         if input.droplets.price.is_none() {
@@ -93,22 +94,23 @@ impl Report {
 
         let configured = replayable(&policy);
         let mut rows = Vec::new();
+        let mut gaps = Vec::new();
         for compared in policies_to_compare(&policy, targets, input.can_forecast()) {
+            let BacktestInput { traffic, earlier, droplets, .. } = &input;
+            let Replayed { outcome, forecast_gap } =
+                replay_with(traffic, earlier, *droplets, bottlenecks, spec, &compared);
+            gaps.extend(forecast_gap);
             rows.push(ReportRow {
                 title: title(&compared),
                 is_configured: configured.as_ref() == Some(&compared),
-                outcome: replay_with(
-                    &input.traffic,
-                    &input.earlier,
-                    input.droplets,
-                    bottlenecks,
-                    spec,
-                    &compared,
-                ),
+                outcome,
                 policy: compared,
             });
         }
-        Self { cluster: spec.name.clone(), actual: input.actual(bottlenecks), input, rows, ignored }
+
+        let actual = input.actual(bottlenecks);
+        let report = Self { cluster: spec.name.clone(), actual, input, rows, ignored };
+        (report, gaps.into_iter().max_by_key(|gap| gap.time))
     }
 
     /// Returns the most interesting row: the configured one, or the one in the middle.

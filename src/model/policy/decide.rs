@@ -12,9 +12,10 @@ use super::diagnosis::{Diagnosis, HealthTrial, Past, TrialStep, diagnose};
 use super::evaluate::{
     compare_with_target, compare_with_thresholds, fresh_reading, will_be_relieved,
 };
+use super::unused_forecast::can_be_forecast;
 use super::{
     Decision, Forecast, ForecastMode, Policy, Reason, Refusal, Rule, ScalingAction, ScalingMode,
-    Surge, Vote, forecast, stepwise, target,
+    Surge, Vote, forecast, target,
 };
 use crate::model::cluster::{
     ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, RecordedReason, Role, Scope,
@@ -154,7 +155,7 @@ fn separate_forecast(
     policy
         .targets
         .iter()
-        .filter(|(metric, _)| !stepwise::applies_to(**metric) && metric.own_kind().is_none())
+        .filter(|(metric, _)| can_be_forecast(**metric))
         .filter_map(|(metric, target)| forecast(observation, *metric, *target, current, policy))
         .max_by_key(|forecast| forecast.droplets)
 }

@@ -26,6 +26,7 @@ mod thresholds;
 mod trend;
 mod uneven;
 mod unknown_source;
+mod unused_forecast;
 
 pub(crate) use assessment::{
     Assessment, CapacityEstimate, CapacitySource, CauseKind, Circumstances, CpuLine, CpuPoint,
@@ -49,3 +50,4 @@ pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
 pub(crate) use spare::{RemainingLoad, usage_of_smallest};
 pub use surge::Surge;
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
+pub(crate) use unused_forecast::UnusedForecast;

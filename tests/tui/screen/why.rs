@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Observation, RecordedReason, Sample, ScalingRecord, Series};
-use dropscale::policy::{Decision, Forecast, decide};
+use dropscale::policy::{Decision, Forecast, ForecastMode, decide};
 use dropscale::tui::fixtures::{self, Fixture};
 use jiff::SignedDuration;
 
@@ -144,4 +144,18 @@ fn room_for_peaks_moves_the_mark_below_the_target() {
         need.peak = Some(80.0);
     });
     with_peaks.expect("▲ 5 above 45%");
+}
+
+#[test]
+fn a_forecast_that_is_not_in_use_says_why() {
+    let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
+    screen.expect_absent("not in use");
+
+    screen.update(|state| {
+        Arc::make_mut(&mut state.clusters[0].policy).forecast = ForecastMode::Full;
+    });
+    screen.expect("not in use");
+    screen.expect("no sample shows what a request costs");
+    screen.update_observation(|seen| seen.requests = Arc::default());
+    screen.expect("no requests were reported");
 }

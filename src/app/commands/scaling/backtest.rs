@@ -17,7 +17,7 @@ use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
 use crate::config::{self, Environment};
-use crate::control::backtest::replay::{self, Droplets};
+use crate::control::backtest::replay::{self, Droplets, ForecastGap};
 use crate::control::backtest::report::{
     BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, ReportRow, assumed_capacity,
 };
@@ -84,6 +84,7 @@ struct Measured {
 struct Backtest {
     report: Report,
     bottlenecks: Bottlenecks,
+    forecast_gap: Option<ForecastGap>,
 }
 
 pub async fn run(
@@ -92,12 +93,16 @@ pub async fn run(
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let Backtest { report, bottlenecks } = if let Some(file) = &args.trace {
+    let Backtest { report, bottlenecks, forecast_gap } = if let Some(file) = &args.trace {
         replay_file(file, args, global, environment, console).await?
     } else {
         let opened = Box::pin(Opened::find(Lookup::Cluster, global, environment, console)).await?;
         replay_cluster(args, opened.subject()).await?
     };
+    if let Some(ForecastGap { time, why }) = forecast_gap {
+        let time = format_duration(time);
+        console.warn(&format!("the forecast was not in use for {time}, because {why}"));
+    }
     console
         .show(|| document(&report, &bottlenecks), || text(&report, &bottlenecks, console.style))?;
     Ok(Exit::Done)
@@ -143,9 +148,9 @@ async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Bac
     let (earlier, traffic) = split(past.requests.samples(), args.days);
     let traffic = require_enough_traffic(traffic)?;
     let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
-    let report =
+    let (report, forecast_gap) =
         Report::with_bottlenecks(input, &bottlenecks, &args.targets, subject.spec(), &policy);
-    Ok(Backtest { report, bottlenecks })
+    Ok(Backtest { report, bottlenecks, forecast_gap })
 }
 
 fn require_enough_traffic(traffic: Option<Traffic>) -> Result<Traffic, Failure> {
@@ -200,9 +205,9 @@ async fn replay_file(
     };
     let input =
         BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
-    let report =
+    let (report, forecast_gap) =
         Report::with_bottlenecks(input, &bottlenecks, &args.targets, &cluster.spec, &policy);
-    Ok(Backtest { report, bottlenecks })
+    Ok(Backtest { report, bottlenecks, forecast_gap })
 }
 
 /// Returns the traffic of a file's last days, or why it cannot be replayed.

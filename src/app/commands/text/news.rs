@@ -8,7 +8,8 @@ use crate::control::worker::Evaluation;
 use crate::model::cluster::Metric;
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind, Rank};
 use crate::model::policy::{
-    Assessment, CapacityEstimate, Decision, Harm, Refusal, ScalingAction, format_rate,
+    Assessment, CapacityEstimate, Decision, Harm, Refusal, ScalingAction, UnusedForecast,
+    format_rate,
 };
 use crate::model::release::{NextStep, ReleaseProgress, Rollout};
 use crate::util::sort::Sort;
@@ -143,9 +144,12 @@ impl News<'_> {
 
     fn add_notes(&mut self) {
         let StatusValues { evaluation, spec, scales_here, .. } = self.values;
-        let Evaluation { observation, decision, .. } = evaluation;
+        let Evaluation { observation, decision, policy, .. } = evaluation;
         if let Some(forecast) = decision.forecast {
             self.add(Rank::Steady, &format!("Forecast: {forecast}"));
+        }
+        if let Some(why) = UnusedForecast::find(decision, observation, policy) {
+            self.add(Rank::Note, &format!("Forecast: not in use, because {why}"));
         }
 
         if !scales_here

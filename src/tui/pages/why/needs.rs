@@ -7,7 +7,9 @@ use unicode_width::UnicodeWidthStr;
 
 use super::Panel;
 use crate::model::cluster::{elapsed, plural};
-use crate::model::policy::{Decision, ForecastMode, Need, Reason, Rule, Vote, explain_wait};
+use crate::model::policy::{
+    Decision, ForecastMode, Need, Reason, Rule, UnusedForecast, Vote, explain_wait,
+};
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
@@ -135,6 +137,13 @@ fn forecast_row(context: &Context, decision: &Decision) -> Option<Row<'static>> 
     Some(row)
 }
 
+fn unused_forecast_row(context: &Context, decision: &Decision) -> Option<Row<'static>> {
+    let observation = context.cluster.observation.as_ref()?;
+    let why = UnusedForecast::find(decision, observation, &context.cluster.policy)?;
+    let remark = Span::styled(why.to_string(), context.theme().label);
+    Some(Row { label: "Forecast", detail: "not in use".to_owned(), demand: Demand::Remark(remark) })
+}
+
 fn minimum_row(context: &Context) -> Row<'static> {
     let mut detail = String::new();
     if let Some(observation) = &context.cluster.observation
@@ -155,6 +164,7 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
         rows.extend(reserve_rows(context, decision, &highest));
     }
     rows.extend(forecast_row(context, decision));
+    rows.extend(unused_forecast_row(context, decision));
     if let Some(floor) =
         context.cluster.evaluation.as_ref().and_then(|it| it.diagnosis.floor(decision))
     {
