@@ -47,9 +47,10 @@ fn everything_for_a_released_version_still_works() {
         // `{id}` is the ID of a droplet.
         let read =
             |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
-        let needs_program = ["1e8ab29", "3a12ce0", "ad08f45", "54dd567", "e5b86e7", "47db354"]
-            .iter()
-            .any(|name| folder.ends_with(name));
+        let needs_program =
+            ["1e8ab29", "3a12ce0", "ad08f45", "54dd567", "e5b86e7", "47db354", "694cd97"]
+                .iter()
+                .any(|name| folder.ends_with(name));
         let reader = if needs_program { Reader::Program } else { Reader::Library };
         let mut found = check_settings(&read("config.example.toml"), &read("values.txt"), reader);
         found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
@@ -191,6 +192,11 @@ fn the_journal_of_47db354_is_read_whole() {
     assert_read_whole(include_str!("../released/47db354/state/journal.jsonl"));
 }
 
+#[test]
+fn the_journal_of_694cd97_is_read_whole() {
+    assert_read_whole(include_str!("../released/694cd97/state/journal.jsonl"));
+}
+
 fn assert_read_whole(journal: &str) {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());
@@ -206,7 +212,7 @@ fn assert_read_whole(journal: &str) {
     assert_eq!(from_journal, journal.lines().count(), "{output:?}");
 }
 
-/// The snapshots and tags of a release that is running.
+/// The snapshots and tags of a release that is running or has ended.
 #[derive(Deserialize)]
 struct StartedRelease {
     snapshots: Vec<String>,
@@ -236,6 +242,14 @@ fn with_started_release(template: &str, settings: &str) -> Site {
         site.api.world.with(|world| world.create_tag(tag)).unwrap();
     }
     site
+}
+
+#[test]
+fn the_history_shows_the_caveats_of_a_release_of_694cd97() {
+    let site = with_started_release(include_str!("../released/694cd97/release.toml"), "");
+
+    // The table may wrap between any two words.
+    site.run("history -o text", 0).says("unanswered").says("12%");
 }
 
 #[test]
@@ -289,7 +303,7 @@ fn a_release_that_ad08f45_has_started_deletes_the_snapshot_that_its_plan_named()
 }
 
 /// Droplets keep the scripts that were installed on them. Once a script changes, `ssh` has to test
-/// the released one, too. ad08f45, 54dd567, e5b86e7 and 47db354 have the same scripts.
+/// the released one, too. The releases from ad08f45 to 694cd97 have the same scripts.
 #[test]
 fn the_scripts_of_3a12ce0_are_those_that_the_ssh_tests_run() {
     assert_eq!(

@@ -16,7 +16,7 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 10] = [
+const RELEASES: [(&str, &str); 11] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
@@ -27,6 +27,7 @@ const RELEASES: [(&str, &str); 10] = [
     ("54dd567", include_str!("54dd567/cloud.toml")),
     ("e5b86e7", include_str!("e5b86e7/cloud.toml")),
     ("47db354", include_str!("47db354/cloud.toml")),
+    ("694cd97", include_str!("694cd97/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.
@@ -81,7 +82,7 @@ async fn unfinished_operations_of_every_release_are_finished_or_undone() {
                 .await;
             bench.settle().await;
             bench.check_settled(&context);
-            if !state.tags.iter().any(|tag| tag.contains("pending")) {
+            if !state.tags.iter().any(|tag| tag.contains("pending") || tag.contains("adding")) {
                 assert_eq!(bench.names(), ["web001"], "{context}");
             }
         }

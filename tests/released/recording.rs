@@ -38,3 +38,8 @@ fn what_e5b86e7_has_recorded_is_read_whole() {
 fn what_47db354_has_recorded_is_read_whole() {
     assert_eq!(count_samples("47db354"), [47, 47]);
 }
+
+#[test]
+fn what_694cd97_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("694cd97"), [55, 55]);
+}
