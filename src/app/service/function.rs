@@ -175,7 +175,8 @@ async fn scale(running: &Running, kind: Kind) -> Value {
     // Two requests at the same time could not tell their results apart.
     let guard = running.scaling.try_lock();
     if guard.is_err() || before.clusters[0].is_operating() {
-        return refused(&Refusal::InFlight { host: None, lock_expires_in: None }.to_string());
+        let refusal = Refusal::InFlight { host: None, lock_expires_in: None };
+        return refused(&before.clusters[0].explain(&refusal));
     }
 
     let command = match plan(&before, kind) {

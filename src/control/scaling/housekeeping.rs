@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use crate::io::cloud::{CloudError, DynCloud, TagSummary};
 use crate::model::cluster::{
     Backoff, ClusterSpec, FailureRecord, Marker, Observation, OperationTag, Presence, Remover,
-    ScalingRecord, Tag, TagTime, TagValue, elapsed,
+    ScalingRecord, Tag, TagTime, TagValue, WaitingPerson, elapsed,
 };
 use crate::model::policy::Policy;
 
@@ -57,6 +57,10 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
         if !hold.applies(now) {
             tags.push(hold.tag(prefix));
         }
+    }
+    if let Some(base) = observation.base_member() {
+        let people = WaitingPerson::parse_all(spec, &base.droplet.tags).into_iter();
+        tags.extend(people.filter(|person| !person.applies(now)).map(|person| person.tag(prefix)));
     }
     for limits in &observation.limits {
         if Some(limits) != observation.temporary_limits() {

@@ -4,6 +4,7 @@
 //! This module does no I/O and never asks for the time: `now` is an argument.
 
 mod account;
+mod activity;
 mod advice;
 mod arrival;
 mod billing;
@@ -26,6 +27,7 @@ mod time;
 #[doc(hidden)]
 pub use account::group::{Group, GroupId, Manager, Resources};
 pub use account::pool::{Pool, PoolEvent};
+pub(crate) use activity::{Activity, Addition};
 pub(crate) use arrival::Arrival;
 pub(crate) use billing::bill::BalancerBilling;
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
@@ -101,4 +103,5 @@ pub(crate) use tags::table::{
 };
 pub(crate) use tags::tag::{Tag, TagTime, TagValue};
 pub use tags::tag::{is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag};
+pub(crate) use tags::waiting::WaitingPerson;
 pub use time::{Reading, elapsed};

@@ -344,6 +344,11 @@ impl Refusal {
 
     /// Describes it, with the droplets that are its cause.
     pub(crate) fn explain(&self, observation: &Observation) -> String {
+        if matches!(self, Self::InFlight { .. })
+            && let Some(activity) = observation.activity()
+        {
+            return format!("{self}. It is {activity}");
+        }
         match self.describe_leavers(observation) {
             Some(leavers) => format!("{self}; {leavers}"),
             None => self.to_string(),

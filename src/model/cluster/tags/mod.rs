@@ -31,3 +31,4 @@ pub(super) mod table;
 pub(super) mod tag;
 #[cfg(test)]
 mod tests;
+pub(super) mod waiting;

@@ -15,7 +15,7 @@ use crate::model::cluster::releases::release::{replaces_from_fields, running_fro
 use crate::model::cluster::{
     Backoff, CaveatsTag, FailureRecord, Lock, Marker, OperationTag, Pause, Presence, Release,
     ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest,
-    TemporaryLimits,
+    TemporaryLimits, WaitingPerson,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag
@@ -457,6 +457,18 @@ const AUTOSCALING: &[TagKind] = &[
         meaning: "A [series](series.md) is running, so nothing scales down. A clone \
                   has it while `replace` replaces it",
         end: "with the series, or after 5 minutes without renewal",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-waiting:",
+        scope: TagScope::Prefix,
+        fields: "<until>:<now|next>:<nonce>:<host>",
+        read: |fields| WaitingPerson::from_fields(fields).map(TagValue::Waiting),
+        carrier: Carrier::Base,
+        meaning: "A person waits for the lock, so autoscaling starts no operation. With `now`, its \
+                  addition [steps aside](scaling.md#while-autoscaling-is-busy)",
+        end: "with that person's operation, or after 45 seconds without renewal",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

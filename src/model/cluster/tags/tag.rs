@@ -9,7 +9,7 @@ use super::table::SECTIONS;
 use crate::model::cluster::{
     Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
     Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
-    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits,
+    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits, WaitingPerson,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -55,6 +55,7 @@ pub(crate) enum TagValue<'a> {
     Preparation(Duration),
     Pause(Pause),
     SeriesHold(SeriesHold),
+    Waiting(WaitingPerson),
     LearnedLimit(LearnedLimit),
     LimitReset(LimitReset),
     Limits(TemporaryLimits),
@@ -158,6 +159,7 @@ impl TagValue<'_> {
             Self::Pause(Pause { until })
             | Self::Unconfirmed(OperationTag { at: until, .. })
             | Self::SeriesHold(SeriesHold { until, .. })
+            | Self::Waiting(WaitingPerson { until, .. })
             | Self::LearnedLimit(LearnedLimit { until, .. })
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })

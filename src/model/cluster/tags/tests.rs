@@ -143,6 +143,7 @@ fn examples(prefix: &str) -> Vec<String> {
         RETIRED_TAG.to_owned(),
         Pause { until: at }.tag(prefix),
         SeriesHold::new(at, Nonce::new(7), "bastion").tag(prefix),
+        WaitingPerson::new(at, true, Nonce::new(7), "bastion").tag(prefix),
         LearnedLimit::new(
             at,
             std::time::Duration::from_secs(90_000),
@@ -192,6 +193,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::LastCheck(operation) => operation.last_check(),
             TagValue::Pause(pause) => pause.tag(prefix),
             TagValue::SeriesHold(hold) => hold.tag(prefix),
+            TagValue::Waiting(person) => person.tag(prefix),
             TagValue::LearnedLimit(limit) => limit.tag(prefix),
             TagValue::LimitReset(reset) => reset.tag(prefix),
             TagValue::Limits(limits) => limits.tag(prefix),

@@ -105,6 +105,7 @@ impl Checker {
                     "dropscale-caveats:",
                     "dropscale-failed:",
                     "dropscale-full:",
+                    "dropscale-waiting:",
                 ]
                 .iter()
                 .any(|start| tag.starts_with(start))

@@ -32,9 +32,15 @@ impl Checker {
         self.check_count(world)?;
         let is_used = |tag: &str| self.droplets.values().any(|d| d.tags.contains(tag));
         let is_stray = |tag: &str| {
-            ["dropscale:claim:", "dropscale-series:", "dropscale-busy:", "dropscale-returned:"]
-                .iter()
-                .any(|start| tag.starts_with(start))
+            [
+                "dropscale:claim:",
+                "dropscale-series:",
+                "dropscale-waiting:",
+                "dropscale-busy:",
+                "dropscale-returned:",
+            ]
+            .iter()
+            .any(|start| tag.starts_with(start))
                 || is_check_tag(tag)
                 || (is_operation_tag(tag) && !is_used(tag))
         };

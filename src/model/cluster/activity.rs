@@ -1,0 +1,133 @@
+//! What the holder of the lock is doing, as far as the droplets show it. The lock itself only names
+//! a machine.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::{
+    ClusterSpec, Member, Observation, RecordedReason, Stage, Tag, TagValue, elapsed,
+    format_duration, short_list,
+};
+
+/// The usual times, for an estimate.
+const CREATION_TIME: Duration = Duration::from_secs(60);
+const JOINING_TIME: Duration = Duration::from_secs(120);
+const REMOVAL_TIME: Duration = Duration::from_secs(90);
+const RETURN_TIME: Duration = Duration::from_secs(180);
+
+/// Lists show the clones of an addition within this time after its lock.
+const TIME_TO_SHOW: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Clone)]
+pub(crate) struct Activity<'a> {
+    /// What it does, such as `adding`.
+    verb: &'static str,
+    droplets: Vec<&'a Member>,
+    time_left: Duration,
+    /// `None` if it adds no clone.
+    pub addition: Option<Addition>,
+}
+
+/// Whom an addition is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Addition {
+    /// Autoscaling, or the recovery of clones that were handed over. Only this one steps aside.
+    Automatic,
+    /// The clone has to show whether the health check works.
+    HealthTrial,
+    Release,
+    Requested,
+}
+
+impl Activity<'_> {
+    /// Returns true while a clone exists, and is being prepared, attached or checked.
+    pub fn has_joining_clone(&self) -> bool {
+        self.droplets.iter().any(|clone| clone.stage() == Stage::Joining)
+    }
+
+    /// Returns true while a clone exists, but is not behind the load balancer yet.
+    pub fn has_unattached_clone(&self) -> bool {
+        self.droplets.iter().any(|clone| clone.stage() == Stage::Joining && !clone.attached)
+    }
+}
+
+impl fmt::Display for Activity<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = short_list(&self.droplets, |member| member.droplet.name.clone());
+        let minutes = self.time_left.as_secs().div_ceil(60).max(1);
+        let time = format_duration(Duration::from_secs(minutes * 60));
+        write!(f, "{} {names}, which usually takes about {time} more", self.verb)
+    }
+}
+
+impl Observation {
+    /// Returns what the operation that is running does, if it has marked any droplet.
+    pub(crate) fn activity(&self) -> Option<Activity<'_>> {
+        let marked = |is_marked: fn(&Member) -> bool| -> Vec<&Member> {
+            self.members.iter().filter(|it| is_marked(it) && !self.is_set_aside(it)).collect()
+        };
+
+        let leaving = marked(|it| matches!(it.stage(), Stage::Leaving | Stage::Abandoned));
+        if !leaving.is_empty() {
+            let time_left = REMOVAL_TIME;
+            return Some(Activity {
+                verb: "removing",
+                droplets: leaving,
+                time_left,
+                addition: None,
+            });
+        }
+        let rolling = marked(Member::is_rolling);
+        if !rolling.is_empty() {
+            let time_left = RETURN_TIME;
+            return Some(Activity {
+                verb: "working on",
+                droplets: rolling,
+                time_left,
+                addition: None,
+            });
+        }
+
+        // Clones that were handed over only count if the operation has none of its own.
+        let mut clones = marked(Member::is_pending);
+        if clones.iter().any(|clone| !self.is_handed_over(clone)) {
+            clones.retain(|clone| !self.is_handed_over(clone));
+        }
+        let newest = clones.last()?;
+        let usual_time =
+            self.creation_time.unwrap_or(CREATION_TIME) + self.preparation_time() + JOINING_TIME;
+        Some(Activity {
+            verb: "adding",
+            time_left: usual_time.saturating_sub(elapsed(newest.droplet.created_at, self.at)),
+            addition: clones.first().map(|clone| self.addition_of(clone)),
+            droplets: clones,
+        })
+    }
+
+    fn addition_of(&self, clone: &Member) -> Addition {
+        if clone.replaces.is_some() {
+            return Addition::Release;
+        }
+        let reason = clone.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::ScalingRecord(record) => Some(record.reason),
+            _ => None,
+        });
+        match reason {
+            Some(reason) if reason == RecordedReason::trial() => Addition::HealthTrial,
+            Some(reason) if reason != RecordedReason::word("manual") => Addition::Automatic,
+            _ if self.is_handed_over(clone) => Addition::Automatic,
+            _ => Addition::Requested,
+        }
+    }
+
+    /// Returns true if autoscaling is adding clones, or may just have locked the cluster for that.
+    pub(crate) fn is_autoscaling_adding(&self, spec: &ClusterSpec) -> bool {
+        if let Some(activity) = self.activity() {
+            return matches!(activity.addition, Some(Addition::Automatic | Addition::HealthTrial));
+        }
+        let Some(lock) = self.lock() else { return false };
+        let scaler = self.main_scaler(self.presences.iter(), spec);
+        elapsed(lock.at, self.at) < TIME_TO_SHOW
+            && scaler.is_some_and(|scaler| Some(&scaler.host) == lock.host.as_ref())
+    }
+}

@@ -1,0 +1,74 @@
+//! A person who waits for the lock. Autoscaling starts no operation meanwhile, and for an urgent
+//! change, its addition steps aside. Earlier releases ignore the tag.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::fields::{host_label, parse_unix_seconds};
+use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elapsed};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WaitingPerson {
+    pub until: Timestamp,
+    /// Whether an addition steps aside for the change.
+    pub is_urgent: bool,
+    /// Keeps the tags of two people apart.
+    nonce: Nonce,
+    pub host: String,
+}
+
+impl WaitingPerson {
+    /// How long the tag outlives a process that was killed, at most.
+    pub const LIFETIME: Duration = Duration::from_secs(45);
+
+    pub fn new(now: Timestamp, is_urgent: bool, nonce: Nonce, host: &str) -> Self {
+        let until = now.checked_add(Self::LIFETIME).unwrap_or(now);
+        Self { until, is_urgent, nonce, host: host_label(host) }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let [until, urgency, nonce, host] = fields.split(':').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let is_urgent = match urgency {
+            "now" => true,
+            "next" => false,
+            _ => return None,
+        };
+        let until = parse_unix_seconds(until)?;
+        Some(Self { until, is_urgent, nonce: Nonce::parse(nonce)?, host: host.to_owned() })
+    }
+
+    pub fn tag(&self, prefix: &str) -> String {
+        let Self { until, is_urgent, nonce, host } = self;
+        let urgency = if *is_urgent { "now" } else { "next" };
+        format!("dropscale-waiting:{prefix}:{}:{urgency}:{nonce}:{host}", until.as_second())
+    }
+
+    /// A tag that ends later than a minute from now was written with a wrong clock.
+    pub fn applies(&self, now: Timestamp) -> bool {
+        self.until > now && elapsed(now, self.until) <= Duration::from_secs(60)
+    }
+
+    /// Returns everyone whom these tags name, including those whose time has ended.
+    pub fn parse_all(spec: &ClusterSpec, tags: &[String]) -> Vec<Self> {
+        let parse = |tag: &String| match Tag::of(&spec.clone_prefix, tag)?.value {
+            TagValue::Waiting(person) => Some(person),
+            _ => None,
+        };
+        tags.iter().filter_map(parse).collect()
+    }
+
+    /// Returns a person who waits now, by these tags of the base droplet. An urgent one comes first.
+    pub fn find(spec: &ClusterSpec, tags: &[String], now: Timestamp) -> Option<Self> {
+        let waiting = Self::parse_all(spec, tags).into_iter().filter(|person| person.applies(now));
+        waiting.max_by_key(|person| person.is_urgent)
+    }
+}
+
+impl Observation {
+    pub(crate) fn waiting_person(&self, spec: &ClusterSpec) -> Option<WaitingPerson> {
+        WaitingPerson::find(spec, &self.base_member()?.droplet.tags, self.at)
+    }
+}
