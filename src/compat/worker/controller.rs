@@ -11,7 +11,9 @@ use crate::compat::scaling::Operation;
 use crate::control::journal::JournalWriter;
 use crate::control::next::Goal;
 use crate::control::observe::{CachedMetrics, Samples};
-use crate::control::scaling::{ConfirmedRelease, Nonces, OperationState, Reporter, RollingTask};
+use crate::control::scaling::{
+    self, Change, ConfirmedRelease, Nonces, OperationState, Reporter, RollingTask,
+};
 use crate::control::worker::{
     ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, Replacement, cancelled_by,
 };
@@ -152,6 +154,15 @@ impl<C: Cloud> Controller<C> {
     ) -> Result<(), ReleaseError> {
         let mut driver = Driver::new(&mut self.0, &|_| {}, report, CancellationToken::new());
         Ok(Box::pin(driver.roll_series(batches)).await?)
+    }
+
+    /// Makes a change as its command does, for tests in virtual time. Returns the last operation.
+    #[doc(hidden)]
+    pub async fn request(&mut self, change: impl Into<Change>) -> Option<OperationState> {
+        let goal = Goal::Request(scaling::Operation::requested(change.into()));
+        let mut driver =
+            Driver::new(&mut self.0, &|_| {}, Arc::new(|_| {}), CancellationToken::new());
+        Box::pin(driver.pursue(&goal)).await.1.pop()
     }
 
     /// Adds clones as the commands do, for tests in virtual time.

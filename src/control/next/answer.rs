@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{Overload, Situation};
 use crate::control::scaling::Operation;
-use crate::model::cluster::{DropletId, Member};
+use crate::model::cluster::{DropletId, Member, WaitingPerson};
 use crate::model::findings::Finding;
 use crate::model::policy::Refusal;
 use crate::model::release::{Blockage, LoadHold, NextStep, StepAction, Waiting, droplet_names};
@@ -41,6 +41,8 @@ impl From<Operation> for NextOperation {
 pub(crate) enum Delay {
     /// The end of another operation.
     Lock(Refusal),
+    /// The operation of a person who waits for the lock.
+    Person(WaitingPerson),
     /// The end of what holds autoscaling back for now, such as the cooldown.
     Autoscaling(Refusal),
     /// DigitalOcean is creating these clones, or the load balancer has yet to confirm them.
@@ -110,7 +112,7 @@ impl Next {
             Self::Do(next) if next.operation.kind().id().is_recovery() => {
                 Some(format!("Next: {}", self.describe(situation)))
             }
-            Self::Wait(Delay::HealthChecks(_))
+            Self::Wait(Delay::HealthChecks(_) | Delay::Person(_))
             | Self::Blocked(BlockReason::Refused(Some(_), _)) => Some(self.describe(situation)),
             Self::Blocked(BlockReason::Refused(None, refusal)) => {
                 refusal.describe_leavers(situation.observation)
@@ -130,6 +132,9 @@ impl Next {
 
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => {
                 format!("Waiting: {refusal}")
+            }
+            Self::Wait(Delay::Person(person)) => {
+                format!("Waiting for a change that a person has confirmed on {}", person.host)
             }
             Self::Wait(Delay::Arrival(ids)) => {
                 let is_joining =

@@ -128,6 +128,7 @@ pub(crate) fn due_operation(
         required_count: None,
         is_retry: false,
         awaits_confirmation: false,
+        ends_additions: false,
         approved_snapshots: Vec::new(),
     })
 }

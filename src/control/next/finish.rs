@@ -77,7 +77,10 @@ pub(super) fn next(droplets: &[DropletId], situation: Situation<'_>) -> Next {
     }
     if !unfinished.is_empty() {
         return match recovery(observation, None) {
-            Some(operation) => situation.attempt(operation),
+            Some(operation) => {
+                let ends_additions = observation.is_arrival_due();
+                situation.attempt(Operation { ends_additions, ..operation })
+            }
             None => situation.wait_for_lock().unwrap_or(Next::Done),
         };
     }
@@ -95,6 +98,24 @@ pub(super) fn arrival(clones: &[DropletId], situation: Situation<'_>) -> Next {
     let mut pending = clones.to_vec();
     pending.retain(|id| situation.observation.arrival(*id) == Arrival::Pending);
     next(&pending, situation)
+}
+
+/// Follows the clones that are not slow yet.
+pub(super) fn resume(clones: &[DropletId], situation: Situation<'_>) -> Next {
+    let Situation { observation, spec, .. } = situation;
+    let is_slow = |clone: &Member| {
+        let usual_end = match clone.stage() {
+            Stage::Creating => Some(clone.droplet.created_at + spec.timing.boot),
+            _ if observation.is_unconfirmed(clone) => {
+                clone.droplet.expected_healthy_at(&spec.timing)
+            }
+            _ => None,
+        };
+        usual_end.is_some_and(|end| end <= observation.at)
+    };
+    let mut in_time = clones.to_vec();
+    in_time.retain(|id| !observation.member(*id).is_some_and(is_slow));
+    arrival(&in_time, situation)
 }
 
 fn find_stuck_drain(finishing: &[DropletId], situation: Situation<'_>) -> Option<Finding> {

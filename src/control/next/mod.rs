@@ -3,7 +3,8 @@
 //! notifications show it. This module does no I/O and has no clock.
 //!
 //! `autoscale`, `finish`, `idle`, `request` and `release` have the goals, and `answer` the answers
-//! with their words. `turn` decides between the steps of a series.
+//! with their words. `turn` decides between the steps of a series, and `waiting` plans what has to
+//! wait for another operation.
 
 mod answer;
 mod autoscale;
@@ -12,6 +13,7 @@ mod idle;
 mod release;
 mod request;
 mod turn;
+mod waiting;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +30,8 @@ pub(crate) use request::may_follow;
 pub(crate) use turn::{Obstacle, Overload, Purpose, SeriesStep, Turn, turn};
 
 use crate::control::scaling::{
-    ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, Retry, RollingTask,
+    Change, ConfirmedRelease, Operation, OperationState, Outcome, Plan, PlanOptions, Retry,
+    RollingTask,
 };
 use crate::model::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
 use crate::model::policy::{Decision, Explanation, Policy, Refusal, ScalingMode};
@@ -45,6 +48,8 @@ pub(crate) enum Goal {
     Finish(Vec<DropletId>),
     /// The outcome of each of these new clones, even after one of them has failed.
     Arrival(Vec<DropletId>),
+    /// The rest of an addition that has stepped aside, for as long as it would have waited itself.
+    Resume(Vec<DropletId>),
     /// The end of everything that was interrupted, as far as one attempt achieves that.
     Repair,
     /// The removal of a new clone, whatever its stage. If it is not listed by this time, it does
@@ -98,6 +103,7 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
         Goal::Request(operation) => request::next(operation, situation, attempts),
         Goal::Finish(droplets) => finish::next(droplets, situation),
         Goal::Arrival(clones) => finish::arrival(clones, situation),
+        Goal::Resume(clones) => finish::resume(clones, situation),
         Goal::Repair => finish::repair(situation, attempts),
         Goal::Discard(clone, expected_until) => {
             request::discard(*clone, *expected_until, situation, attempts)
@@ -113,6 +119,16 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
 }
 
 impl Goal {
+    /// Returns the change, if autoscaling's addition steps aside for it.
+    pub fn urgent_change(&self) -> Option<Change> {
+        let change = match self {
+            Self::Request(operation) => operation.change.clone(),
+            Self::Deploy(confirmed) => Change::Deploy(confirmed.deployment.clone()),
+            _ => return None,
+        };
+        change.is_urgent().then_some(change)
+    }
+
     /// Returns true if nothing more is tried after this operation, whatever the cluster looks like
     /// then.
     pub fn is_ended_by(&self, operation: &Operation, state: &OperationState) -> bool {
@@ -122,7 +138,7 @@ impl Goal {
             Self::Autoscale(..) => true,
             Self::Request(requested) => operation == requested || !may_follow(requested, state),
             Self::Finish(_) => !is_done && !is_refused,
-            Self::Arrival(_) => finish::has_failed_at_start(state),
+            Self::Arrival(_) | Self::Resume(_) => finish::has_failed_at_start(state),
             Self::Roll(_) if is_done => !operation.kind().id().is_recovery(),
             Self::Roll(_) => !state.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
@@ -153,7 +169,11 @@ impl Goal {
             Self::Autoscale(..) => {
                 situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_queue_workers
             }
-            Self::Finish(_) | Self::Arrival(_) | Self::Discard(..) | Self::Release(_) => true,
+            Self::Finish(_)
+            | Self::Arrival(_)
+            | Self::Resume(_)
+            | Self::Discard(..)
+            | Self::Release(_) => true,
             Self::Request(_)
             | Self::Repair
             | Self::Roll(_)
@@ -179,6 +199,9 @@ impl<'a> Situation<'a> {
     /// Runs an operation next, unless it would be refused.
     fn attempt(self, operation: Operation) -> Next {
         match self.plan(&operation) {
+            Ok(_) if operation.gives_way() => {
+                self.wait_for_person().unwrap_or(Next::Do(operation.into()))
+            }
             Ok(_) => Next::Do(operation.into()),
             Err(refusal) => Next::Blocked(BlockReason::Refused(Some(operation), refusal)),
         }

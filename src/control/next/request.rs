@@ -44,7 +44,10 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
 
     let replaces_recovery = matches!(&operation.change, Change::Down(Selection::Droplets(ids))
         if situation.observation.replaces_recovery(ids));
+    // The clones that have stepped aside for a change must not get in its way again.
+    let goes_first = operation.change.is_urgent() && situation.observation.is_arrival_due();
     let recovers_first = attempts.operations.is_empty()
+        && !goes_first
         && !replaces_recovery
         && !is_way_out
         && !goes_beside

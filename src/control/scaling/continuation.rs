@@ -72,6 +72,9 @@ impl CloneProgress {
         }
 
         let name = self.name.clone().unwrap_or_default();
+        if arrival == Arrival::Pending {
+            return;
+        }
         if is_complete {
             self.enter(Phase::Cleanup, now);
             self.end_phase(now);

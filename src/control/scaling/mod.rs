@@ -54,6 +54,7 @@ pub(crate) use result::{OperationEnd, OperationError, Outdated};
 pub(crate) use reversible::{Reversal, ReversibleRemovals};
 pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
+pub(crate) use run::aside::UrgentChange;
 pub(crate) use run::lease::Lease;
 pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use scaler::ClusterScaler;

@@ -27,6 +27,8 @@ pub struct Operation {
     /// Whether it keeps the lock until the load balancer has confirmed its clones. Programs that use
     /// the library take the outcome of a requested operation as final.
     pub(crate) awaits_confirmation: bool,
+    /// Whether it only ends additions that were handed over, and nothing else waits for it.
+    pub(crate) ends_additions: bool,
 }
 
 impl Operation {
@@ -41,6 +43,7 @@ impl Operation {
             required_count: None,
             is_retry: false,
             awaits_confirmation: false,
+            ends_additions: false,
             approved_snapshots: Vec::new(),
         }
     }
@@ -52,6 +55,11 @@ impl Operation {
 
     pub(crate) fn is_requested(&self) -> bool {
         self.decision.is_none()
+    }
+
+    /// Returns true if a person who waits for the lock goes first.
+    pub(crate) fn gives_way(&self) -> bool {
+        !self.is_requested() || self.ends_additions
     }
 
     pub(crate) fn kind(&self) -> &'static OperationKind {

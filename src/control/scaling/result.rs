@@ -238,6 +238,8 @@ pub(crate) struct OperationEnd {
     pub has_judged: bool,
     /// Whether a clone stays that would usually be removed, such as a new one that is unhealthy.
     pub has_kept_clone: bool,
+    /// Whether it has handed its clones over for a person, and not because they were slow.
+    pub has_stepped_aside: bool,
 }
 
 impl OperationEnd {

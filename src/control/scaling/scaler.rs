@@ -12,6 +12,7 @@ use super::result::{
     DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, describe_results,
     find_denial, summarize,
 };
+use super::run::aside::{Aside, UrgentChange};
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState, ReversibleRemovals, WaitingResize, backoff};
 use crate::control::observe::ClusterObserver;
@@ -30,6 +31,7 @@ pub(crate) struct ClusterScaler {
     stop: watch::Sender<bool>,
     waiting: WaitingResize,
     reversible: ReversibleRemovals,
+    urgent: UrgentChange,
     record_output: Option<OutputRecorder>,
 }
 
@@ -48,6 +50,7 @@ impl ClusterScaler {
             stop: watch::Sender::new(false),
             waiting: WaitingResize::default(),
             reversible: ReversibleRemovals::default(),
+            urgent: UrgentChange::default(),
             record_output: None,
         }
     }
@@ -62,6 +65,10 @@ impl ClusterScaler {
 
     pub(crate) fn sharing_removals(self, reversible: ReversibleRemovals) -> Self {
         Self { reversible, ..self }
+    }
+
+    pub(crate) fn giving_way_to(self, urgent: UrgentChange) -> Self {
+        Self { urgent, ..self }
     }
 
     /// Runs an operation until it ends.
@@ -88,7 +95,8 @@ impl ClusterScaler {
     async fn supervise(&self, run: &Run) -> Vec<DropletResult> {
         let (running, ended) = oneshot::channel();
         let work = async move {
-            let mut results = match self.unless_stopped(Box::pin(run.work())).await {
+            let work = Box::pin(run.giving_way(Box::pin(run.work())));
+            let mut results = match self.unless_stopped(work).await {
                 Some(Ok(results)) => results,
                 Some(Err(stop)) => vec![Err(stop)],
                 None => vec![Err(interrupted(run))],
@@ -138,6 +146,8 @@ impl ClusterScaler {
             policy: Arc::clone(&self.policy),
             waiting: self.waiting.clone(),
             reversible: self.reversible.clone(),
+            urgent: self.urgent.clone(),
+            aside: Aside::default(),
             options: operation.options(),
             is_retry: AtomicBool::new(operation.is_retry),
             operation,
@@ -182,6 +192,7 @@ impl ClusterScaler {
         }
         OperationEnd {
             has_judged: run.has_judged.load(Ordering::Relaxed),
+            has_stepped_aside: run.aside.has_begun(),
             has_kept_clone: results.iter().flatten().any(|done| done.is(KEPT)),
             state: run.end(summarize(&results)),
             message: describe_results(&results),

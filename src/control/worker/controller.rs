@@ -16,7 +16,7 @@ use super::{Evaluation, upkeep};
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
 use crate::control::scaling::{
-    Nonces, ReversibleRemovals, WaitingResize, delete_each_tag, expired_tags,
+    Nonces, ReversibleRemovals, UrgentChange, WaitingResize, delete_each_tag, expired_tags,
     has_recent_unused_tags, unused_tags,
 };
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
@@ -449,6 +449,7 @@ impl ClusterController {
         OperationRunner {
             waiting: WaitingResize::default(),
             reversible: ReversibleRemovals::default(),
+            urgent: UrgentChange::default(),
             cloud: Arc::clone(&self.cloud),
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),

@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::{
-    ClusterScaler, Nonces, Operation, OperationEnd, Reporter, ReversibleRemovals, WaitingResize,
+    ClusterScaler, Nonces, Operation, OperationEnd, Reporter, ReversibleRemovals, UrgentChange,
+    WaitingResize,
 };
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::ClusterSpec;
@@ -25,6 +26,7 @@ pub struct OperationRunner {
     pub(super) journal: Journal,
     pub(super) waiting: WaitingResize,
     pub(super) reversible: ReversibleRemovals,
+    pub(super) urgent: UrgentChange,
 }
 
 impl OperationRunner {
@@ -39,6 +41,7 @@ impl OperationRunner {
             journal: self.journal.clone(),
             waiting: self.waiting.clone(),
             reversible: self.reversible.clone(),
+            urgent: self.urgent.clone(),
         }
     }
 
@@ -57,6 +60,7 @@ impl OperationRunner {
             let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
                 .taking_from(self.waiting)
                 .sharing_removals(self.reversible)
+                .giving_way_to(self.urgent)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);
 

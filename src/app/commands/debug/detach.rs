@@ -35,8 +35,13 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
         return Err(Failure::new(Exit::Refused, format!("{refusal}. {FOR_QUEUE_WORKERS}")));
     }
 
+    // If autoscaling is adding clones already, none has to be offered.
+    let situation = evaluation.situation(session.spec());
+    let is_beside_addition =
+        situation.goes_before_addition(&change) && situation.plan_in_turn(&change).is_ok();
     let could_leave = matches!(refusal, None | Some(Refusal::AtMinimum { .. }));
     if could_leave
+        && !is_beside_addition
         && let Some(shortage) =
             Shortage::without(member, &evaluation.observation, &evaluation.policy)
     {

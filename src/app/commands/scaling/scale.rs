@@ -394,7 +394,7 @@ fn ask_for(
     session: &Session,
     console: Console,
 ) -> Result<Option<Plan>, Failure> {
-    let plan = evaluation.situation(session.spec()).retry().plan(change, wish);
+    let plan = evaluation.situation(session.spec()).plan_command(change, wish);
     let mut plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
     if let Some(warning) = overload_warning(&plan, evaluation) {
         plan.warnings.push(warning);

@@ -114,6 +114,14 @@ impl<'a> Patience<'a> {
             && !self.time_left().is_zero()
     }
 
+    /// Returns `None` if the operation steps aside during this wait.
+    async fn unless_stepping_aside<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+        if self.may_hand_over() {
+            return self.work.unless_stepping_aside(wait).await;
+        }
+        Some(Box::pin(wait).await)
+    }
+
     /// Returns false if a later operation has to go on waiting.
     async fn wait_until_listed(&self) -> Result<bool, OperationError> {
         let Self { work, balancer, droplet, timing, .. } = *self;
@@ -148,7 +156,8 @@ impl<'a> Patience<'a> {
         let longest = timing.health_known().min(self.time_left());
         let is_allowance_over =
             |reading: &HealthReading| reading.is_open() && started_at.elapsed() >= timing.health;
-        let mut reading = wait.poll(longest, is_allowance_over).await?;
+        let first_wait = self.unless_stepping_aside(wait.poll(longest, is_allowance_over)).await;
+        let Some(mut reading) = first_wait.transpose()? else { return self.hand_over().await };
 
         // An overload overruns each new clone. Waiting for it would hold up the next addition.
         if reading.is_open() && !work.run.options.is_confirmed && join::is_mass_failure(work).await
@@ -156,7 +165,11 @@ impl<'a> Patience<'a> {
             return Ok(Joined::Kept);
         }
         if matches!(reading, HealthReading::Undecided) && started_at.elapsed() < longest {
-            reading = wait.poll(longest.saturating_sub(started_at.elapsed()), |_| false).await?;
+            let rest = wait.poll(longest.saturating_sub(started_at.elapsed()), |_| false);
+            let Some(later) = self.unless_stepping_aside(rest).await else {
+                return self.hand_over().await;
+            };
+            reading = later?;
         }
 
         // A clone that fails like most other droplets is kept anyway.

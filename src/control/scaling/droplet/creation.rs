@@ -95,7 +95,10 @@ pub async fn boot(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
 ) -> Result<Option<Droplet>, OperationError> {
-    let state = match wait_until_created(work, clone).await? {
+    let Some(created) = work.unless_stepping_aside(wait_until_created(work, clone)).await else {
+        return Ok(None);
+    };
+    let state = match created? {
         BootState::Reached(droplet) if !is_ready(&droplet) => wait_until_ready(work, clone).await?,
         BootState::TimedOut => {
             if !has_creation_failed(work, clone.id).await {

@@ -126,7 +126,7 @@ async fn boot_and_join(
     let Some(booted) = boot(work, clone).await? else {
         clone.require_ours(work).await?;
         creation::hand_over(work, clone).await;
-        return Ok(Done::new(&clone.name, CREATING));
+        return Ok(Done::new(&clone.name, CREATING).and(remark_on_handover(work)));
     };
     let cloud_init_remark = make_ready(work, clone, &booted, readiness).await?;
 
@@ -144,7 +144,8 @@ async fn boot_and_join(
             Some("it is not confirmed yet, but most droplets fail the health check".to_owned()),
         ),
         Joined::Unconfirmed => {
-            return Ok(Done::new(&clone.name, UNCONFIRMED).and(cloud_init_remark));
+            let done = Done::new(&clone.name, UNCONFIRMED).and(remark_on_handover(work));
+            return Ok(done.and(cloud_init_remark));
         }
     };
 
@@ -156,6 +157,10 @@ async fn boot_and_join(
 
     finish_addition(work, clone).await;
     Ok(Done::new(&clone.name, result).and(cloud_init_remark).and(remark))
+}
+
+fn remark_on_handover(work: &DropletWork<'_>) -> Option<String> {
+    work.run.aside.has_begun().then(|| "a person's change goes first".to_owned())
 }
 
 /// Returns a remark if that fails, unless the project is only that of the load balancer.

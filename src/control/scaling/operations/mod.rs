@@ -92,6 +92,15 @@ impl Change {
         }
     }
 
+    /// Returns true for the changes that end an outage. Autoscaling's addition steps aside for them.
+    pub(crate) fn is_urgent(&self) -> bool {
+        match self {
+            Self::Detach(_) | Self::Attach(_) | Self::AttachAll | Self::PowerOn(_) => true,
+            Self::Deploy(deployment) => deployment.is_rollback(),
+            _ => false,
+        }
+    }
+
     /// Returns what the key or command of this kind asks for while this droplet is selected.
     pub(crate) fn of_key(kind: Kind, droplet: Option<DropletId>) -> Option<Self> {
         match (kind, droplet) {

@@ -89,7 +89,7 @@ impl Run {
         let record_tag = self.new_record_tag(&observation, plan.count_after, reason);
         let first_index = lock(&self.state).clones.len();
         let additions = self.additions(&plan, &observation, first_index, &record_tag)?;
-        if !self.waiting.take(resize) {
+        if self.aside.has_begun() || !self.waiting.take(resize) {
             return Ok(None);
         }
 

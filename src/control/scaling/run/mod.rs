@@ -3,7 +3,9 @@
 //! [`Run`] is what the work on its droplets shares, and `options` what it heeds. `start` takes the
 //! lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet.
 //! `retry` spaces those requests out, and `batch` keeps many droplets within the request limits.
+//! `aside` hands the clones of an addition over when a person needs the lock.
 
+pub mod aside;
 pub mod batch;
 pub mod lease;
 mod options;
@@ -19,6 +21,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, timeout};
 
+use self::aside::{Aside, UrgentChange};
 use self::lease::{Lease, RETRY_AFTER, host_name};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 pub use self::retry::RetryPause;
@@ -97,6 +100,8 @@ pub struct Run {
     pub operation: Operation,
     pub waiting: WaitingResize,
     pub reversible: ReversibleRemovals,
+    pub urgent: UrgentChange,
+    pub aside: Aside,
     pub options: RunOptions,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,

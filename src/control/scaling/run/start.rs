@@ -32,6 +32,7 @@ impl Run {
         });
         let mut base_tags = start.noting_delay(lease.acquire()).await?;
         let locked_at = Instant::now();
+        self.check_waiting_person(&base_tags)?;
         let first_read = self.last_observation().await;
         if !first_read.is_some_and(|seen| self.only_ends_additions(&seen)) {
             self.check_pause(&base_tags)?;

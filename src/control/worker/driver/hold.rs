@@ -1,5 +1,6 @@
-//! Keeps autoscaling from scaling down while a series runs. The hold is a tag that is renewed
-//! beside the work, so it ends by itself if this process dies.
+//! Holds autoscaling back: from scaling down while a series runs, or from any operation while a
+//! person waits for the lock. A hold is a tag that is renewed beside the work, so it ends by itself
+//! if this process dies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,19 +11,41 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Driver, DriverError, STOP_TIMEOUT};
 use crate::control::scaling::host_name;
+use crate::control::worker::operation::OperationRunner;
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold};
+use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold, WaitingPerson};
 use crate::model::policy::Refusal;
-
-/// Leaves time for further attempts, and for lists that show the new tag late.
-const RENEW_AFTER: Duration = Duration::from_secs(SeriesHold::LIFETIME.as_secs() / 3);
 
 const RETRY_AFTER: Duration = Duration::from_secs(15);
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
+#[derive(Clone, Copy)]
+enum HoldKind {
+    Series,
+    WaitingPerson { is_urgent: bool },
+}
+
+impl HoldKind {
+    /// Leaves time for further attempts, and for lists that show the new tag late.
+    fn time_to_renewal(self) -> Duration {
+        match self {
+            Self::Series => SeriesHold::LIFETIME / 3,
+            Self::WaitingPerson { .. } => WaitingPerson::LIFETIME / 3,
+        }
+    }
+
+    fn purpose(self) -> &'static str {
+        match self {
+            Self::Series => "keep autoscaling from scaling down during the series",
+            Self::WaitingPerson { .. } => "ask autoscaling to let this change go first",
+        }
+    }
+}
+
 /// Writes and renews the hold of this process.
 pub(crate) struct HoldWriter {
+    kind: HoldKind,
     cloud: Arc<dyn DynCloud>,
     spec: Arc<ClusterSpec>,
     base: DropletId,
@@ -48,6 +71,7 @@ impl Driver<'_> {
         let base = observation.require_base(&spec).map_err(Refusal::from)?.droplet.id;
 
         Ok(HoldWriter {
+            kind: HoldKind::Series,
             cloud: Arc::clone(&self.controller.cloud),
             spec,
             base,
@@ -61,12 +85,32 @@ impl Driver<'_> {
 }
 
 impl HoldWriter {
+    /// Returns the hold of a person who waits for the lock. It is not written yet.
+    pub(in crate::control::worker) fn of_waiting_person(
+        runner: &OperationRunner,
+        base: DropletId,
+        is_urgent: bool,
+        stop: CancellationToken,
+    ) -> Self {
+        Self {
+            kind: HoldKind::WaitingPerson { is_urgent },
+            cloud: Arc::clone(&runner.cloud),
+            spec: Arc::clone(&runner.spec),
+            base,
+            clone: None,
+            nonce: (runner.nonces)(),
+            stop,
+            tags: Vec::new(),
+            is_failing: false,
+        }
+    }
+
     pub fn on_clone(self, clone: DropletId) -> Self {
         Self { clone: Some(clone), ..self }
     }
 
     /// Holds for as long as `work` takes. The work goes on if the tag cannot be written, because
-    /// each of its steps checks the minimum and the load anyway.
+    /// each of its steps takes the lock and checks the minimum anyway.
     pub async fn during<T>(mut self, work: impl Future<Output = T>) -> T {
         let stop = self.stop.clone();
         unless_overdue(&stop, self.renew()).await;
@@ -84,7 +128,7 @@ impl HoldWriter {
 
     async fn keep_until(&mut self, ended: &CancellationToken) {
         loop {
-            let wait = if self.is_failing { RETRY_AFTER } else { RENEW_AFTER };
+            let wait = if self.is_failing { RETRY_AFTER } else { self.kind.time_to_renewal() };
             if timeout(wait, ended.cancelled()).await.is_ok() {
                 break;
             }
@@ -95,8 +139,7 @@ impl HoldWriter {
 
     /// Writes the new tag before it deletes the old one, so that there is one at any moment.
     async fn renew(&mut self) {
-        let hold = SeriesHold::new(self.cloud.clock().now(), self.nonce.clone(), &host_name());
-        let tag = hold.tag(&self.spec.clone_prefix);
+        let tag = self.new_tag();
         self.tags.retain(|other| *other != tag);
         self.tags.push(tag.clone());
 
@@ -112,10 +155,23 @@ impl HoldWriter {
         if !self.is_failing {
             tracing::warn!(
                 cluster = self.spec.name,
-                "Cannot keep autoscaling from scaling down during the series: {problem}. Retrying"
+                "Cannot {}: {problem}. Retrying",
+                self.kind.purpose()
             );
         }
         self.is_failing = true;
+    }
+
+    fn new_tag(&self) -> String {
+        let now = self.cloud.clock().now();
+        let nonce = self.nonce.clone();
+        let prefix = &self.spec.clone_prefix;
+        match self.kind {
+            HoldKind::Series => SeriesHold::new(now, nonce, &host_name()).tag(prefix),
+            HoldKind::WaitingPerson { is_urgent } => {
+                WaitingPerson::new(now, is_urgent, nonce, &host_name()).tag(prefix)
+            }
+        }
     }
 
     async fn write(&self, tag: &str) -> Result<(), CloudError> {

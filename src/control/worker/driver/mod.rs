@@ -8,7 +8,8 @@
 //!   it says what it waits for, and repeats that every few minutes.
 
 mod arrival;
-mod hold;
+mod aside;
+pub(super) mod hold;
 pub(super) mod reboots;
 pub(super) mod replacement;
 mod rivals;
@@ -76,6 +77,7 @@ impl From<Refusal> for DriverError {
 }
 
 /// Pursues goals on one cluster, one after another.
+#[expect(clippy::struct_excessive_bools, reason = "independent states")]
 pub(crate) struct Driver<'a> {
     pub(super) controller: &'a mut ClusterController,
     pub(super) say: MessageSink<'a>,
@@ -89,6 +91,10 @@ pub(crate) struct Driver<'a> {
     pub has_kept_clone: bool,
     /// See [`OperationEnd::message`].
     pub last_result: Option<message::Message>,
+    /// See [`OperationEnd::was_locked_out`].
+    was_locked_out: bool,
+    /// See [`OperationEnd::has_stepped_aside`].
+    has_stepped_aside: bool,
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,
@@ -145,6 +151,8 @@ impl<'a> Driver<'a> {
             denial: None,
             has_kept_clone: false,
             last_result: None,
+            was_locked_out: false,
+            has_stepped_aside: false,
             is_current: false,
             attempts: Attempts::default(),
             own_lock: None,
@@ -168,7 +176,13 @@ impl<'a> Driver<'a> {
     /// Works towards a goal until nothing more is to be done. Also returns the operations that this
     /// took, whatever their results.
     pub async fn pursue(&mut self, goal: &Goal) -> (Result<(), DriverError>, Vec<OperationState>) {
-        let end = self.follow(goal).await;
+        let mut end = match goal.urgent_change() {
+            Some(change) => Box::pin(self.go_first(goal, &change)).await,
+            None => self.follow(goal).await,
+        };
+        if matches!(goal, Goal::Autoscale(..)) && end.is_ok() && self.has_stepped_aside {
+            end = Box::pin(self.resume_after_stepping_aside()).await;
+        }
         self.is_current = false;
         (end, std::mem::take(&mut self.attempts).operations)
     }
@@ -176,6 +190,8 @@ impl<'a> Driver<'a> {
     fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), DriverError>> {
         Box::pin(async move {
             let spec = Arc::clone(&self.controller.spec);
+            self.was_locked_out = false;
+            self.has_stepped_aside = false;
             let mut just_ran = None;
             loop {
                 let Some(observation) = self.read(goal).await? else { continue };
@@ -225,6 +241,7 @@ impl<'a> Driver<'a> {
                 Goal::Request(_)
                 | Goal::Finish(_)
                 | Goal::Arrival(_)
+                | Goal::Resume(_)
                 | Goal::Repair
                 | Goal::Discard(..)
                 | Goal::Idle
@@ -327,6 +344,8 @@ impl<'a> Driver<'a> {
 
     /// Keeps what later steps have to know about an operation that has ended.
     fn remember(&mut self, end: OperationEnd, observation: &Observation) {
+        self.was_locked_out = end.was_locked_out();
+        self.has_stepped_aside = end.has_stepped_aside;
         let OperationEnd { state, message, denial, has_judged, has_kept_clone, .. } = end;
         self.has_kept_clone = has_kept_clone;
         self.denial = denial;
@@ -500,7 +519,7 @@ impl<'a> Driver<'a> {
                 let pause = if is_any_idle { timing.step_poll } else { timing.poll / 3 };
                 self.sleep(pause).await
             }
-            Delay::Continuation(_) => {
+            Delay::Continuation(_) | Delay::Person(_) => {
                 self.sleep(observation.refresh_interval(timing.step_poll * 2)).await
             }
             Delay::Autoscaling(_)
@@ -627,6 +646,7 @@ fn is_progress(delay: &Delay, observation: &Observation) -> bool {
         Delay::Release(Waiting::Pause(_) | Waiting::Doubt(_) | Waiting::Jobs(_))
         | Delay::Arrival(_)
         | Delay::Continuation(_)
+        | Delay::Person(_)
         | Delay::DrainCommand(_)
         | Delay::Jobs(_)
         | Delay::Load(_) => true,

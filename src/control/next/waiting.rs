@@ -1,0 +1,113 @@
+//! A change that a person confirms while the cluster is busy. It waits for the lock, or for the
+//! clones without which the minimum would refuse it, and then goes before autoscaling.
+
+use super::{Delay, Next, Situation};
+use crate::control::scaling::{Change, NotReplaced, Plan, PlanOptions, ReplacementPlan, Wish};
+use crate::model::cluster::{
+    DropletId, DropletStatus, Health, Member, Observation, Tag, TagValue, UNPREPARED_TAG, elapsed,
+};
+use crate::model::policy::Refusal;
+use crate::model::release::droplet_names;
+
+const CONFIRMED: PlanOptions<'static> = PlanOptions { own: None, force: true };
+
+impl Situation<'_> {
+    /// Plans a change for the time when its turn has come.
+    pub fn plan_in_turn(self, change: &Change) -> Result<Plan, Refusal> {
+        let refusal = match self.plan_unlocked(change) {
+            Err(refusal @ Refusal::AtMinimum { .. }) => refusal,
+            planned => return planned,
+        };
+        let Some((clones, mut plan)) = self.plan_after_arrivals(change) else {
+            return Err(refusal);
+        };
+
+        let clones = droplet_names(&clones, self.observation);
+        plan.text
+            .prepend(format!("This waits for {clones}, because the minimum needs the droplet."));
+        Ok(plan)
+    }
+
+    /// Like [`Self::plan_in_turn`], for the replacement of a clone.
+    pub fn plan_replacement_in_turn(self, id: DropletId) -> Result<ReplacementPlan, NotReplaced> {
+        let unlocked = Observation { locks: Vec::new(), ..self.observation.clone() };
+        ReplacementPlan::new(id, &unlocked, self.spec, self.policy, CONFIRMED)
+    }
+
+    /// Plans the change of a command. Scripts may rely on a refusal, so only an urgent change waits,
+    /// and only for autoscaling's addition.
+    pub fn plan_command(self, change: &Change, wish: Wish) -> Result<Plan, Refusal> {
+        if self.goes_before_addition(change) {
+            return self.plan_in_turn(change);
+        }
+        self.retry().plan(change, wish)
+    }
+
+    pub fn goes_before_addition(self, change: &Change) -> bool {
+        change.is_urgent() && self.observation.is_autoscaling_adding(self.spec)
+    }
+
+    /// Returns the new clones that have to serve before the minimum allows a change.
+    pub fn awaited_clones(self, change: &Change) -> Vec<DropletId> {
+        if change.absent_droplet().is_none()
+            || !matches!(self.plan_unlocked(change), Err(Refusal::AtMinimum { .. }))
+        {
+            return Vec::new();
+        }
+        self.plan_after_arrivals(change).map(|(clones, _)| clones).unwrap_or_default()
+    }
+
+    /// Keeps an operation that gives way from taking a person's turn.
+    pub(super) fn wait_for_person(self) -> Option<Next> {
+        Some(Next::Wait(Delay::Person(self.observation.waiting_person(self.spec)?)))
+    }
+
+    fn plan_unlocked(self, change: &Change) -> Result<Plan, Refusal> {
+        let Self { observation, spec, policy } = self;
+        if observation.locks.is_empty() {
+            return change.plan(observation, spec, policy, CONFIRMED);
+        }
+        let unlocked = Observation { locks: Vec::new(), ..observation.clone() };
+        change.plan(&unlocked, spec, policy, CONFIRMED)
+    }
+
+    /// Returns true for a new clone that the minimum does not count yet. Its first health result can
+    /// come after the end of its addition.
+    fn will_count(self, clone: &Member) -> bool {
+        let Self { observation, spec, .. } = self;
+        let age = elapsed(observation.booted_at(clone), observation.at);
+        let awaits_health = clone.serves()
+            && clone.health == Health::Unknown
+            && age <= spec.timing.boot + spec.timing.health_known();
+        (observation.is_expected(clone) || awaits_health) && !clone.is_draining()
+    }
+
+    /// Plans a change as if the expected clones served. Also returns those.
+    fn plan_after_arrivals(self, change: &Change) -> Option<(Vec<DropletId>, Plan)> {
+        let mut after = Observation { locks: Vec::new(), ..self.observation.clone() };
+        // Without any health results, a single one would make all other droplets look doubtful.
+        let is_health_known = after.members.iter().any(|it| it.health == Health::Healthy);
+        let health = if is_health_known { Health::Healthy } else { Health::Unknown };
+
+        let mut clones = Vec::new();
+        for clone in &mut after.members {
+            if self.will_count(clone) {
+                clones.push(clone.droplet.id);
+                assume_serving(clone, health);
+            }
+        }
+        let plan = change.plan(&after, self.spec, self.policy, CONFIRMED).ok()?;
+        Some((clones, plan))
+    }
+}
+
+fn assume_serving(clone: &mut Member, health: Health) {
+    let is_of_addition = |tag: &String| {
+        let value = Tag::parse(tag).map(|tag| tag.value);
+        tag == UNPREPARED_TAG || matches!(value, Some(TagValue::Pending(_) | TagValue::Adding(_)))
+    };
+    clone.droplet.tags.retain(|tag| !is_of_addition(tag));
+    clone.droplet.status = DropletStatus::Active;
+    clone.attached = true;
+    clone.health = health;
+}

@@ -1,0 +1,149 @@
+//! Lets autoscaling's addition step aside for a person. Nearly all of its time goes into two waits,
+//! for DigitalOcean's creation and for the health check. Once every clone is in one of them, the
+//! operation hands its clones over as if they were slow, and ends.
+
+use std::future::pending;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::{DropletWork, Run, lock};
+use crate::control::scaling::Kind;
+use crate::control::scaling::result::OperationError;
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{DropletId, WaitingPerson, elapsed};
+use crate::model::policy::Refusal;
+
+/// The base droplet is read once in this many times `step_poll`.
+const READ_POLLS: u32 = 2;
+
+/// How often the operation's own progress is checked while a person waits here. That takes no request.
+const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Whether an urgent change waits in this process. The control loop shares it with its operation.
+#[derive(Clone, Default)]
+pub(crate) struct UrgentChange(watch::Sender<bool>);
+
+impl UrgentChange {
+    pub fn set(&self, is_waiting: bool) {
+        self.0.send_replace(is_waiting);
+    }
+
+    /// Returns true as soon as one waits, and false after this time.
+    async fn waits_within(&self, time: Duration) -> bool {
+        let mut is_waiting = self.0.subscribe();
+        timeout(time, is_waiting.wait_for(|is_waiting| *is_waiting)).await.is_ok()
+    }
+}
+
+#[derive(Default)]
+pub struct Aside {
+    /// How many clones are in a wait that a later operation can continue.
+    waiting_clones: watch::Sender<usize>,
+    has_begun: watch::Sender<bool>,
+}
+
+impl Aside {
+    pub fn has_begun(&self) -> bool {
+        *self.has_begun.borrow()
+    }
+}
+
+impl DropletWork<'_> {
+    /// Awaits something that only reads. Returns `None` if the operation steps aside meanwhile.
+    pub async fn unless_stepping_aside<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+        let Aside { waiting_clones, has_begun } = &self.run.aside;
+        let mut has_begun = has_begun.subscribe();
+
+        waiting_clones.send_modify(|count| *count += 1);
+        let result = tokio::select! {
+            biased;
+            _ = has_begun.wait_for(|has_begun| *has_begun) => None,
+            result = Box::pin(wait) => Some(result),
+        };
+        waiting_clones.send_modify(|count| *count -= 1);
+        result
+    }
+}
+
+impl Run {
+    /// Refuses to take the turn of a person who waits. Lists may not show that yet, so this needs the
+    /// tags from a request for the base droplet itself.
+    pub(super) fn check_waiting_person(&self, base_tags: &[String]) -> Result<(), Refusal> {
+        let now = self.cloud.clock().now();
+        match WaitingPerson::find(&self.spec, base_tags, now) {
+            Some(person) if self.operation.gives_way() => Err(Refusal::InFlight {
+                lock_expires_in: Some(elapsed(now, person.until)),
+                host: Some(person.host),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs the work of an operation, and lets it step aside when a person asks for that.
+    pub async fn giving_way<T>(&self, work: impl Future<Output = T>) -> T {
+        let may_step_aside = matches!(self.operation.kind().id(), Kind::Up | Kind::Recover);
+        if !may_step_aside || !self.operation.gives_way() {
+            return work.await;
+        }
+
+        let step_aside = async {
+            self.wait_for_urgent_change().await;
+            self.aside.has_begun.send_replace(true);
+            pending().await
+        };
+        tokio::select! {
+            biased;
+            result = work => result,
+            result = Box::pin(step_aside) => result,
+        }
+    }
+
+    /// Returns at a moment when a person needs the lock, and every clone can be handed over.
+    async fn wait_for_urgent_change(&self) {
+        let step_poll = self.spec.timing.step_poll;
+        loop {
+            let waits_here = self.urgent.waits_within(step_poll * READ_POLLS).await;
+            let Some(clones) = self.clones_in_waits() else {
+                sleep(PROGRESS_CHECK_INTERVAL).await;
+                continue;
+            };
+            if !waits_here && !self.waits_elsewhere().await {
+                continue;
+            }
+
+            // Others who cannot see a new clone yet would create another one.
+            let are_listed = matches!(self.are_listed(&clones).await, Ok(true));
+            if are_listed && self.clones_in_waits() == Some(clones) {
+                return;
+            }
+            sleep(step_poll).await;
+        }
+    }
+
+    /// Returns the clones that have no result yet, unless one of them does more than wait.
+    fn clones_in_waits(&self) -> Option<Vec<DropletId>> {
+        let state = lock(&self.state);
+        let open = state.clones.iter().filter(|clone| clone.outcome.is_none());
+        let ids: Vec<DropletId> = open.map(|clone| clone.droplet).collect::<Option<_>>()?;
+        let do_all_wait = !ids.is_empty() && ids.len() == *self.aside.waiting_clones.borrow();
+        do_all_wait.then_some(ids)
+    }
+
+    /// The requests of scaling come first. After an error, the next read follows soon enough.
+    async fn waits_elsewhere(&self) -> bool {
+        let Some(base) = self.base() else { return false };
+        if self.cloud.usage().is_running_short() {
+            return false;
+        }
+        let Ok(base) = self.cloud.client().droplet(base).await else { return false };
+        let person = WaitingPerson::find(&self.spec, &base.tags, self.cloud.clock().now());
+        person.is_some_and(|person| person.is_urgent)
+    }
+
+    async fn are_listed(&self, clones: &[DropletId]) -> Result<bool, OperationError> {
+        let observation = self.start().read_cluster().await?;
+        Ok(clones.iter().all(|id| observation.member(*id).is_some()))
+    }
+}

@@ -1,0 +1,137 @@
+//! Both sides of an addition that steps aside: the person who asks for that, and the round of
+//! autoscaling that continues afterwards.
+
+use std::mem;
+
+use super::hold::HoldWriter;
+use super::{Driver, DriverError, unless_stopped};
+use crate::control::next::{Goal, Situation};
+use crate::control::scaling::Change;
+use crate::model::cluster::Observation;
+
+impl Driver<'_> {
+    /// Follows the goal of an urgent change. Beside autoscaling's addition, that waits for the lock.
+    pub(super) async fn go_first(
+        &mut self,
+        goal: &Goal,
+        change: &Change,
+    ) -> Result<(), DriverError> {
+        let mut is_beside_addition = self.ask(goal, |it| it.goes_before_addition(change)).await?;
+        if is_beside_addition {
+            self.wait_for_needed_clones(goal, change).await?;
+        }
+
+        if !is_beside_addition || !self.ask(goal, |it| it.observation.lock().is_some()).await? {
+            self.follow(goal).await?;
+            // An addition may have begun since the cluster was read.
+            if !self.was_locked_out {
+                return Ok(());
+            }
+            is_beside_addition |= self.ask(goal, |it| it.goes_before_addition(change)).await?;
+            if !is_beside_addition {
+                return Ok(());
+            }
+        }
+
+        let Some(base) = self.observation.as_ref().and_then(|it| it.base) else { return Ok(()) };
+        let is_urgent = true;
+        let hold = HoldWriter::of_waiting_person(
+            &self.controller.runner(),
+            base,
+            is_urgent,
+            self.stop.clone(),
+        );
+        hold.during(self.take_next_turn(goal)).await
+    }
+
+    /// Waits for the new clones without which the minimum refuses a change. They have deadlines.
+    async fn wait_for_needed_clones(
+        &mut self,
+        goal: &Goal,
+        change: &Change,
+    ) -> Result<(), DriverError> {
+        loop {
+            let awaited = self.ask(goal, |it| it.awaited_clones(change)).await?;
+            if awaited.is_empty() {
+                return Ok(());
+            }
+            self.report_once(
+                "minimum",
+                "Waiting for a new clone, because the minimum needs the droplet",
+            );
+
+            // Nobody else may be left to finish them.
+            self.follow(&Goal::Arrival(awaited)).await?;
+            self.attempts.operations.clear();
+            self.pause_before_next_read().await?;
+
+            // The minimum only counts a clone that has a good result.
+            let read =
+                unless_stopped(&self.stop, self.controller.observer.read_with_health()).await?;
+            self.is_current = self.accept(read).await?.is_some();
+        }
+    }
+
+    async fn pause_before_next_read(&mut self) -> Result<(), DriverError> {
+        self.is_current = false;
+        let step_poll = self.controller.spec.timing.step_poll;
+        let interval = |it: &Observation| it.refresh_interval(step_poll);
+        self.sleep(self.observation.as_deref().map_or(step_poll, interval)).await
+    }
+
+    /// An earlier release ignores the hold, and can take the lock again first.
+    async fn take_next_turn(&mut self, goal: &Goal) -> Result<(), DriverError> {
+        let text = "Waiting for autoscaling's addition to step aside, or to end";
+        loop {
+            self.attempts.operations.clear();
+            self.is_current = false;
+            self.report_once("lock", text);
+            if self.ask(goal, |it| it.observation.lock().is_none()).await? {
+                self.follow(goal).await?;
+                if !self.was_locked_out {
+                    return Ok(());
+                }
+                self.check_patience("other operations keep taking the lock".to_owned())?;
+            }
+
+            self.pause_before_next_read().await?;
+        }
+    }
+
+    /// Answers a question about the cluster, which is only read again if something has happened.
+    async fn ask<T>(
+        &mut self,
+        goal: &Goal,
+        question: impl Fn(Situation<'_>) -> T,
+    ) -> Result<T, DriverError> {
+        loop {
+            if let Some(observation) = self.read(goal).await? {
+                self.is_current = true;
+                let spec = &self.controller.spec;
+                let policy = self.controller.policy.in_force(&observation);
+                return Ok(question(Situation {
+                    observation: &observation,
+                    spec,
+                    policy: &policy,
+                }));
+            }
+        }
+    }
+
+    /// Finishes the clones of the last operation, and gives it their result.
+    pub(super) async fn resume_after_stepping_aside(&mut self) -> Result<(), DriverError> {
+        let Some(mut addition) = self.attempts.operations.pop() else { return Ok(()) };
+        let earlier = mem::take(&mut self.attempts);
+        let end = self.follow(&Goal::Resume(addition.on_their_way())).await;
+
+        let mut later = mem::replace(&mut self.attempts, earlier).operations;
+        later.retain(|operation| operation.droplets().next().is_some());
+        if end.is_ok()
+            && let Some(observation) = &self.observation
+        {
+            addition.conclude_addition(later, observation);
+        }
+        self.attempts.operations.push(addition);
+        end
+    }
+}
