@@ -171,6 +171,8 @@ impl ClusterState {
             evaluation: None,
             assessment: None,
             metrics_outage: None,
+            waiting: None,
+            unconfirmed: None,
         }
     }
 

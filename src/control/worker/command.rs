@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::ClusterSetup;
-use crate::control::scaling::{Operation, Resize};
+use crate::control::scaling::{Operation, OperationKind, Resize};
 use crate::model::cluster::DropletId;
 
 /// A command from the user. `cluster` is an index into [`AppState::clusters`](super::AppState).
@@ -16,7 +16,7 @@ pub enum Command {
     /// Runs an operation. The user has confirmed it.
     Run { cluster: usize, operation: Operation },
     /// Changes the number of droplets as soon as possible. It replaces a resize that has not
-    /// started, and `None` withdraws that one.
+    /// started, and `None` withdraws whatever change is waiting.
     Resize { cluster: usize, resize: Option<Resize> },
     /// Replaces a clone. The user has confirmed it.
     Replace {
@@ -76,6 +76,36 @@ impl Command {
             Self::PutBack { .. } => true,
             _ => false,
         }
+    }
+}
+
+/// A confirmed change that can wait for another operation.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum WaitingChange {
+    Operation(Operation),
+    Replacement { droplet: DropletId, may_remove_first: bool },
+}
+
+impl WaitingChange {
+    /// Returns the kind of its first operation.
+    pub fn kind(&self) -> &'static OperationKind {
+        match self {
+            Self::Operation(operation) => operation.kind(),
+            Self::Replacement { may_remove_first: true, .. } => OperationKind::DOWN,
+            Self::Replacement { .. } => OperationKind::UP,
+        }
+    }
+
+    /// Names it at the start of a sentence.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Operation(operation) => operation.kind().name,
+            Self::Replacement { .. } => "Replacement",
+        }
+    }
+
+    pub fn is_urgent(&self) -> bool {
+        matches!(self, Self::Operation(operation) if operation.change.is_urgent())
     }
 }
 

@@ -36,6 +36,7 @@ mod upkeep;
 
 #[doc(hidden)]
 pub use account::{AccountOverview, AccountSetup};
+pub(crate) use command::WaitingChange;
 pub use command::{Command, DemoCommand};
 pub(crate) use controller::ClusterController;
 #[doc(hidden)]

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::AccountTask;
-use super::cluster_task::{ClusterTask, Inbox, ResizeQueue};
+use super::cluster_task::{ChangeQueue, ClusterTask, Inbox, ResizeQueue};
 use super::{
     AccountOverview, AccountSetup, AppState, ClusterState, Command, ConnectionState, DemoCommand,
     EventKind, SharedCache, event,
@@ -233,6 +233,7 @@ fn spawn_cluster_task(
         is_focused: focus == Some(index),
         inspected: None,
         queued: None,
+        changes: ChangeQueue::default(),
         resize: ResizeQueue::default(),
         pending_additions: Vec::new(),
         replacement: None,

@@ -7,13 +7,11 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{AccountOverview, Evaluation, Event, Retry, overdue};
+use super::{AccountOverview, Evaluation, Event, Retry, WaitingChange, overdue};
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
-use crate::control::scaling::{
-    Change, Deployment, Operation, OperationState, Plan, PlanOptions, ReplacementPlan,
-};
+use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
@@ -118,6 +116,10 @@ pub struct ClusterState {
     pub(crate) assessment: Option<Arc<Assessment>>,
     /// Why metrics that decisions depend on are missing.
     pub(crate) metrics_outage: Option<Problem>,
+    /// The confirmed change that waits for its turn, unless that is a number of droplets.
+    pub(crate) waiting: Option<WaitingChange>,
+    /// The last change that has gained a warning while it waited, and so has not started.
+    pub(crate) unconfirmed: Option<Arc<WaitingChange>>,
 }
 
 impl ClusterState {
@@ -144,6 +146,8 @@ impl ClusterState {
             evaluation: None,
             assessment: None,
             metrics_outage: None,
+            waiting: None,
+            unconfirmed: None,
         }
     }
 
@@ -184,18 +188,6 @@ impl ClusterState {
         Some(change.plan(observation, spec, policy, options))
     }
 
-    /// Like [`Self::plan_change`], for the replacement of a clone.
-    pub(crate) fn plan_replacement(
-        &self,
-        id: DropletId,
-    ) -> Option<Result<ReplacementPlan, String>> {
-        let Situation { observation, spec, policy } = self.situation()?;
-        let own_nonce = self.operation.as_ref().map(|operation| &operation.nonce);
-        let options = PlanOptions { own: own_nonce, force: true };
-        let plan = ReplacementPlan::new(id, observation, spec, policy, options);
-        Some(plan.map_err(|why| why.explain(observation)))
-    }
-
     /// Returns what comes next for a goal, once the cluster has been read.
     pub(crate) fn next(&self, goal: &Goal) -> Option<Next> {
         Some(next(goal, self.situation()?, &Attempts::WHILE_DRAINING))
@@ -211,7 +203,7 @@ impl ClusterState {
         self.outlook()?.remark(self.situation()?)
     }
 
-    fn situation(&self) -> Option<Situation<'_>> {
+    pub(crate) fn situation(&self) -> Option<Situation<'_>> {
         let is_only_watched = self.group.is_some();
         if is_only_watched {
             return None;

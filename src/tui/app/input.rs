@@ -51,7 +51,9 @@ impl App {
         let action_in =
             |context| self.shared.options.keymap.action_of(context, self.shared.state.demo, key);
         let of_page = action_in(KeyContext::Page).filter(|action| borrowed.contains(action));
-        match action_in(context).or(of_page) {
+        let of_number = action_in(KeyContext::Number)
+            .filter(|action| *action == KeyAction::Withdraw && borrowed.contains(action));
+        match action_in(context).or(of_page).or(of_number) {
             // Elsewhere these letters mean nothing, which is how typed text is recognised.
             Some(KeyAction::LogSummary | KeyAction::LogLines) if !self.reads_logs => {
                 (context, None)

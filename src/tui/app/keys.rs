@@ -43,6 +43,10 @@ impl App {
                 let clone = selected.filter(|id| is_clone(&context, *id));
                 vec![Effect::overlay(ResizeDialog::one_fewer(clone, &context))]
             }
+            KeyAction::Operate(KeyOperation::Up) => confirm(KeyOperation::Up, selected),
+            KeyAction::Operate(_) | KeyAction::Replace if context.cluster.waiting.is_some() => {
+                vec![Effect::overlay(Confirm::new(Question::Withdraw))]
+            }
             KeyAction::Operate(operation) => confirm(operation, selected),
             KeyAction::Replace => vec![confirm_replacement(selected)],
             KeyAction::ToggleAuto => toggle_auto(&context),
@@ -163,11 +167,12 @@ impl App {
     /// Returns true if an operation, a waiting change or autoscaling stops with the program.
     pub(super) fn stops_something(&self) -> bool {
         !self.latest.demo
-            && self
-                .latest
-                .clusters
-                .iter()
-                .any(|cluster| cluster.is_operating() || cluster.auto || cluster.queued.is_some())
+            && self.latest.clusters.iter().any(|cluster| {
+                cluster.is_operating()
+                    || cluster.auto
+                    || cluster.queued.is_some()
+                    || cluster.waiting.is_some()
+            })
     }
 }
 

@@ -1,10 +1,12 @@
 //! Follows a confirmed number of droplets: recognises its operation, and asks again if it was not
 //! started.
 
+use std::sync::Arc;
+
 use super::App;
 use crate::control::scaling::{Change, Kind, Selection};
 use crate::control::worker::{AppState, Command, EventKind};
-use crate::tui::overlays::ResizeDialog;
+use crate::tui::overlays::{Confirm, Question, ResizeDialog};
 use crate::tui::view::Task;
 
 impl App {
@@ -44,8 +46,16 @@ impl App {
     /// Reopens the dialog, unless the user is busy with something else. A toast reports it anyway.
     pub(super) fn ask_again(&mut self, before: &AppState) {
         let index = self.shared.settings.cluster;
-        let Some(confirmed) = self.confirmed_resizes.get(&index) else { return };
         let Some(before) = before.clusters.get(index) else { return };
+        if let Some(change) = &self.page_context().cluster.unconfirmed
+            && !before.unconfirmed.as_ref().is_some_and(|known| Arc::ptr_eq(known, change))
+            && self.overlay.is_none()
+        {
+            let dialog = Confirm::unexpected(Question::from(&**change));
+            self.set_overlay(Some(Box::new(dialog)));
+        }
+
+        let Some(confirmed) = self.confirmed_resizes.get(&index) else { return };
 
         let last_known = before.events.last().map(|event| event.id);
         let context = self.page_context();

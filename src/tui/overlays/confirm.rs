@@ -15,17 +15,16 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, ReplacementPlan, Selection,
 };
-use crate::control::worker::{ClusterState, Command, ConnectionState};
+use crate::control::worker::{ClusterState, Command, ConnectionState, WaitingChange};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, PROTECT_TAG, plural};
 use crate::model::findings::Level;
 use crate::model::policy::{CauseKind, Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
+use crate::tui::status::waiting::{describe_wait, name_change};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
-use crate::tui::widgets::{
-    RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap,
-};
+use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
 use crate::util::advice::add_flags;
 use crate::util::text::capitalize;
 
@@ -75,8 +74,33 @@ pub enum Question {
     Replace(DropletId),
     /// Take back the removal of these clones?
     PutBack(Vec<DropletId>),
+    /// Withdraw the change that is waiting?
+    Withdraw,
     /// Quit, although something stops with the program?
     Quit,
+}
+
+impl Question {
+    /// Returns true if a change that is waiting stands in its way. A rollback takes its place.
+    fn needs_queue(&self) -> bool {
+        match self {
+            Self::Operate(change) | Self::InterruptJobs(change) => {
+                let is_rollback = change.kind().id() == Kind::Deploy && change.is_urgent();
+                !change.kind().id().needs_no_lock() && !is_rollback
+            }
+            Self::Replace(_) | Self::Withdraw => true,
+            Self::PutBack(_) | Self::Quit => false,
+        }
+    }
+}
+
+impl From<&WaitingChange> for Question {
+    fn from(change: &WaitingChange) -> Self {
+        match change {
+            WaitingChange::Operation(operation) => Self::Operate(operation.change.clone()),
+            WaitingChange::Replacement { droplet, .. } => Self::Replace(*droplet),
+        }
+    }
 }
 
 /// What confirming does. Without a button, the dialog only explains why it is impossible.
@@ -187,6 +211,8 @@ pub(super) fn confirm_change(change: Change) -> Effect {
 pub struct Confirm {
     question: Question,
     is_accept_selected: bool,
+    /// Whether it was last drawn with the waiting change in place of its question.
+    shows_waiting_change: bool,
     scroll: u16,
     /// The dialog as it was last drawn.
     drawn: Option<Dialog>,
@@ -200,6 +226,7 @@ impl Confirm {
         Self {
             question,
             is_accept_selected: false,
+            shows_waiting_change: false,
             scroll: 0,
             drawn: None,
             changed_at: None,
@@ -207,8 +234,23 @@ impl Confirm {
         }
     }
 
+    /// Like [`Self::new`], for a question that no key has opened. A `y` may be meant for another.
+    pub fn unexpected(question: Question) -> Self {
+        Self { changed_at: Some(Instant::now()), ..Self::new(question) }
+    }
+
     fn describe_effect(&self, context: &Context) -> Dialog {
+        if self.question.needs_queue()
+            && let Some(dialog) = explain_waiting(context)
+        {
+            return dialog;
+        }
+
         let mut dialog = match &self.question {
+            Question::Withdraw => {
+                let text = "No change is waiting any more.".to_owned();
+                Dialog { title: "Withdraw".to_owned(), text, ..Dialog::default() }
+            }
             Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
             Question::Replace(id) => explain_replacement(context, *id),
@@ -278,6 +320,7 @@ impl View for Confirm {
     /// A hurried user presses the key twice, which must not close the dialog as text would.
     fn borrowed_keys(&self) -> &'static [KeyAction] {
         match self.question {
+            _ if self.shows_waiting_change => &[KeyAction::Withdraw],
             Question::PutBack(_) | Question::Operate(Change::Attach(_)) => {
                 &[KeyAction::Operate(KeyOperation::Attach)]
             }
@@ -303,6 +346,10 @@ impl View for Confirm {
             KeyAction::Accept => self.accept(context),
             KeyAction::Open if self.is_accept_selected => self.accept(context),
             KeyAction::Open | KeyAction::Back => self.cancel(),
+            KeyAction::Withdraw => {
+                let cluster = context.settings.cluster;
+                vec![Effect::Close, Command::Resize { cluster, resize: None }.into()]
+            }
             KeyAction::SwitchButton => {
                 self.is_accept_selected = !self.is_accept_selected && self.drawn.is_some();
                 Vec::new()
@@ -326,6 +373,9 @@ impl View for Confirm {
             self.changed_at = Some(Instant::now());
             self.is_accept_selected = false;
         }
+
+        self.shows_waiting_change =
+            self.question.needs_queue() && context.cluster.waiting.is_some();
 
         let lines = dialog.lines(context);
         let full_width = if dialog.requests.is_empty() { WIDTH } else { WIDTH_WITH_REQUESTS };
@@ -406,35 +456,47 @@ pub(super) fn draw_buttons(
 
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
-    // A release is queued behind the running operation. Pauses and limits do not have to wait.
-    let kind = change.kind().id();
-    let is_allowed_meanwhile = kind.is_of_release() || kind.needs_no_lock();
-    if !is_allowed_meanwhile {
-        check_idle(context)?;
-    }
-
-    match context.cluster.plan_change(change) {
-        Some(plan) => plan.map_err(|refusal| context.complete(&context.cluster.explain(&refusal))),
-        None => Err(STILL_READING.to_owned()),
-    }
-}
-
-fn check_idle(context: &Context) -> Result<(), String> {
-    if !context.cluster.is_operating() {
-        return Ok(());
-    }
-    let time =
-        RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
-    Err(format!(
-        "An operation is running{}. As soon as it has finished, you can confirm here.",
-        time.unwrap_or_default()
-    ))
+    let situation = context.cluster.situation().ok_or(STILL_READING)?;
+    // Pauses and limits do not have to wait.
+    let plan = if change.kind().id().needs_no_lock() {
+        context.cluster.plan_change(change).ok_or(STILL_READING)?
+    } else {
+        situation.plan_in_turn(change)
+    };
+    plan.map_err(|refusal| context.complete(&context.cluster.explain(&refusal)))
 }
 
 fn plan_replacement(context: &Context, id: DropletId) -> Result<ReplacementPlan, String> {
-    check_idle(context)?;
-    let plan = context.cluster.plan_replacement(id).ok_or(STILL_READING)?;
-    plan.map_err(|why| context.complete(&why))
+    let situation = context.cluster.situation().ok_or(STILL_READING)?;
+    let plan = situation.plan_replacement_in_turn(id);
+    plan.map_err(|why| context.complete(&why.explain(situation.observation)))
+}
+
+/// Adds to the effect of a change what it would wait for.
+fn with_wait(effect: &str, is_urgent: bool, context: &Context) -> String {
+    let effect = context.complete(effect);
+    match describe_wait(is_urgent, context) {
+        Some(wait) => format!("{effect}\n\n{wait}"),
+        None => effect,
+    }
+}
+
+/// Shows the change that is waiting, because there is only room for one.
+fn explain_waiting(context: &Context) -> Option<Dialog> {
+    let change = context.cluster.waiting.as_ref()?;
+    let mut lines =
+        vec![format!("You have confirmed this already: {}.", name_change(change, context))];
+    lines.extend(describe_wait(change.is_urgent(), context));
+
+    let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
+    if !key.is_empty() {
+        lines.push(format!("Press `{key}` to withdraw it."));
+    }
+    Some(Dialog {
+        title: "A change is waiting".to_owned(),
+        text: lines.join("\n\n"),
+        ..Dialog::default()
+    })
 }
 
 fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
@@ -457,7 +519,7 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     };
     Dialog {
         title: "Replace?".to_owned(),
-        text: context.complete(&summary.text.effect()),
+        text: with_wait(&summary.text.effect(), false, context),
         remarks: String::new(),
         warnings: warnings(context, summary.warnings),
         requests: summary.requests.iter().map(describe_request).collect(),
@@ -615,7 +677,11 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
 
     Dialog {
         title: format!("{}?", change.title()),
-        text: context.complete(&plan.text.effect()),
+        text: if kind.id().needs_no_lock() {
+            context.complete(&plan.text.effect())
+        } else {
+            with_wait(&plan.text.effect(), change.is_urgent(), context)
+        },
         remarks: add_flags(remarks, &context.command_flags()),
         warnings: warnings(
             context,
@@ -645,6 +711,9 @@ fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 /// Says which confirmed change quitting would drop.
 fn describe_waiting(cluster: &ClusterState) -> Option<String> {
     let name = &cluster.spec.name;
+    if let Some(WaitingChange::Replacement { .. }) = cluster.waiting {
+        return Some(format!("A replacement in {name} has not started, and is cancelled."));
+    }
     let what = match Change::from(cluster.queued.as_ref()?.change.clone()) {
         Change::Up(clones) => format!("Adding {} to {name}", plural(clones, "droplet")),
         Change::Down(Selection::Droplets(ids)) => {

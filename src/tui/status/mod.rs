@@ -5,6 +5,7 @@ pub(super) mod autoscaling;
 pub(super) mod connecting;
 pub(super) mod health;
 pub(super) mod removal;
+pub(super) mod waiting;
 
 use std::cmp::Reverse;
 use std::time::Duration;

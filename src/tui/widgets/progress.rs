@@ -21,6 +21,7 @@ use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
 use crate::tui::format::clock;
 use crate::tui::status::removal::OwnRemoval;
+use crate::tui::status::waiting::{key_of_change, name_change};
 use crate::tui::view::Context;
 
 pub struct RunningOperation<'a> {
@@ -193,7 +194,23 @@ impl SameStep {
 
 /// Describes the confirmed number of droplets that has not started, and how to change it.
 pub fn waiting_change(context: &Context) -> Option<Line<'static>> {
-    let (text, operation) = match context.cluster.waiting_resize()? {
+    let (text, key, effect) = if let Some(change) = &context.cluster.waiting {
+        (name_change(change, context), key_of_change(change, context), "shows")
+    } else {
+        let (text, operation) = name_resize(context)?;
+        (text, context.first_key(KeyContext::Page, KeyAction::Operate(operation)), "changes")
+    };
+
+    let theme = context.theme();
+    let mut line = Line::from(vec![Span::styled("Next: ", theme.warning).bold(), text.into()]);
+    if !key.is_empty() {
+        line.push_span(Span::styled(format!("  {key} {effect} or withdraws it"), theme.label));
+    }
+    Some(line)
+}
+
+fn name_resize(context: &Context) -> Option<(String, KeyOperation)> {
+    Some(match context.cluster.waiting_resize()? {
         Change::Up(clones) => (format!("add {}", plural(clones, "droplet")), KeyOperation::Up),
         Change::Down(Selection::Droplets(ids)) => {
             let droplets: Vec<&Droplet> =
@@ -206,15 +223,7 @@ pub fn waiting_change(context: &Context) -> Option<Line<'static>> {
             (format!("delete {names}"), KeyOperation::Down)
         }
         _ => return None,
-    };
-
-    let theme = context.theme();
-    let mut line = Line::from(vec![Span::styled("Next: ", theme.warning).bold(), text.into()]);
-    let key = context.first_key(KeyContext::Page, KeyAction::Operate(operation));
-    if !key.is_empty() {
-        line.push_span(Span::styled(format!("  {key} changes or withdraws it"), theme.label));
-    }
-    Some(line)
+    })
 }
 
 /// Says which version a running release brings into service.

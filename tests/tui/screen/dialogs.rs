@@ -1,11 +1,13 @@
 //! Confirmations: nothing changes in the cloud that the user has not read and confirmed.
 
 use crossterm::event::{KeyCode, KeyModifiers};
+use dropscale::cloud::RebootMethod;
+use dropscale::control::scaling::Change;
 use dropscale::control::worker::Command;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
 
-use super::{Screen, clone, down_to, up_to};
+use super::{Screen, clone, down_to, run, up_to};
 
 #[test]
 fn enter_cancels_every_confirmation() {
@@ -89,15 +91,21 @@ fn a_refusal_explains_itself_and_cannot_be_confirmed() {
 }
 
 #[test]
-fn a_confirmation_waits_for_the_running_operation() {
-    for (key, text) in [("jD", "Take web001"), ("jb", "Reboot web001")] {
+fn a_change_can_be_confirmed_beside_an_addition_and_says_what_it_waits_for() {
+    let reboot = Change::Reboot(clone(1), RebootMethod::Graceful);
+    for (keys, reason, text, change) in [
+        ("jD", "cpu-81-60", "addition steps aside for it", Change::Detach(clone(1))),
+        ("jD", "manual", "cannot step aside", Change::Detach(clone(1))),
+        ("jb", "cpu-81-60", "waits for the operation that is adding web003", reboot),
+    ] {
         let mut screen = Screen::new(Fixture::new(3).scaling_up());
-        screen.keys(key);
-        screen.expect("An operation is running (");
-        assert!(screen.keys("y").is_empty());
-        screen.update(|state| state.clusters[0] = Fixture::new(3).build().clusters[0].clone());
+        screen.update_observation(|seen| {
+            let record = format!("dropscale-log:web:{}:3:4:{reason}:here", seen.at.as_second());
+            seen.members.last_mut().unwrap().droplet.tags.push(record);
+        });
+        screen.keys(keys);
         screen.expect(text);
-        assert!(screen.keys("y").is_empty(), "the plan must be read first");
+        assert_eq!(screen.keys("y"), [run(change)]);
     }
 }
 

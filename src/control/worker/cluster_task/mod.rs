@@ -9,6 +9,7 @@ mod replacement;
 mod resize;
 mod schedule;
 mod snapshot;
+mod waiting;
 
 use std::mem;
 use std::panic::resume_unwind;
@@ -25,6 +26,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
+pub(super) use waiting::ChangeQueue;
 
 use super::changes::{Changes, find_ends};
 use super::detail_schedule::DetailSchedule;
@@ -37,6 +39,7 @@ use super::{
 };
 use crate::control::scaling::{
     ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter, ReversibleRemovals,
+    UrgentChange,
 };
 use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;
@@ -57,8 +60,9 @@ pub(super) struct Inbox {
     pub is_focused: bool,
     /// The droplet whose details are shown.
     pub inspected: Option<DropletId>,
-    /// A confirmed operation that waits for another one.
+    /// A confirmed operation that follows the recovery which is running.
     pub queued: Option<Operation>,
+    pub changes: ChangeQueue,
     pub resize: ResizeQueue,
     pub pending_additions: Vec<PendingAddition>,
     pub replacement: Option<RunningReplacement>,
@@ -104,6 +108,8 @@ pub(super) struct ClusterTask<'a> {
     operation: Option<JoinHandle<OperationEnd>>,
     /// The removals of that operation, or of the last one.
     reversible: ReversibleRemovals,
+    /// Asks that operation to step aside.
+    urgent: UrgentChange,
     /// Whether that operation sets limits.
     is_setting_limits: bool,
     /// Lets a stop interrupt that operation, once this task has handled its last command or is gone.
@@ -177,6 +183,7 @@ impl<'a> ClusterTask<'a> {
             samples_revision: None,
             operation: None,
             reversible: ReversibleRemovals::default(),
+            urgent: UrgentChange::default(),
             is_setting_limits: false,
             may_interrupt: CancellationToken::new().drop_guard(),
             operation_ended_at: start,
@@ -200,6 +207,7 @@ impl<'a> ClusterTask<'a> {
     pub async fn run(mut self) -> Option<ClusterSetup> {
         loop {
             if mem::take(&mut self.needs_publish) {
+                self.announce_waiting();
                 self.shared.update(self.index, |published| published.clone_from(&self.state));
             }
             let is_idle = self.operation.is_none()
@@ -253,9 +261,9 @@ impl<'a> ClusterTask<'a> {
             Command::Auto { on, .. } => self.set_autoscaling(on),
             Command::Run { operation, .. } => self.run_requested(operation),
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
-            Command::Resize { resize: None, .. } => self.withdraw_resize(),
+            Command::Resize { resize: None, .. } => self.withdraw(),
             Command::Replace { droplet, may_remove_first, .. } => {
-                self.start_replacement(droplet, may_remove_first);
+                self.request_replacement(droplet, may_remove_first);
             }
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {
@@ -478,11 +486,12 @@ impl<'a> ClusterTask<'a> {
             controller.start_drains(observation);
         }
 
-        self.run_queued();
+        self.start_waiting_change();
         self.start_resize();
-        let is_resize_next =
-            self.inbox.resize.waiting.get().is_some() && self.is_observation_outdated();
-        if self.operation.is_some() || is_resize_next {
+        let is_waiting = self.inbox.resize.waiting.get().is_some() || self.needs_lock();
+        let is_person_next =
+            (is_waiting && self.is_observation_outdated()) || self.inbox.changes.has_head_start();
+        if self.operation.is_some() || is_person_next {
             self.controller = Some(controller);
             return;
         }

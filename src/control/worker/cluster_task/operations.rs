@@ -13,7 +13,7 @@ use crate::control::scaling::{
     Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState,
     Outcome, Outdated, Reporter, ReversibleRemovals,
 };
-use crate::control::worker::{ClusterState, Evaluation, EventKind, cancelled_by};
+use crate::control::worker::{ClusterState, Evaluation, EventKind, WaitingChange, cancelled_by};
 use crate::model::cluster::{Observation, Work};
 use crate::model::policy::Refusal;
 
@@ -22,7 +22,7 @@ use crate::model::policy::Refusal;
 const STOP_GRACE: Duration = Duration::from_millis(1200);
 
 impl ClusterTask<'_> {
-    /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
+    /// Runs an operation that the user has confirmed, as soon as its turn has come.
     pub(super) fn run_requested(&mut self, operation: Operation) {
         if let Some(refusal) = self.shared.refusal.clone() {
             self.log_refusal(&operation, refusal);
@@ -43,22 +43,27 @@ impl ClusterTask<'_> {
             return;
         }
 
-        // Autoscaling would often be in the way of a release, so a release may wait for its turn.
-        let is_deployment = kind == Kind::Deploy;
-        let may_wait = is_deployment && self.inbox.queued.is_none();
-        if self.operation.is_some() && !may_wait {
+        // These come from the URL, which is refused. A person's number of droplets waits as a resize.
+        let may_wait = !matches!(kind, Kind::Up | Kind::Down | Kind::Recover | Kind::Limit);
+        if !may_wait && self.operation.is_some() {
             self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
             return;
         }
-        if is_deployment {
+        if kind == Kind::Deploy {
             self.cancel_snapshot();
             self.inbox.has_requested_release = true;
         }
 
-        let must_wait = self.operation.is_some() || (is_deployment && self.is_locked_by_others());
-        if must_wait {
-            self.queue(operation);
-        } else if let Some(recovery) = self.recovery_before(&operation) {
+        if may_wait {
+            self.request_change(WaitingChange::Operation(operation));
+        } else {
+            self.start_after_recovery(operation);
+        }
+    }
+
+    /// Finishes an interrupted operation first, if this one cannot go before it.
+    pub(super) fn start_after_recovery(&mut self, operation: Operation) {
+        if let Some(recovery) = self.recovery_before(&operation) {
             self.queue(operation);
             self.start(recovery);
         } else {
@@ -131,6 +136,7 @@ impl ClusterTask<'_> {
         let mut runner = self.runner.fork();
         runner.waiting = self.inbox.resize.waiting.clone();
         runner.reversible = self.reversible.clone();
+        runner.urgent = self.urgent.clone();
         let shared = Arc::clone(&self.shared);
         let may_interrupt = self.may_interrupt.token().clone();
         async move {
@@ -167,18 +173,25 @@ impl ClusterTask<'_> {
     pub(super) fn publish_queue(&mut self) {
         let waiting = if let Some(operation) = &self.inbox.queued {
             Some(operation.clone())
+        } else if let Some(WaitingChange::Operation(operation)) = self.inbox.changes.get() {
+            Some(operation.clone())
         } else if let Some(release) = &self.awaiting_snapshot {
             Some(release.clone().into())
         } else {
             self.inbox.resize.waiting.get().map(|resize| resize.operation())
         };
         self.state.set_queued(waiting);
+        self.state.waiting = self.inbox.changes.get().cloned();
         self.needs_publish = true;
     }
 
     /// Reports a confirmed operation that will not start, because the control loop ends.
     pub(super) fn drop_queued(&mut self) {
         self.drop_resize();
+        if let Some(change) = self.inbox.changes.withdraw() {
+            self.log(EventKind::OperationDropped(change.kind()));
+            self.publish_queue();
+        }
         if let Some(operation) = self.take_queued() {
             self.log(EventKind::OperationDropped(operation.kind()));
         }
@@ -193,16 +206,6 @@ impl ClusterTask<'_> {
         // The steps of a replacement are shown like our operations, but run beside this task.
         self.inbox.replacement.is_some()
             || self.state.operation.as_ref().is_none_or(|operation| operation.nonce != lock.nonce)
-    }
-
-    /// Starts a release that has waited for the operation of another machine.
-    pub(super) fn run_queued(&mut self) {
-        if self.operation.is_none()
-            && !self.is_locked_by_others()
-            && let Some(operation) = self.take_queued()
-        {
-            self.start(operation);
-        }
     }
 
     /// Runs the operation that is due, or reports why it is refused. Returns false if none is due.
@@ -232,7 +235,8 @@ impl ClusterTask<'_> {
     }
 
     fn requested_goals(&self, observation: &Observation) -> Vec<Goal> {
-        let mut goals = vec![Goal::Arrival(self.pending_clones())];
+        let mut goals =
+            vec![Goal::Arrival([self.pending_clones(), self.awaited_clones()].concat())];
 
         if let Some(last_operation) = &self.state.operation {
             let mut unfinished = Vec::new();
@@ -364,6 +368,7 @@ impl ClusterTask<'_> {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 self.log(EventKind::OperationCrashed(error.to_string()));
                 self.drop_queued();
+                self.inbox.changes.forget_started();
                 self.refresh_soon();
             }
         }
@@ -377,6 +382,7 @@ impl ClusterTask<'_> {
         }
         let had_resize = self.inbox.resize.waiting.get().is_some();
         self.review_resize(end);
+        self.review_change(end);
         self.handle_progress(end.state.clone());
 
         if let Some(next) = self.take_queued() {
@@ -386,11 +392,13 @@ impl ClusterTask<'_> {
                 return;
             }
             self.log(EventKind::OperationDropped(next.kind()));
+            self.inbox.changes.forget_started();
         }
 
         // After a refresh, a refused operation would immediately be started again.
         let was_refused = matches!(end.state.outcome, Some(Outcome::Refused(_)));
-        if !was_refused || (had_resize && !end.was_locked_out()) {
+        let is_person_waiting = had_resize || self.inbox.changes.get().is_some();
+        if !was_refused || (is_person_waiting && !end.was_locked_out()) {
             self.must_refresh = true;
         }
         self.schedule();

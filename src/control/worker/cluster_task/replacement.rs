@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::ClusterTask;
 use crate::control::scaling::{OperationState, Reporter};
-use crate::control::worker::{ClusterController, Driver, EventKind, Replacement};
+use crate::control::worker::{ClusterController, Driver, EventKind, Replacement, WaitingChange};
 use crate::model::cluster::{Droplet, DropletId, Nonce, start_sentence};
 use crate::model::findings::Level;
 
@@ -28,6 +28,15 @@ pub(super) enum News {
 }
 
 impl ClusterTask<'_> {
+    pub(super) fn request_replacement(&mut self, droplet: DropletId, may_remove_first: bool) {
+        if self.find_replaceable(droplet).is_ok() {
+            self.request_change(WaitingChange::Replacement { droplet, may_remove_first });
+        } else {
+            // This reports the reason.
+            self.start_replacement(droplet, may_remove_first);
+        }
+    }
+
     pub(super) fn start_replacement(&mut self, id: DropletId, may_remove_first: bool) {
         let droplet = match self.find_replaceable(id) {
             Ok(droplet) => droplet,

@@ -60,11 +60,14 @@ impl ClusterTask<'_> {
         }
     }
 
-    pub(super) fn withdraw_resize(&mut self) {
-        let event = match self.inbox.resize.withdraw() {
-            Some(resize) => {
-                notice(Level::Info, format!("{} was withdrawn", resize.change.kind().name))
-            }
+    /// Withdraws the number of droplets that is waiting, or else any other change.
+    pub(super) fn withdraw(&mut self) {
+        let name = match self.inbox.resize.withdraw() {
+            Some(resize) => Some(resize.change.kind().name),
+            None => self.inbox.changes.withdraw().map(|change| change.name()),
+        };
+        let event = match name {
+            Some(name) => notice(Level::Info, format!("{name} was withdrawn")),
             None => notice(
                 Level::Warning,
                 "Too late to withdraw: nothing is waiting any more".to_owned(),
@@ -101,6 +104,11 @@ impl ClusterTask<'_> {
         }
         self.inbox.resize.attempt = Attempt::Locking;
         self.start(operation);
+    }
+
+    pub(super) fn does_resize_need_lock(&self) -> bool {
+        let Some(resize) = self.inbox.resize.waiting.get() else { return false };
+        self.state.observation.as_ref().is_some_and(|seen| !awaits_creation(&resize, seen))
     }
 
     /// An observation from before the end of the last operation shows its clones as unfinished.

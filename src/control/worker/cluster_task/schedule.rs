@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::ClusterTask;
+use crate::control::worker::WaitingChange;
 use crate::model::cluster::{Timing, elapsed};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
@@ -29,8 +30,12 @@ impl ClusterTask<'_> {
     /// Returns the time between two refreshes of a small cluster.
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
-        let awaits_lock = self.inbox.resize.waiting.get().is_some() && self.is_locked_by_others();
-        let interval = if self.operation.is_some() || awaits_lock {
+        let awaits_lock = self.needs_lock();
+        // Autoscaling goes on as soon as a person on another machine has had their turn.
+        let observation = self.state.observation.as_ref();
+        let awaits_person = self.state.auto
+            && observation.is_some_and(|seen| seen.waiting_person(&self.state.spec).is_some());
+        let interval = if self.operation.is_some() || awaits_lock || awaits_person {
             self.interval_during_operation()
         } else if self.inbox.is_focused || self.state.auto {
             timing.poll
@@ -55,7 +60,8 @@ impl ClusterTask<'_> {
             .is_some_and(|observation| observation.releasing.is_some());
         let timing = &self.state.spec.timing;
 
-        let interval = if is_releasing || self.is_operation_waiting() {
+        let is_urgent = self.inbox.changes.get().is_some_and(WaitingChange::is_urgent);
+        let interval = if (is_releasing && !is_urgent) || self.is_operation_waiting() {
             timing.poll
         } else {
             let clones = self.state.running().map_or(1, |operation| operation.clones.len());

@@ -31,6 +31,10 @@ impl ClusterTask<'_> {
             self.inbox.queued = None;
             self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
         }
+        if self.inbox.changes.get().is_some_and(|change| change.kind().id() == Kind::Deploy) {
+            self.inbox.changes.withdraw();
+            self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
+        }
 
         let Some(base) = self.state.observation.as_deref().and_then(Observation::base_member)
         else {

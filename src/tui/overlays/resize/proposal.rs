@@ -184,7 +184,8 @@ impl<'a> Proposal<'a> {
         }
 
         // Only one waiting change can be shown and withdrawn.
-        let is_queue_taken = context.cluster.queued.is_some() && self.start.waiting.is_none();
+        let has_other = context.cluster.queued.is_some() || context.cluster.waiting.is_some();
+        let is_queue_taken = has_other && self.start.waiting.is_none();
         if is_queue_taken && self.waits_for.is_some() {
             let text = "another change is waiting already. You can confirm as soon as the running \
                         operation has finished";

@@ -220,7 +220,8 @@ impl View for DropletPage {
                 hints.push((KeyAction::Operate(operation), change.kind().button));
             }
         }
-        if matches!(context.cluster.plan_replacement(self.id), Some(Ok(_))) {
+        let situation = context.cluster.situation();
+        if situation.is_some_and(|it| it.plan_replacement_in_turn(self.id).is_ok()) {
             hints.push((KeyAction::Replace, "replace"));
         }
         hints.extend([
