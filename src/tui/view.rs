@@ -83,6 +83,11 @@ pub trait View {
         None
     }
 
+    /// The one droplet that seems to harm visitors. Some keys fall back on it if none is selected.
+    fn suspect(&self, context: &Context) -> Option<DropletId> {
+        context.only_suspect()
+    }
+
     /// The droplet that the next tab selects, also if it is hidden here.
     fn selection(&self) -> Option<DropletId> {
         self.droplet()

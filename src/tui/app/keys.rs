@@ -37,6 +37,8 @@ impl App {
         let cluster = context.settings.cluster;
         let view = self.pages[self.pages.len() - 1].view.as_ref();
         let selected = view.droplet();
+        // The suspect is not selected, because the keys that delete or reboot would then hit it.
+        let selected_or_suspect = selected.or_else(|| view.suspect(&context));
         match action {
             KeyAction::Operate(KeyOperation::Down) => {
                 // Only clones can be removed. If another droplet is selected, dropscale chooses.
@@ -46,6 +48,9 @@ impl App {
             KeyAction::Operate(KeyOperation::Up) => confirm(KeyOperation::Up, selected),
             KeyAction::Operate(_) | KeyAction::Replace if context.cluster.waiting.is_some() => {
                 vec![Effect::overlay(Confirm::new(Question::Withdraw))]
+            }
+            KeyAction::Operate(KeyOperation::Detach) => {
+                confirm(KeyOperation::Detach, selected_or_suspect)
             }
             KeyAction::Operate(operation) => confirm(operation, selected),
             KeyAction::Replace => vec![confirm_replacement(selected)],
@@ -60,7 +65,7 @@ impl App {
             KeyAction::Copy => choose_copy(view.copy(&context)),
             KeyAction::Export => vec![export(view, &context)],
             KeyAction::Ssh => {
-                let droplet = selected.and_then(|id| context.current_droplet(id));
+                let droplet = selected_or_suspect.and_then(|id| context.current_droplet(id));
                 vec![open_ssh(droplet, context.state.demo)]
             }
 

@@ -2,7 +2,7 @@
 
 use super::stale_for;
 use crate::control::worker::ConnectionState;
-use crate::model::cluster::Metric;
+use crate::model::cluster::{DropletId, Metric};
 use crate::model::policy::{Assessment, CapacityEstimate, Harm, LikelyCause};
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
@@ -27,6 +27,13 @@ impl<'a> Context<'a> {
     /// Returns the likely cause, unless its data is outdated.
     pub(crate) fn cause(&self) -> Option<&'a LikelyCause> {
         self.current_assessment()?.cause.as_ref()
+    }
+
+    /// Returns the droplet that is marked as the likely cause, unless several are.
+    pub(crate) fn only_suspect(&self) -> Option<DropletId> {
+        let cause = self.cause().filter(|cause| cause.kind.mark().is_some())?;
+        let [id] = cause.suspects[..] else { return None };
+        Some(id)
     }
 
     /// Returns the worst harm that current data shows.

@@ -101,6 +101,8 @@ fn a_droplet_that_only_answers_errors_is_named_and_marked() {
     let status = expect_at_end(&day, &["web001 may be failing: it sends almost nothing"]);
     assert!(status.lines().any(|row| row.starts_with("web001 ") && row.contains("may be failing")));
 
+    visits(&day, 11).remove(0).0.screen("D").expect("Take web001");
+
     let outcome = notified(&Day { minutes: 30, ..day });
     assert!(notifications(&outcome, "server_errors")[0].contains("web001 may be failing"));
     assert!(!outcome.says("database") && !outcome.says("dropscale replace"));

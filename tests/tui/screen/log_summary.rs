@@ -61,6 +61,22 @@ fn three_keys_take_the_failing_droplet_out() {
 }
 
 #[test]
+fn the_suspect_needs_no_selection_and_no_key_that_deletes_falls_back_on_it() {
+    assert_eq!(page().keys("Dy"), [run(Change::Detach(clone(2)))]);
+    for keys in ["by", "Cy"] {
+        assert!(!page().keys(keys).iter().any(|task| matches!(task, Task::Send(_))), "{keys}");
+    }
+}
+
+#[test]
+fn another_selection_comes_before_the_suspect() {
+    let mut screen = page();
+    screen.keys("mj");
+    screen.expect("To take it out, select it first");
+    assert_ne!(screen.keys("Dy"), [run(Change::Detach(clone(2)))]);
+}
+
+#[test]
 fn a_row_narrows_the_other_panels_and_the_lines() {
     let mut screen = page();
     screen.keys("mj");

@@ -422,7 +422,7 @@ impl LogsPage {
 
     /// Draws the sentence below the urgent news, and returns the rest of the page.
     fn draw_sentence(&self, frame: &mut Frame, page: Rect, context: &Context) -> Rect {
-        let Some(sentence) = self.panels.headline(context) else {
+        let Some(sentence) = self.panels.headline(self.droplet(), context) else {
             return draw_news(frame, page, context);
         };
         let rows = headline_rows(page);
@@ -532,6 +532,14 @@ impl View for LogsPage {
         match self.scope.droplet {
             None if self.selection.is_some() => self.current().map(|line| line.origin.id),
             chosen => chosen,
+        }
+    }
+
+    fn suspect(&self, context: &Context) -> Option<DropletId> {
+        match self.panels.suspects(context)[..] {
+            [] => context.only_suspect(),
+            [id] => Some(id),
+            _ => None,
         }
     }
 

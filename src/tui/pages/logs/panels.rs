@@ -13,6 +13,7 @@ use serde_json::json;
 use super::tables::TableView;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::io::logs::Digest;
+use crate::model::cluster::DropletId;
 use crate::model::log_summary::{ErrorRow, Row, RowKey, Summary, Suspect, Table};
 use crate::tui::export::Records;
 use crate::tui::view::Context;
@@ -180,7 +181,11 @@ impl Panels {
     }
 
     /// Returns the sentence with the key for the next step, if there are requests.
-    pub fn headline(&self, context: &Context) -> Option<Line<'static>> {
+    pub fn headline(
+        &self,
+        selected: Option<DropletId>,
+        context: &Context,
+    ) -> Option<Line<'static>> {
         let theme = context.theme();
         if self.summary.total.requests == 0 {
             return None;
@@ -195,33 +200,42 @@ impl Panels {
         let sentence = self.summary.sentence(&context.options.zone);
         let mut line = Line::from(Span::styled(sentence.claim, style).bold());
         line.push_span(sentence.detail);
-        if let Some((action, effect)) = self.next_step(context) {
-            let key = context.first_key(KeyContext::Page, action);
-            if !key.is_empty() {
-                line.push_span(format!(". `{key}` {effect}"));
-            }
+        if let Some(step) = self.next_step(selected, context) {
+            line.push_span(format!(". {step}"));
         }
         Some(line)
     }
 
-    fn next_step(&self, context: &Context) -> Option<(KeyAction, &'static str)> {
-        let Some(Suspect::Droplets { ids, .. }) = &self.summary.suspect else { return None };
-        let is_attached = |id| context.member(id).is_some_and(|member| member.attached);
-        if self.summary.failed_until.is_some() || !ids.iter().copied().any(is_attached) {
-            return None;
+    /// Returns the droplets that the headline names, as long as they fail and get requests.
+    pub fn suspects(&self, context: &Context) -> Vec<DropletId> {
+        let Some(Suspect::Droplets { ids, .. }) = &self.summary.suspect else { return Vec::new() };
+        if self.summary.failed_until.is_some() {
+            return Vec::new();
         }
+        let is_attached =
+            |id: &DropletId| context.member(*id).is_some_and(|member| member.attached);
+        ids.iter().copied().filter(is_attached).collect()
+    }
 
-        let is_single = ids.len() == 1;
+    fn next_step(&self, selected: Option<DropletId>, context: &Context) -> Option<String> {
+        let suspects = self.suspects(context);
+        let press = |action, effect: &str| {
+            let key = context.first_key(KeyContext::Page, action);
+            (!key.is_empty()).then(|| format!("`{key}` {effect}"))
+        };
+        let detach = KeyAction::Operate(KeyOperation::Detach);
         let can_detach = context.cluster.group.is_none();
-        match self.selected().map(|choice| choice.key) {
-            None => {
-                Some((KeyAction::LogSummary, if is_single { "selects it" } else { "selects one" }))
-            }
-            Some(RowKey::Droplet(id)) if can_detach && ids.contains(&id) && is_attached(id) => {
-                let effect = if is_single { "takes it out" } else { "takes this one out" };
-                Some((KeyAction::Operate(KeyOperation::Detach), effect))
-            }
-            Some(_) => None,
+
+        match (&suspects[..], selected) {
+            ([], _) => None,
+            ([_], None) if can_detach => press(detach, "takes it out"),
+            ([_], None) if !self.has_focus() => press(KeyAction::LogSummary, "selects it"),
+            (_, None) if !self.has_focus() => press(KeyAction::LogSummary, "selects one"),
+            _ if !can_detach => None,
+            ([only], Some(id)) if *only == id => press(detach, "takes it out"),
+            (_, Some(id)) if suspects.contains(&id) => press(detach, "takes this one out"),
+            ([_], Some(_)) => Some("To take it out, select it first".to_owned()),
+            _ => Some("To take one out, select it first".to_owned()),
         }
     }
 
