@@ -21,6 +21,7 @@ mod full;
 mod incidents;
 mod outputs;
 pub mod overload;
+mod person;
 mod quiet;
 mod random;
 mod rivals;

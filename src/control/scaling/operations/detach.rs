@@ -5,10 +5,10 @@ use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Plan, release_tags};
-use crate::io::cloud::ApiRequest;
+use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone, Observation,
-    PROTECT_TAG, Role, plural,
+    PROTECT_TAG, Role, TakeOut, plural,
 };
 use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
 use crate::model::release::Rollout;
@@ -37,6 +37,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         requests.extend(ApiRequest::add_tag(PROTECT_TAG, id));
     }
     requests.push(request(balancer, id));
+    requests.extend(ApiRequest::add_tag("<out>", "<base>"));
 
     let text = describe(member, balancer, observation);
     let mut plan = context.plan_one(Change::Detach(id), member, text, requests);
@@ -144,7 +145,14 @@ impl Run {
             {
                 release_tags::write_milestone(work, Milestone::BaseReturned, &rollout).await?;
             }
-            outside::take_out(work, member).await
+            let done = outside::take_out(work, member).await?;
+
+            // If this fails, autoscaling may only add a clone for errors that have ended.
+            if let Some(base) = observation.base {
+                let tag = TakeOut { at: self.cloud.clock().now() }.tag(&self.spec.clone_prefix);
+                self.attempt(self.cloud.add_tag(&tag, base)).await;
+            }
+            Ok(done)
         })
         .await
     }

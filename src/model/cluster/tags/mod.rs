@@ -29,6 +29,7 @@ pub(super) mod series;
 pub(super) mod single_run;
 pub(super) mod table;
 pub(super) mod tag;
+pub(super) mod take_out;
 #[cfg(test)]
 mod tests;
 pub(super) mod waiting;

@@ -14,7 +14,7 @@ use crate::model::cluster::releases::proof::approval_from_fields;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
     Backoff, CaveatsTag, FailureRecord, Lock, Marker, OperationTag, Pause, Presence, Release,
-    ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest,
+    ReleaseRecord, ScalingRecord, SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TakeOut,
     TemporaryLimits, WaitingPerson,
 };
 
@@ -493,6 +493,18 @@ const AUTOSCALING: &[TagKind] = &[
         carrier: Carrier::Base,
         meaning: "`limits --forget` has erased the learned limit. Only later samples teach one",
         end: "after 9 days, or with a newer one",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-out:",
+        scope: TagScope::Prefix,
+        fields: "<time>",
+        read: |fields| TakeOut::from_fields(fields).map(TagValue::TakeOut),
+        carrier: Carrier::Base,
+        meaning: "`detach` has taken a droplet out, so [earlier \
+                  errors](autoscaling-rules.md#after-you-take-a-droplet-out) buy and teach nothing",
+        end: "after 12 hours, or with five newer ones",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
     },

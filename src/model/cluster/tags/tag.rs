@@ -9,7 +9,7 @@ use super::table::SECTIONS;
 use crate::model::cluster::{
     Backoff, CaveatsTag, ClusterSpec, DropletId, FailureRecord, LearnedLimit, LimitReset, Lock,
     Marker, MilestoneTag, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord,
-    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TemporaryLimits, WaitingPerson,
+    SeriesHold, SingleRun, SnapshotProof, SnapshotRequest, TakeOut, TemporaryLimits, WaitingPerson,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -58,6 +58,7 @@ pub(crate) enum TagValue<'a> {
     Waiting(WaitingPerson),
     LearnedLimit(LearnedLimit),
     LimitReset(LimitReset),
+    TakeOut(TakeOut),
     Limits(TemporaryLimits),
     Backoff(Backoff),
     Failure(Box<FailureRecord>),
@@ -164,6 +165,7 @@ impl TagValue<'_> {
             | Self::Limits(TemporaryLimits { until, .. })
             | Self::Backoff(Backoff { until, .. })
             | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),
+            Self::TakeOut(take_out) => Some(TagTime::Until(take_out.until())),
             Self::LimitReset(reset) => Some(TagTime::Until(reset.until())),
             Self::Failure(record) => Some(TagTime::Until(record.until)),
             Self::ApprovedDeletion { started_at: at, .. }

@@ -80,7 +80,7 @@ impl Ending {
             return None;
         }
 
-        if unanswered::is_only_evidence(trouble, timeline) {
+        if trouble.is_ended_by_person || unanswered::is_only_evidence(trouble, timeline) {
             return None;
         }
 

@@ -7,7 +7,7 @@
 //! harmful one back, `learning` finds out where the application is full, `limit` stays below that,
 //! `probe` tests it, and `removal` keeps each removal near what is known. `collapse` extends the
 //! ceiling and the hold while most requests fail, `unanswered` leaves only the hold if a crawler may
-//! be the cause, and `stall` only chooses words.
+//! be the cause, `person` sets aside what came before a person's change, and `stall` only chooses words.
 
 mod bottleneck;
 mod burst;
@@ -16,6 +16,7 @@ mod effect;
 mod learning;
 mod limit;
 mod overload;
+mod person;
 mod probe;
 mod removal;
 mod stall;
@@ -140,6 +141,7 @@ impl Visitors {
             visitors.has_load_risen = load > known_good * CLEARLY_MORE;
         }
         visitors.harm = trouble.map(|trouble| RecentTrouble::new(trouble, known_good, &timeline));
+        let trouble = trouble.filter(|it| !timeline.is_outdated(it));
         let trouble_with_proof = trouble.filter(|it| !unanswered::is_only_evidence(it, &timeline));
         if let Some(trouble) = trouble_with_proof {
             visitors.plateau = Plateau::find(trouble, &timeline);
@@ -268,6 +270,12 @@ impl<'a> Timeline<'a> {
         self.evidence.policy.targets.get(&Metric::ResponseTime).copied()
     }
 
+    /// Returns true if a person may have ended the trouble. A target still counts.
+    fn is_outdated(&self, trouble: &Trouble) -> bool {
+        let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
+        !misses_target && person::awaits_samples(trouble, self)
+    }
+
     /// Returns true if the trouble may get more droplets than the cluster had before it.
     fn may_grow(&self) -> bool {
         if self.present_trouble().is_some_and(|it| unanswered::is_only_evidence(it, self)) {
@@ -367,7 +375,8 @@ impl<'a> Timeline<'a> {
     fn related_troubles(&self) -> &[Trouble] {
         let max_gap = self.evidence.policy.paced(HOUR);
         let is_close = |earlier: &Trouble, later: &Trouble| {
-            elapsed(self.steps[earlier.last].at, self.steps[later.first].at) <= max_gap
+            let gap = elapsed(self.steps[earlier.last].at, self.steps[later.first].at);
+            gap <= max_gap && !earlier.is_ended_by_person
         };
         self.troubles.chunk_by(is_close).next_back().unwrap_or_default()
     }

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use super::burst::Bursts;
 use super::step::{MAX_GOOD_ERROR_SHARE, TrafficStep, telling_p95_ms, whole_droplets};
-use super::{Evidence, MEMORY, RESPONSE_STEPS, collapse, probe};
+use super::{Evidence, MEMORY, RESPONSE_STEPS, collapse, person, probe};
 use crate::model::cluster::{
     FEW_ERRORS, Metric, RecordedReason, Responses, ScalingRecord, elapsed, last, quantile,
 };
@@ -60,6 +60,8 @@ pub(super) struct Trouble {
     pub usual: Option<Usual>,
     /// Whether enough good steps have followed that the next bad one starts another period of trouble.
     pub is_over: bool,
+    /// Whether a good step has followed at once when a person took a droplet out or removed it.
+    pub is_ended_by_person: bool,
     /// The droplets that served before it, including any that were just being removed.
     pub droplets_before: Option<f64>,
     pub removal: Option<Removal>,
@@ -198,6 +200,7 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
     let earlier_start = collapse::earlier_start(steps, evidence);
     let mut calm = if earlier_start.is_some() { Calm::before_collapse() } else { Calm::default() };
     let mut bursts = Bursts::default();
+    let changes = person::find_changes(evidence);
     for index in 0..steps.len() {
         let at = steps[index].at;
         if let Some(open) = troubles.last_mut().filter(|trouble| !trouble.is_over) {
@@ -234,6 +237,14 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
 
         let symptom = find_symptom(&steps[index], calm.usual, target_ms);
         steps[index].symptom = symptom;
+
+        if let Some(last) = troubles.last_mut() {
+            if symptom.is_none() && last.last + 1 == index {
+                last.is_ended_by_person = person::has_ended(last, steps, &changes, evidence);
+            }
+            // Errors that return have another cause.
+            last.is_over |= last.is_ended_by_person && symptom.is_some();
+        }
 
         match (symptom, troubles.last_mut().filter(|trouble| !trouble.is_over)) {
             (Some(symptom), Some(open)) => {
@@ -320,6 +331,7 @@ fn begin(
         symptom,
         usual,
         is_over: false,
+        is_ended_by_person: false,
         droplets_before,
         removal,
     }

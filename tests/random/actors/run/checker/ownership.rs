@@ -105,6 +105,7 @@ impl Checker {
                     "dropscale-caveats:",
                     "dropscale-failed:",
                     "dropscale-full:",
+                    "dropscale-out:",
                     "dropscale-waiting:",
                 ]
                 .iter()

@@ -1,0 +1,68 @@
+//! The time at which a person has taken a droplet out. Errors from before it describe another
+//! cluster. The base droplet has the tag, because the other one may soon be gone. Earlier releases
+//! ignore it.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::fields::parse_unix_seconds;
+use crate::model::cluster::{ClusterSpec, Observation, Tag, TagValue, elapsed, last};
+use crate::util::sort::Sort;
+
+/// A script can take out one droplet after another.
+const MAX_TAGS: usize = 5;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TakeOut {
+    pub at: Timestamp,
+}
+
+impl TakeOut {
+    /// As long as responses are read.
+    const LIFETIME: Duration = Duration::from_secs(12 * 3600);
+
+    /// A tag that is dated further ahead would hold additions back until then.
+    const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        Some(Self { at: parse_unix_seconds(fields)? })
+    }
+
+    pub fn tag(self, prefix: &str) -> String {
+        format!("dropscale-out:{prefix}:{}", self.at.as_second())
+    }
+
+    pub(super) fn until(self) -> Timestamp {
+        self.at.checked_add(Self::LIFETIME).unwrap_or(self.at)
+    }
+
+    fn applies(self, now: Timestamp) -> bool {
+        now < self.until() && elapsed(now, self.at) <= Self::CLOCK_TOLERANCE
+    }
+}
+
+impl Observation {
+    /// Returns those that count, the newest last.
+    pub(crate) fn take_outs(&self, spec: &ClusterSpec) -> Vec<TakeOut> {
+        let mut take_outs = self.all_take_outs(spec);
+        take_outs.retain(|take_out| take_out.applies(self.at));
+        take_outs.stable_sort_by_key(|take_out| take_out.at);
+        last(&take_outs, MAX_TAGS).to_vec()
+    }
+
+    pub(crate) fn obsolete_take_out_tags(&self, spec: &ClusterSpec) -> Vec<String> {
+        let current = self.take_outs(spec);
+        let obsolete = self.all_take_outs(spec).into_iter().filter(|it| !current.contains(it));
+        obsolete.map(|take_out| take_out.tag(&spec.clone_prefix)).collect()
+    }
+
+    fn all_take_outs(&self, spec: &ClusterSpec) -> Vec<TakeOut> {
+        let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+        let take_outs = tags.filter_map(|tag| match Tag::of(&spec.clone_prefix, tag)?.value {
+            TagValue::TakeOut(take_out) => Some(take_out),
+            _ => None,
+        });
+        take_outs.collect()
+    }
+}

@@ -1,0 +1,62 @@
+//! Days on which a person takes a failing droplet out, while the service scales.
+
+use dropscale::control::scaling::Change;
+use tokio::time::sleep;
+
+use super::day::{Day, Kind, Trouble};
+use super::run::{MINUTE, Outcome, run_with};
+
+/// The first clone that is tried serves by then.
+const TAKEN_OUT_AT: u32 = 18;
+
+fn site(minutes: u32) -> Day {
+    let day = Day { min: 2, max: 10, ..Day::new(3, 45.0, minutes) };
+    day.with(Trouble::since(Kind::Broken, 2).on("web001"))
+}
+
+fn take_out(name: &str, minute: u32, day: &Day) -> Outcome {
+    let outcome = run_with(day, async |stage| {
+        let _service = stage.start_service();
+        sleep(MINUTE * minute).await;
+
+        let mut controller = stage.controller();
+        let members = controller.evaluate().await.unwrap().observation.members.clone();
+        let id = members.iter().find(|member| member.droplet.name == name).unwrap().droplet.id;
+        let state = Box::pin(controller.request(Change::Detach(id))).await.unwrap();
+        assert!(state.outcome.as_ref().unwrap().is_done(), "{state:?}");
+        std::future::pending::<()>().await;
+    });
+    println!("{outcome}");
+    outcome
+}
+
+fn additions_between(from: u32, until: u32, outcome: &Outcome) -> usize {
+    let scalings = outcome.scalings.iter();
+    scalings.filter(|it| it.to > it.from && (from..until).contains(&it.minute)).count()
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn errors_that_have_ended_with_a_take_out_buy_nothing() {
+    for minute in crate::sample::sample(2, TAKEN_OUT_AT - 4..=TAKEN_OUT_AT + 4) {
+        let outcome = take_out("web001", minute, &site(50));
+        assert_eq!(additions_between(minute + 1, 50, &outcome), 0, "minute {minute}");
+        assert!(!outcome.says("learned"), "minute {minute}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_next_droplet_that_fails_gets_a_trial_of_its_own() {
+    let day = site(55).with(Trouble::since(Kind::Broken, 30).on("web002"));
+    let outcome = take_out("web001", TAKEN_OUT_AT, &day);
+    assert!(additions_between(30, 48, &outcome) > 0);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn errors_that_go_on_after_the_wrong_droplet_was_taken_out_still_get_a_trial() {
+    let outcome =
+        take_out("web002", 6, &Day { min: 3, droplets: 4, rate: site(30).rate * 1.8, ..site(30) });
+    assert!(additions_between(6, 20, &outcome) > 0);
+}
