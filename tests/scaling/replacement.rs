@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use dropscale::cluster::{Metric, PROTECT_TAG};
+use dropscale::cluster::{DETACHED_TAG, DropletId, Metric, PROTECT_TAG};
 use dropscale::control::worker::{ReleaseError, Replacement};
-use dropscale::scaling::{Phase, Reporter};
+use dropscale::scaling::{Change, Phase, Reporter};
 use dropscale::simulator::{ApiError, ApiFault};
 use tokio::time::sleep;
 
@@ -170,4 +170,51 @@ async fn a_kill_at_any_request_leaves_a_clone_that_serves() {
             break;
         }
     }
+}
+
+/// Returns a cluster whose `web001` was taken out, and the replacement of that clone.
+async fn with_clone_out(settings: &str) -> (Bench, Replacement) {
+    let bench = cluster(2, settings);
+    let id = bench.by_hand("web001", |_, id| DropletId(id));
+    assert!(bench.run(Change::Detach(id)).await.outcome.unwrap().is_done());
+    sleep(MINUTE * 2).await;
+
+    let clone = bench.look().await.droplet(id).unwrap().clone();
+    (bench, Replacement::new(clone, false))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_was_taken_out_is_only_replaced_after_the_second_question() {
+    for settings in ["", "consistency = { lag = '60s', late_share = 0.5 }"] {
+        let (bench, mut replacement) = with_clone_out(settings).await;
+        let end = bench.controller().replace_clone(&mut replacement, Arc::new(|_| {})).await;
+        assert!(end.is_err() && bench.comings_and_goings().is_empty(), "{end:?}");
+
+        replacement.may_end_protection = true;
+        let end = bench.controller().replace_clone(&mut replacement, Arc::new(|_| {})).await;
+        assert_eq!(
+            (end, bench.comings_and_goings()),
+            (Ok(()), vec!["add", "remove"]),
+            "{settings}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_protection_that_a_person_has_added_meanwhile_is_never_ended() {
+    let (bench, mut replacement) = with_clone_out("").await;
+    replacement.may_end_protection = true;
+    let mut controller = bench.controller();
+    let keep = async {
+        while bench.creates() == 0 {
+            sleep(MINUTE / 60).await;
+        }
+        bench.by_hand("web001", |world, id| world.untag_droplet(DETACHED_TAG, id).unwrap());
+    };
+    let (end, ()) =
+        tokio::join!(controller.replace_clone(&mut replacement, Arc::new(|_| {})), keep);
+
+    assert!(end.is_err());
+    assert_eq!(bench.comings_and_goings(), ["add"]);
+    assert!(bench.clones()[0].tags.contains(&PROTECT_TAG.to_owned()));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dropscale::cluster::{DropletId, TemporaryLimits};
 use dropscale::control::scaling::{Change, Operation, OperationKind, Resize, Selection};
-use dropscale::control::worker::{Command, EventKind, Handle, Setup, start};
+use dropscale::control::worker::{Command, ConfirmedReplacement, EventKind, Handle, Setup, start};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::simulator::{SharedWorld, SimulatedCloud};
 use dropscale::worker::ClusterState;
@@ -215,7 +215,7 @@ async fn a_confirmed_replacement_runs_both_steps_and_refuses_a_second_one_meanwh
 
     for id in [before[1], before[2]] {
         let replace =
-            Command::Replace { cluster: 0, droplet: DropletId(id), may_remove_first: false };
+            Command::Replace { cluster: 0, confirmed: ConfirmedReplacement::of(DropletId(id)) };
         machine.0.commands.send(replace).await.unwrap();
     }
     sleep(UNTIL_BOOTING).await;
@@ -236,7 +236,7 @@ async fn an_addition_waits_for_the_running_step_of_a_replacement() {
     let (world, _cloud, machine) = scaling_up().await;
     sleep(UNTIL_QUIET).await;
     let droplet = DropletId(droplets(&world)[1]);
-    let replace = Command::Replace { cluster: 0, droplet, may_remove_first: false };
+    let replace = Command::Replace { cluster: 0, confirmed: ConfirmedReplacement::of(droplet) };
     machine.0.commands.send(replace).await.unwrap();
     sleep(UNTIL_BOOTING * 2).await;
 

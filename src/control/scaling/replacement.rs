@@ -3,16 +3,19 @@
 
 use super::operations::first_tags;
 use super::{Change, Plan, PlanOptions, Selection};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, Role,
+    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, PROTECT_TAG, Role,
 };
-use crate::model::policy::{Policy, Refusal, RemainingLoad};
+use crate::model::policy::{NotRemovable, Policy, Refusal, RemainingLoad};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ReplacementPlan {
     pub order: ReplacementOrder,
     pub addition: Plan,
     pub removal: Plan,
+    /// Whether it ends the protection that `detach` has given the clone. That needs its own consent.
+    pub ends_protection: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -64,6 +67,21 @@ impl ReplacementPlan {
         policy: &Policy,
         options: PlanOptions<'_>,
     ) -> Result<Self, NotReplaced> {
+        let Some(unprotected) = without_own_protection(id, observation) else {
+            return Self::of_unprotected(id, observation, spec, policy, options);
+        };
+        let mut plan = Self::of_unprotected(id, &unprotected, spec, policy, options)?;
+        plan.removal.requests.insert(0, ApiRequest::untag_droplet(PROTECT_TAG, id));
+        Ok(Self { ends_protection: true, ..plan })
+    }
+
+    fn of_unprotected(
+        id: DropletId,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+        options: PlanOptions<'_>,
+    ) -> Result<Self, NotReplaced> {
         let add_to = |cluster: &Observation| Change::Up(1).plan(cluster, spec, policy, options);
         let remove_from = |cluster: &Observation| {
             Change::Down(Selection::Droplets(vec![id])).plan(cluster, spec, policy, options)
@@ -79,7 +97,12 @@ impl ReplacementPlan {
         let no_room = match add_to(observation) {
             Ok(addition) => {
                 let removal = remove_from(&after_addition(&addition, observation, spec))?;
-                return Ok(Self { order: ReplacementOrder::AddFirst, addition, removal });
+                return Ok(Self {
+                    order: ReplacementOrder::AddFirst,
+                    addition,
+                    removal,
+                    ends_protection: false,
+                });
             }
             Err(refusal) if refusal.is_lack_of_room() => refusal,
             Err(refusal) => return Err(refusal.into()),
@@ -98,16 +121,38 @@ impl ReplacementPlan {
             }
             removal.warnings.extend(load.warning());
         }
-        Ok(Self { order: ReplacementOrder::RemoveFirst(no_room), addition, removal })
+        Ok(Self {
+            order: ReplacementOrder::RemoveFirst(no_room),
+            addition,
+            removal,
+            ends_protection: false,
+        })
     }
 
     pub fn removes_first(&self) -> bool {
         self.order != ReplacementOrder::AddFirst
     }
 
+    /// Returns what a person has to know before the second question.
+    pub fn describe_protection(&self) -> String {
+        let name = self.old_name();
+        format!(
+            "{name} was taken out, which protects it. Replacing deletes it, with all its files and logs."
+        )
+    }
+
+    /// Returns the refusal for those who have not answered the second question.
+    pub fn refusal_of_protection(&self) -> Refusal {
+        Refusal::NotRemovable { name: self.old_name().to_owned(), why: NotRemovable::Protected }
+    }
+
+    fn old_name(&self) -> &str {
+        self.removal.existing().first().map_or("the clone", |clone| &clone.name)
+    }
+
     /// Describes both steps as one plan, for a single confirmation. Its droplet is the old clone.
     pub fn summary(&self) -> Plan {
-        let name = self.removal.existing().first().map_or("the clone", |clone| &clone.name);
+        let name = self.old_name();
         let (heading, first, second) = match &self.order {
             ReplacementOrder::AddFirst => (
                 format!("Two steps. {name} is only removed once the new clone works:"),
@@ -164,6 +209,15 @@ pub(crate) fn after_addition(
         after.members.push(Member { health, ..clone });
     }
     after
+}
+
+/// Returns the cluster without the protection that `detach` has added to a clone, if it has that.
+fn without_own_protection(id: DropletId, observation: &Observation) -> Option<Observation> {
+    observation.droplet(id).filter(|droplet| droplet.is_protected_by_detach())?;
+    let mut unprotected = observation.clone();
+    let clone = unprotected.members.iter_mut().find(|member| member.droplet.id == id)?;
+    clone.droplet.tags.retain(|tag| tag != PROTECT_TAG);
+    Some(unprotected)
 }
 
 fn after_removal(id: DropletId, observation: &Observation) -> Observation {

@@ -19,12 +19,7 @@ pub enum Command {
     /// started, and `None` withdraws whatever change is waiting.
     Resize { cluster: usize, resize: Option<Resize> },
     /// Replaces a clone. The user has confirmed it.
-    Replace {
-        cluster: usize,
-        droplet: DropletId,
-        /// Whether the confirmed plan removes it before the new clone is there.
-        may_remove_first: bool,
-    },
+    Replace { cluster: usize, confirmed: ConfirmedReplacement },
     /// Takes back the removal of these clones, which a [`Self::Resize`] has asked for. One that has
     /// not started is withdrawn as a whole.
     PutBack { cluster: usize, droplets: Vec<DropletId> },
@@ -79,11 +74,28 @@ impl Command {
     }
 }
 
+/// The replacement of a clone, with what the user has agreed to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ConfirmedReplacement {
+    pub droplet: DropletId,
+    /// Whether the confirmed plan removes it before the new clone is there.
+    pub may_remove_first: bool,
+    /// Whether it may be deleted although `detach` has protected it.
+    pub may_end_protection: bool,
+}
+
+impl ConfirmedReplacement {
+    /// The usual one, which adds first and ends no protection.
+    pub fn of(droplet: DropletId) -> Self {
+        Self { droplet, may_remove_first: false, may_end_protection: false }
+    }
+}
+
 /// A confirmed change that can wait for another operation.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum WaitingChange {
     Operation(Operation),
-    Replacement { droplet: DropletId, may_remove_first: bool },
+    Replacement(ConfirmedReplacement),
 }
 
 impl WaitingChange {
@@ -91,8 +103,8 @@ impl WaitingChange {
     pub fn kind(&self) -> &'static OperationKind {
         match self {
             Self::Operation(operation) => operation.kind(),
-            Self::Replacement { may_remove_first: true, .. } => OperationKind::DOWN,
-            Self::Replacement { .. } => OperationKind::UP,
+            Self::Replacement(confirmed) if confirmed.may_remove_first => OperationKind::DOWN,
+            Self::Replacement(_) => OperationKind::UP,
         }
     }
 
@@ -100,7 +112,7 @@ impl WaitingChange {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Operation(operation) => operation.kind().name,
-            Self::Replacement { .. } => "Replacement",
+            Self::Replacement(_) => "Replacement",
         }
     }
 

@@ -37,7 +37,7 @@ mod upkeep;
 #[doc(hidden)]
 pub use account::{AccountOverview, AccountSetup};
 pub(crate) use command::WaitingChange;
-pub use command::{Command, DemoCommand};
+pub use command::{Command, ConfirmedReplacement, DemoCommand};
 pub(crate) use controller::ClusterController;
 #[doc(hidden)]
 pub use driver::reboots::RebootSeries;

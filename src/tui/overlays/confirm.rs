@@ -15,7 +15,9 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, ReplacementPlan, Selection,
 };
-use crate::control::worker::{ClusterState, Command, ConnectionState, WaitingChange};
+use crate::control::worker::{
+    ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
+};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, PROTECT_TAG, plural};
 use crate::model::findings::Level;
@@ -72,6 +74,8 @@ pub enum Question {
     InterruptJobs(Change),
     /// Replace this clone?
     Replace(DropletId),
+    /// Replace this clone, although `detach` has protected it? This follows [`Self::Replace`].
+    EndProtection(DropletId),
     /// Take back the removal of these clones?
     PutBack(Vec<DropletId>),
     /// Withdraw the change that is waiting?
@@ -88,7 +92,7 @@ impl Question {
                 let is_rollback = change.kind().id() == Kind::Deploy && change.is_urgent();
                 !change.kind().id().needs_no_lock() && !is_rollback
             }
-            Self::Replace(_) | Self::Withdraw => true,
+            Self::Replace(_) | Self::EndProtection(_) | Self::Withdraw => true,
             Self::PutBack(_) | Self::Quit => false,
         }
     }
@@ -98,7 +102,7 @@ impl From<&WaitingChange> for Question {
     fn from(change: &WaitingChange) -> Self {
         match change {
             WaitingChange::Operation(operation) => Self::Operate(operation.change.clone()),
-            WaitingChange::Replacement { droplet, .. } => Self::Replace(*droplet),
+            WaitingChange::Replacement(confirmed) => Self::Replace(confirmed.droplet),
         }
     }
 }
@@ -254,6 +258,7 @@ impl Confirm {
             Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),
             Question::Replace(id) => explain_replacement(context, *id),
+            Question::EndProtection(id) => end_protection(context, *id),
             Question::PutBack(ids) => explain_put_back(context, ids),
             Question::Quit => return quit(context),
         };
@@ -512,11 +517,12 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     if plan.removes_first() {
         summary.warnings.extend(limit_warning(context, id));
     }
-    let replace = Command::Replace {
-        cluster: context.settings.cluster,
+    let confirmed = ConfirmedReplacement {
         droplet: id,
         may_remove_first: plan.removes_first(),
+        may_end_protection: plan.ends_protection,
     };
+    let replace = Command::Replace { cluster: context.settings.cluster, confirmed };
     Dialog {
         title: "Replace?".to_owned(),
         text: with_wait(&summary.text.effect(), false, context),
@@ -526,9 +532,23 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
         button: Some("replace"),
         effect: ConfirmedEffect {
             tasks: vec![Task::Send(replace)],
-            next: None,
+            next: plan.ends_protection.then_some(Question::EndProtection(id)),
             droplets: Some(plan.addition.droplets),
         },
+    }
+}
+
+fn end_protection(context: &Context, id: DropletId) -> Dialog {
+    let dialog = explain_replacement(context, id);
+    let Some(plan) = plan_replacement(context, id).ok().filter(|plan| plan.ends_protection) else {
+        return dialog;
+    };
+    Dialog {
+        title: "Delete the clone that is out?".to_owned(),
+        text: plan.describe_protection(),
+        button: Some("delete it"),
+        effect: ConfirmedEffect { next: None, ..dialog.effect },
+        ..dialog
     }
 }
 
@@ -711,7 +731,7 @@ fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 /// Says which confirmed change quitting would drop.
 fn describe_waiting(cluster: &ClusterState) -> Option<String> {
     let name = &cluster.spec.name;
-    if let Some(WaitingChange::Replacement { .. }) = cluster.waiting {
+    if let Some(WaitingChange::Replacement(_)) = cluster.waiting {
         return Some(format!("A replacement in {name} has not started, and is cancelled."));
     }
     let what = match Change::from(cluster.queued.as_ref()?.change.clone()) {

@@ -58,19 +58,19 @@ pub fn name_change(change: &WaitingChange, context: &Context) -> String {
         WaitingChange::Operation(operation) => {
             (operation.kind().button.to_owned(), operation.change.droplet())
         }
-        WaitingChange::Replacement { droplet, .. } => ("replace".to_owned(), Some(*droplet)),
+        WaitingChange::Replacement(confirmed) => ("replace".to_owned(), Some(confirmed.droplet)),
     };
     match (droplet.and_then(|id| context.current_droplet(id)), change) {
         (Some(droplet), _) => format!("{verb} {}", droplet.name),
         (None, WaitingChange::Operation(operation)) => operation.change.title().to_lowercase(),
-        (None, WaitingChange::Replacement { .. }) => verb,
+        (None, WaitingChange::Replacement(_)) => verb,
     }
 }
 
 /// Returns a key of the page that opens the dialog in which a change can be withdrawn.
 pub fn key_of_change(change: &WaitingChange, context: &Context) -> String {
     let action = match change {
-        WaitingChange::Replacement { .. } => KeyAction::Replace,
+        WaitingChange::Replacement(_) => KeyAction::Replace,
         WaitingChange::Operation(operation) => match operation.change {
             Change::Attach(_) | Change::AttachAll => KeyAction::Operate(KeyOperation::Attach),
             Change::PowerOn(_) => KeyAction::Operate(KeyOperation::PowerOn),

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::cluster::{Metric, Reading};
-use dropscale::control::worker::Command;
+use dropscale::cluster::{DETACHED_TAG, Metric, PROTECT_TAG, Reading};
+use dropscale::control::worker::{Command, ConfirmedReplacement};
 use dropscale::policy::decide;
 use dropscale::tui::fixtures::Fixture;
 use dropscale::tui::task::Task;
@@ -12,7 +12,8 @@ use dropscale::tui::task::Task;
 use super::{Screen, clone};
 
 fn replace(may_remove_first: bool) -> [Task; 1] {
-    [Task::Send(Command::Replace { cluster: 0, droplet: clone(2), may_remove_first })]
+    let confirmed = ConfirmedReplacement { may_remove_first, ..ConfirmedReplacement::of(clone(2)) };
+    [Task::Send(Command::Replace { cluster: 0, confirmed })]
 }
 
 /// Three droplets at this CPU usage, with the last one selected.
@@ -46,6 +47,23 @@ fn without_room_the_dialog_says_that_it_removes_first() {
     screen.keys("C");
     screen.expect("web002 is removed first");
     assert_eq!(screen.keys("y"), replace(true));
+}
+
+#[test]
+fn a_clone_that_was_taken_out_gets_a_second_question() {
+    let mut screen = screen(Fixture::new(3), 20.0);
+    screen.update_observation(|observation| {
+        let clone = observation.members.last_mut().unwrap();
+        clone.attached = false;
+        clone.droplet.tags.extend([DETACHED_TAG, PROTECT_TAG].map(str::to_owned));
+        observation.load_balancer.as_mut().unwrap().members.pop();
+    });
+    assert_eq!(screen.keys("Cy"), []);
+    screen.expect("web002 was taken out, which protects it");
+
+    let confirmed =
+        ConfirmedReplacement { may_end_protection: true, ..ConfirmedReplacement::of(clone(2)) };
+    assert_eq!(screen.keys("y"), [Task::Send(Command::Replace { cluster: 0, confirmed })]);
 }
 
 #[test]

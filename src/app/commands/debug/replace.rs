@@ -14,6 +14,7 @@ use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{NotReplaced, Outcome, Plan, ReplacementPlan};
 use crate::control::worker::{Driver, Evaluation, Replacement};
 use crate::model::cluster::{Droplet, DropletId, Role, start_sentence};
+use crate::util::advice;
 
 pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
@@ -23,6 +24,9 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
 
     let evaluation = controller.count_other_droplets(&evaluation).await;
     let mut plan = plan(droplet.id, &evaluation, session)?;
+    if plan.ends_protection && !scale::may_offer(args.yes, session, console) {
+        return Err(refuse_without_person(&plan, &droplet));
+    }
     if plan.removes_first() {
         let assessment = &evaluation.assessment;
         plan.removal
@@ -34,8 +38,13 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
         return Ok(Exit::Done);
     }
 
+    if plan.ends_protection {
+        console.confirm(&format!("{} Delete it?", plan.describe_protection()))?;
+    }
+
     let mut operator = Operator::new(controller, session, console)?;
     let mut replacement = Replacement::new(droplet, plan.removes_first());
+    replacement.may_end_protection = plan.ends_protection;
     let spec = session.spec();
     let begin = |step: &Plan| steps::begin(step, &evaluation.observation, spec, console);
     let replace =
@@ -56,6 +65,17 @@ fn plan(
         Err(NotReplaced::Refused(refusal)) => Err(scale::refuse(refusal, evaluation)),
         Err(needed) => Err(Failure::new(Exit::Refused, needed.explain(observation))),
     }
+}
+
+/// A script must not delete the droplet that somebody is examining.
+fn refuse_without_person(plan: &ReplacementPlan, clone: &Droplet) -> Failure {
+    let command = advice::command(["replace", &clone.id.to_string()]);
+    let text = format!(
+        "{}, because it was taken out. To delete it anyway, run `{command}` in a terminal, and \
+         answer its questions",
+        plan.refusal_of_protection()
+    );
+    Failure::new(Exit::Refused, text)
 }
 
 fn preview(plan: &ReplacementPlan, session: &Session, console: Console) -> Preview {

@@ -262,9 +262,7 @@ impl<'a> ClusterTask<'a> {
             Command::Run { operation, .. } => self.run_requested(operation),
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
             Command::Resize { resize: None, .. } => self.withdraw(),
-            Command::Replace { droplet, may_remove_first, .. } => {
-                self.request_replacement(droplet, may_remove_first);
-            }
+            Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;

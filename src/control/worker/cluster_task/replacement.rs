@@ -9,7 +9,9 @@ use tokio::time::Instant;
 
 use super::ClusterTask;
 use crate::control::scaling::{OperationState, Reporter};
-use crate::control::worker::{ClusterController, Driver, EventKind, Replacement, WaitingChange};
+use crate::control::worker::{
+    ClusterController, ConfirmedReplacement, Driver, EventKind, Replacement, WaitingChange,
+};
 use crate::model::cluster::{Droplet, DropletId, Nonce, start_sentence};
 use crate::model::findings::Level;
 
@@ -28,16 +30,17 @@ pub(super) enum News {
 }
 
 impl ClusterTask<'_> {
-    pub(super) fn request_replacement(&mut self, droplet: DropletId, may_remove_first: bool) {
-        if self.find_replaceable(droplet).is_ok() {
-            self.request_change(WaitingChange::Replacement { droplet, may_remove_first });
+    pub(super) fn request_replacement(&mut self, confirmed: ConfirmedReplacement) {
+        if self.find_replaceable(confirmed.droplet).is_ok() {
+            self.request_change(WaitingChange::Replacement(confirmed));
         } else {
             // This reports the reason.
-            self.start_replacement(droplet, may_remove_first);
+            self.start_replacement(confirmed);
         }
     }
 
-    pub(super) fn start_replacement(&mut self, id: DropletId, may_remove_first: bool) {
+    pub(super) fn start_replacement(&mut self, confirmed: ConfirmedReplacement) {
+        let id = confirmed.droplet;
         let droplet = match self.find_replaceable(id) {
             Ok(droplet) => droplet,
             Err(why) => {
@@ -48,7 +51,8 @@ impl ClusterTask<'_> {
         };
 
         let (sender, news) = mpsc::unbounded_channel();
-        let replacement = Replacement::new(droplet.clone(), may_remove_first);
+        let mut replacement = Replacement::new(droplet.clone(), confirmed.may_remove_first);
+        replacement.may_end_protection = confirmed.may_end_protection;
         tokio::spawn(self.run_replacement(replacement, sender));
         self.inbox.replacement = Some(RunningReplacement { droplet, news, announced: None });
     }

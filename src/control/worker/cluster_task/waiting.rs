@@ -86,7 +86,7 @@ impl ClusterTask<'_> {
             self.log(EventKind::Finding { level: Level::Warning, droplet: None, text });
             self.state.unconfirmed = Some(Arc::new(confirmed.change));
         } else {
-            if matches!(confirmed.change, WaitingChange::Replacement { .. }) {
+            if matches!(confirmed.change, WaitingChange::Replacement(_)) {
                 self.inbox.changes.head_start_until = Some(Instant::now() + HEAD_START);
             }
             self.start_change(confirmed);
@@ -100,9 +100,7 @@ impl ClusterTask<'_> {
                 self.inbox.changes.started = Some(confirmed);
                 self.start_after_recovery(operation);
             }
-            WaitingChange::Replacement { droplet, may_remove_first } => {
-                self.start_replacement(droplet, may_remove_first);
-            }
+            WaitingChange::Replacement(replacement) => self.start_replacement(replacement),
         }
     }
 
@@ -154,8 +152,8 @@ impl ClusterTask<'_> {
                 plan.warnings.extend(self.limit_warning(&operation.change));
                 plan.warnings
             }
-            WaitingChange::Replacement { droplet, .. } => {
-                let plan = situation.plan_replacement_in_turn(*droplet);
+            WaitingChange::Replacement(replacement) => {
+                let plan = situation.plan_replacement_in_turn(replacement.droplet);
                 plan.map(|plan| plan.summary().warnings).unwrap_or_default()
             }
         }

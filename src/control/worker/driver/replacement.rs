@@ -1,6 +1,8 @@
 //! Replaces one clone by a series of two operations: a scale-up, and a scale-down of that clone.
 //! Nothing records that they belong together, so a kill between them leaves both clones.
 
+use std::sync::Arc;
+
 use super::rivals::Precedence;
 use super::series::require_done;
 use super::{Driver, DriverError};
@@ -10,7 +12,8 @@ use crate::control::scaling::{
     ReplacementPlan, Selection,
 };
 use crate::control::worker::Evaluation;
-use crate::model::cluster::{Droplet, DropletId, Member, Observation, Role};
+use crate::io::cloud::{CloudError, DynCloud};
+use crate::model::cluster::{Droplet, DropletId, Member, Observation, PROTECT_TAG, Role};
 use crate::util::advice;
 use crate::util::message::Message;
 
@@ -25,6 +28,9 @@ pub struct Replacement {
     pub droplet: Droplet,
     /// Whether the confirmed plan lets it leave before the new clone is there.
     pub may_remove_first: bool,
+    /// Whether a person has confirmed that it is deleted although `detach` has protected it.
+    pub may_end_protection: bool,
+    has_ended_protection: bool,
     /// The new clone, once it has proved that it works.
     pub added: Option<Droplet>,
     pub is_removed: bool,
@@ -40,6 +46,8 @@ impl Replacement {
         Self {
             droplet,
             may_remove_first,
+            may_end_protection: false,
+            has_ended_protection: false,
             added: None,
             is_removed: false,
             operations: Vec::new(),
@@ -62,6 +70,9 @@ impl Replacement {
                 return format!("{old} was replaced by a new clone with the same name").into();
             }
             (Some(new), true) => return format!("{old} was replaced by {}", new.name).into(),
+            (None, false) if self.has_ended_protection => {
+                return format!("{old} was not removed, but is no longer protected").into();
+            }
             (None, false) => return format!("{old} was not removed").into(),
             (Some(new), false) => {
                 let command = match observation {
@@ -199,6 +210,9 @@ impl Driver<'_> {
         {
             return Err(no_room.clone().into());
         }
+        if plan.ends_protection && !replacement.may_end_protection {
+            return Err(plan.refusal_of_protection().into());
+        }
         Ok(plan)
     }
 
@@ -218,6 +232,13 @@ impl Driver<'_> {
                 return Ok(());
             }
 
+            let is_protected = observation.droplet(id).is_some_and(Droplet::is_protected_by_detach);
+            if is_protected && replacement.may_end_protection && !replacement.has_ended_protection {
+                self.end_protection(id).await?;
+                replacement.has_ended_protection = true;
+                continue;
+            }
+
             if let Some(state) = self.try_step(&operation, &observation, &mut attempts).await? {
                 let result = require_done(&state);
                 replacement.is_removed = result.is_ok() && state.left_finishing().next().is_none();
@@ -225,6 +246,24 @@ impl Driver<'_> {
                 return result;
             }
         }
+    }
+
+    /// Ends the protection that `detach` has added. The clone stays out, and the removal has all its
+    /// usual checks.
+    async fn end_protection(&mut self, id: DropletId) -> Result<(), DriverError> {
+        self.is_current = false;
+        let cloud = Arc::clone(self.controller.runner().observer.cloud());
+        let unprotect = async {
+            // A person may have put it back and protected it since, which lists show late.
+            if cloud.droplet(id).await?.is_protected_by_detach() {
+                cloud.untag_droplet(PROTECT_TAG, id).await?;
+            }
+            Ok(())
+        };
+        unprotect.await.map_err(|error: CloudError| {
+            let text = format!("its protection could not be ended: {error}");
+            DriverError::StepFailed(Outcome::Failed(text))
+        })
     }
 
     async fn finish_removal(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::model::cluster::{ClusterSpec, OperationTag, PROTECT_TAG, Price};
+use crate::model::cluster::{ClusterSpec, DETACHED_TAG, OperationTag, PROTECT_TAG, Price};
 use crate::util::advice;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -261,6 +261,11 @@ impl Droplet {
     pub fn is_protected(&self, spec: &ClusterSpec) -> bool {
         self.has_tag(PROTECT_TAG)
             || spec.protect.iter().any(|p| *p == self.name || *p == self.id.to_string())
+    }
+
+    /// Returns true if its protection tag comes from `detach`, and not from a person.
+    pub(crate) fn is_protected_by_detach(&self) -> bool {
+        self.has_tag(PROTECT_TAG) && self.has_tag(DETACHED_TAG)
     }
 
     /// Returns true if dropscale created it for this cluster, or adopted it.
