@@ -80,7 +80,11 @@ fn check_settled(
     kinds
         .into_iter()
         .map(|kind| {
-            let is_removable = may_remove && makes_useless(&kind, observation);
+            let is_removable = if kind == FindingKind::TakenOut {
+                member.role == Role::Clone && !droplet.is_protected_by_person(spec)
+            } else {
+                may_remove && makes_useless(&kind, observation)
+            };
             let command = command(&kind, member, observation);
             let name = observation.distinct_name(droplet);
             Finding { name, command, ..Finding::for_droplet(kind, droplet, is_removable) }

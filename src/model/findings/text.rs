@@ -436,7 +436,9 @@ impl FindingGroup<'_> {
                     self.first().command.as_deref().unwrap_or("dropscale deploy")
                 )
             }
-            FindingKind::TakenOut => self.with_command(&format!("put {them} back")),
+            FindingKind::TakenOut => {
+                self.or_replace(&self.with_command(&format!("put {them} back")))
+            }
             FindingKind::BaseNotReplaced if !has_command => "update it by hand".to_owned(),
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),

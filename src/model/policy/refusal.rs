@@ -6,8 +6,9 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
-    ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Member, Metric, Observation,
-    Problem, SERVING, Work, elapsed, format_time_left, plural, seconds_left, short_list,
+    Absence, ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Member, Metric,
+    Observation, Problem, SERVING, Stage, Work, elapsed, format_time_left, plural, seconds_left,
+    short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -317,8 +318,7 @@ impl Refusal {
         )
     }
 
-    /// Names the queue workers that take up room although they are being removed, if it is for lack
-    /// of room.
+    /// Names the droplets that take up room although they get no work, if it is for lack of room.
     pub(crate) fn describe_leavers(&self, observation: &Observation) -> Option<String> {
         let lacks_room = matches!(
             self,
@@ -330,15 +330,21 @@ impl Refusal {
             return None;
         }
 
-        let names: Vec<&str> =
-            observation.finishing().map(|member| member.droplet.name.as_str()).collect();
-        match names[..] {
-            [] => None,
-            [name] => Some(format!("{name} takes up room until it has finished its jobs")),
-            _ => {
-                let names = short_list(&names, |name| (*name).to_owned());
-                Some(format!("{names} take up room until they have finished their jobs"))
-            }
+        let finishing: Vec<&Member> = observation.finishing().collect();
+        let is_taken_out = |member: &&Member| member.stage() == Stage::Out(Absence::TakenOut);
+        let taken_out: Vec<&Member> = observation.members.iter().filter(is_taken_out).collect();
+
+        // Only queue workers finish jobs, and only a load balancer's droplets are taken out.
+        let (droplets, [one, several]) = if finishing.is_empty() {
+            (taken_out, ["although it was taken out", "although they were taken out"])
+        } else {
+            (finishing, ["until it has finished its jobs", "until they have finished their jobs"])
+        };
+        let names = short_list(&droplets, |member| member.droplet.name.clone());
+        match droplets.len() {
+            0 => None,
+            1 => Some(format!("{names} takes up room {one}")),
+            _ => Some(format!("{names} take up room {several}")),
         }
     }
 

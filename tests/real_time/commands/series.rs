@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::{in_terminal, program, quick, quick_config, run};
 use crate::poll;
+use crate::release::site::Site;
 use crate::sample::sample;
 use crate::simulated_api::Api;
 
@@ -190,4 +191,24 @@ fn on_a_terminal_a_series_offers_the_clone_that_it_lacks() {
         assert!(code == 0 && shown.contains("Rebooted: web001, base"), "{shown}");
         assert_eq!((api.members().len(), api.tags("base", HOLD).len()), (3, 0));
     }
+}
+
+#[test]
+fn only_a_person_can_replace_a_clone_that_was_taken_out() {
+    let site = Site::new(2, "");
+    site.run("detach web001 --yes", 0);
+    site.run("status", 0).says("or replace it with `dropscale replace");
+    site.run("replace web001 --yes", 3).says("it is protected").says("in a terminal");
+
+    site.in_terminal("replace web001", "y\nn\n");
+    assert_eq!(site.api.droplets(), ["base", "web001", "web002"]);
+    site.in_terminal("replace web001", "y\ny\n");
+    assert_eq!(site.api.droplets(), ["base", "web002", "web003"]);
+}
+
+#[test]
+fn the_maximum_names_the_droplet_that_was_taken_out() {
+    let site = Site::new(2, "max = 3");
+    site.run("detach web001 --yes", 0);
+    site.run("up --yes", 3).says("web001 takes up room although it was taken out");
 }

@@ -259,7 +259,12 @@ impl Droplet {
     /// Returns true if it must never be removed: it is tagged `dropscale:protect`, or named in the
     /// configuration.
     pub fn is_protected(&self, spec: &ClusterSpec) -> bool {
-        self.has_tag(PROTECT_TAG)
+        self.has_tag(PROTECT_TAG) || self.is_protected_by_person(spec)
+    }
+
+    /// Returns true if it is protected, and not merely by `detach`.
+    pub(crate) fn is_protected_by_person(&self, spec: &ClusterSpec) -> bool {
+        (self.has_tag(PROTECT_TAG) && !self.is_protected_by_detach())
             || spec.protect.iter().any(|p| *p == self.name || *p == self.id.to_string())
     }
 

@@ -217,7 +217,11 @@ fn overload(signs: &Signs<'_>) -> LikelyCause {
 
     let detail = describe_load(signs);
     match room {
-        (0, Refusal::AtMaximum { max, .. }) => {
+        (0, limit @ Refusal::AtMaximum { max, .. }) => {
+            let detail = match limit.describe_leavers(observation) {
+                Some(leavers) => format!("{detail}; {leavers}"),
+                None => detail,
+            };
             let full = if is_certain { "Full" } else { "Probably full" };
             let summary = format!("{full} at the maximum of {max}");
             let step = format!("raise it with {raise}");
