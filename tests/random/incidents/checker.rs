@@ -381,6 +381,12 @@ impl Checker<'_> {
                 .all(|at| !is_within(at, near));
             return none_left && self.denials(&denials);
         }
+        if let Some([who]) = self.read(text, "The errors ended after WHO (?:was|were) taken out") {
+            let (truth, near) = (self.truth, self.widened(0, BLIND_S));
+            return self.holds_for(&who, |id| {
+                truth.periods(Fact::Serves(id)).iter().any(|[_, end]| is_within(*end, near))
+            });
+        }
         if self.says(text, "Autoscaling changed nothing") {
             let truth = self.truth;
             let own = truth.ids().filter(|id| !truth.deleted_by_hand.contains(id));

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use dropscale::cluster::DropletId;
 use dropscale::control::scaling::{Change, Selection};
 use dropscale::recording::closing_headline;
 use dropscale::simulator::Traffic;
@@ -46,6 +47,29 @@ async fn a_scale_down_before_errors_is_named() {
         &["27%", "dropscale removed web003"],
         &["stands out", "changed nothing"],
     );
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn errors_that_end_with_a_take_out_name_the_droplet() {
+    for (minutes_after, is_the_end) in [(0, true), (14, false)] {
+        let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 3"), 1);
+        report(&night, 4, 170.0, 0.0, 0.1).await;
+        report(&night, 7, 170.0, 0.25, 0.1).await;
+        let id =
+            night.world.with(|world| world.droplets().find(|it| it.name == "web001").unwrap().id);
+        night.request(Change::Detach(DropletId(id))).await;
+        report(&night, minutes_after, 170.0, 0.25, 0.1).await;
+        report(&night, 10, 170.0, 0.0, 0.1).await;
+
+        let headlines = night.morning().await.headlines();
+        let ending = "ended after web001 was taken out";
+        if is_the_end {
+            assert_tells(&headlines, &[ending], &["no failed droplet"]);
+        } else {
+            assert_tells(&headlines, &["web001 stopped serving"], &[ending]);
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,7 +7,7 @@ use super::coverage::LAG_STEPS;
 use super::episode::{Episode, EpisodeKind};
 use super::harm::NOTICED_MS;
 use super::phrase::{self, Phrase, length, percent, repetitions};
-use super::response::{Departure, Fate, Response};
+use super::response::{self, Departure, Fate, Response};
 use super::title::{self, Title};
 use super::{Group, RecordedFacts, rise};
 use crate::control::recording::entry::{RecordedRelease, ReleaseResult};
@@ -69,7 +69,7 @@ impl Story<'_> {
         let [start, end] = self.title.period;
         let end_so_far = end.min(self.facts.now).max(start);
         let unrecorded_s = self.facts.playback.unrecorded_s([start, end_so_far]);
-        let (early_departures, late_departures): (Vec<&Departure>, Vec<&Departure>) =
+        let (early_departures, mut late_departures): (Vec<&Departure>, Vec<&Departure>) =
             self.response.departures.iter().partition(|departure| self.came_first(departure));
 
         let clauses = self.clauses(&early_departures);
@@ -82,8 +82,18 @@ impl Story<'_> {
             sentences.extend(self.changes(&late_departures));
             sentences.push(format!("Nothing was recorded for {} of it", length(unrecorded_s)));
         } else {
-            // Only a complete recording can show that something did not happen.
-            if clauses.is_empty() && self.title.harm.is_some() {
+            let taken_out = self.taken_out_at_end();
+            if !taken_out.is_empty() {
+                let were = if taken_out.len() > 1 { "were" } else { "was" };
+                let who = names(&taken_out).text;
+                sentences.push(format!("The errors ended after {who} {were} taken out"));
+                late_departures.retain(|departure| {
+                    let is_named =
+                        taken_out.iter().any(|it| it.droplet.id == departure.lane.droplet.id);
+                    !is_named || departure.fate != Fate::OutOfService
+                });
+            } else if clauses.is_empty() && self.title.harm.is_some() {
+                // Only a complete recording can show that something did not happen.
                 sentences.extend(self.ruled_out());
             }
             sentences.extend(self.changes(&late_departures));
@@ -98,6 +108,15 @@ impl Story<'_> {
         let sentences: Vec<String> =
             sentences.iter().map(|text| format!("{}.", clean(text))).collect();
         sentences.join(" ")
+    }
+
+    fn taken_out_at_end(&self) -> Vec<&Lane> {
+        match self.title.episodes.last() {
+            Some(errors) if self.title.is_about(Metric::Errors) => {
+                response::taken_out_at_end(self.facts, self.group, errors)
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Returns true if a droplet left too early to be a response.

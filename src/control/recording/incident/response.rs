@@ -2,6 +2,7 @@
 //! recorded at that time.
 
 use super::coverage::LAG_STEPS;
+use super::episode::{Ending, Episode};
 use super::{ANOMALY_STEPS, Group, LONG_STEPS, RecordedFacts};
 use crate::control::recording::{Lane, LaneState};
 use crate::control::scaling::Kind;
@@ -146,6 +147,29 @@ fn departures<'a>(
         }
     }
     departures
+}
+
+/// Returns the droplets that left the load balancer just when some errors ended.
+pub fn taken_out_at_end<'a>(
+    facts: &RecordedFacts<'a>,
+    group: &Group,
+    errors: &Episode,
+) -> Vec<&'a Lane> {
+    if errors.ending != Ending::Seen || group.rejected_releases().next().is_some() {
+        return Vec::new();
+    }
+    // One that left when they began is their cause.
+    let earliest = (errors.end - LAG_STEPS * facts.step_s).max(errors.start + facts.step_s);
+    let period = [earliest, errors.end + facts.step_s];
+
+    let has_failed = |lane: &Lane| {
+        group
+            .episodes
+            .iter()
+            .any(|it| it.droplet == Some(lane.droplet.id) && it.is_failed_droplet())
+    };
+    let lanes = facts.playback.lanes.iter();
+    lanes.filter(|lane| absence(lane, period).is_some() && !has_failed(lane)).collect()
 }
 
 /// Returns true if an operation ran, a droplet was created, or the recording could have missed
