@@ -1,6 +1,7 @@
 //! Operations on the simulated cloud in virtual time: without errors, with an error or a kill at
 //! each request, and with several controllers.
 
+mod aside;
 pub mod bench;
 mod called_off;
 mod controllers;

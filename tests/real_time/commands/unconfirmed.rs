@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use crate::poll;
 use crate::release::site::Site;
 use crate::sample::sample;
 use crate::simulated_api::{Api, SKIPPED_TIME, SkippingClock, scenario};
@@ -146,4 +147,21 @@ fn replacing_the_failing_clone_ends_with_one_that_serves() {
     clock.skip(SKIPPED_TIME);
     site.run("replace web002 --yes", 0).says("web002 was replaced");
     assert_eq!(site.api.members().len(), 3);
+}
+
+#[test]
+fn an_addition_of_autoscaling_steps_aside_for_attach_but_not_for_up() {
+    let (api, clock) = Api::with_slow_creation(2, 0.3);
+    let site = Site { api, home: tempfile::tempdir().unwrap() }.with_cluster("max = 6");
+    site.run("detach web001 --yes", 0);
+    site.run("limits --min 3 --until 1h --yes", 0);
+    let auto = site.start("auto");
+    poll::until("new clone", || site.api.droplets().len() > 3);
+
+    site.run("up --yes", 3).says("It is adding web003, which usually takes about");
+    site.run("attach web001 --yes", 0).says("web001 gets requests again");
+
+    clock.skip(SKIPPED_TIME);
+    assert_eq!(auto.end().says("web003 is serving").code, Some(0));
+    assert_eq!(site.api.members().len(), 4);
 }
