@@ -1,7 +1,7 @@
 //! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets
 //! requests fail and kills controllers, `controllers` runs dropscale, `old` imitates `scale.go`,
-//! `people` makes manual changes, `releases`, `reboots` and `replacements` ask for those, and
-//! `checker` checks each step and the end. Every fifth seed has `workers` instead of a load
+//! `people` makes manual changes, `releases`, `reboots`, `replacements` and `interruptions` ask
+//! for those, and `checker` checks each step and the end. Every fifth seed has `workers` instead of a load
 //! balancer, and `jobs` keeps them busy. Some have `hooks` that run over SSH. `snapshots` gives old
 //! ones other uses. In every fourth seed, a person presses `keys` in the interface.
 
@@ -9,6 +9,7 @@ mod chaos;
 mod checker;
 mod controllers;
 pub mod hooks;
+mod interruptions;
 mod jobs;
 mod keys;
 mod old;
@@ -113,6 +114,8 @@ pub struct Tally {
     pub series_broken: u64,
     /// Clones that `replace` has replaced.
     pub replaced: u64,
+    /// Droplets that a person took out or put back, starting during an addition.
+    pub interrupted: u64,
     /// Workers that a release removed without a successor, because it had no room.
     pub made_room: u64,
     /// Clones that people took out and then removed, while no other droplet was healthy.
@@ -154,6 +157,7 @@ impl Tally {
             series_returned: self.series_returned + other.series_returned,
             series_broken: self.series_broken + other.series_broken,
             replaced: self.replaced + other.replaced,
+            interrupted: self.interrupted + other.interrupted,
             made_room: self.made_room + other.made_room,
             removed_last_healthy: self.removed_last_healthy + other.removed_last_healthy,
             released: self.released + other.released,
@@ -280,6 +284,7 @@ impl RandomRun {
         tokio::spawn(self.clone().reboot_droplets());
         tokio::spawn(self.clone().reboot_in_series());
         tokio::spawn(self.clone().replace_droplets());
+        tokio::spawn(self.clone().interrupt_additions());
         tokio::spawn(self.clone().meddle_with_snapshots());
         if self.plan.has_jobs() {
             tokio::spawn(self.clone().vary_jobs());
