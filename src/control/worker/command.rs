@@ -94,7 +94,7 @@ impl ConfirmedReplacement {
 /// A confirmed change that can wait for another operation.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum WaitingChange {
-    Operation(Operation),
+    Operation(Box<Operation>),
     Replacement(ConfirmedReplacement),
 }
 

@@ -55,7 +55,7 @@ impl ClusterTask<'_> {
         }
 
         if may_wait {
-            self.request_change(WaitingChange::Operation(operation));
+            self.request_change(WaitingChange::Operation(Box::new(operation)));
         } else {
             self.start_after_recovery(operation);
         }
@@ -174,7 +174,7 @@ impl ClusterTask<'_> {
         let waiting = if let Some(operation) = &self.inbox.queued {
             Some(operation.clone())
         } else if let Some(WaitingChange::Operation(operation)) = self.inbox.changes.get() {
-            Some(operation.clone())
+            Some(Operation::clone(operation))
         } else if let Some(release) = &self.awaiting_snapshot {
             Some(release.clone().into())
         } else {

@@ -98,7 +98,7 @@ impl ClusterTask<'_> {
         match confirmed.change.clone() {
             WaitingChange::Operation(operation) => {
                 self.inbox.changes.started = Some(confirmed);
-                self.start_after_recovery(operation);
+                self.start_after_recovery(*operation);
             }
             WaitingChange::Replacement(replacement) => self.start_replacement(replacement),
         }
