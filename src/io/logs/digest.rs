@@ -102,7 +102,9 @@ impl Digest {
             return Some(Caveat { level: Level::Info, text: text.to_owned() });
         }
 
-        silent.retain(|member| member.attached && member.droplet.created_at < summary.period.until);
+        // A new clone only gets requests once it has passed its check.
+        silent.retain(|member| member.attached && !member.is_pending());
+        silent.retain(|member| member.droplet.created_at < summary.period.until);
         if silent.is_empty() {
             return None;
         }
