@@ -179,6 +179,25 @@ async fn a_droplet_is_out_within_twenty_seconds_and_the_addition_is_finished_aft
 }
 
 #[tokio::test(start_paused = true)]
+async fn with_a_shortened_time_for_the_health_check_a_failing_clone_still_leaves_soon() {
+    let mut bench = rush(BY_ID).await;
+    Arc::make_mut(&mut bench.spec).timing.health = MINUTE * 2;
+    let _service = bench.control_loop(SERVICE, true);
+    bench.addition_has_run_for(WHILE_CHECKED).await;
+    let failing = bench.by_hand("web004", |world, id| {
+        world.set_unhealthy(id, true);
+        id
+    });
+
+    let (_, time) =
+        tokio::join!(bench.detach_by_command(), bench.time_until(Bench::is_suspect_out));
+    assert!(time <= SECOND * 20, "{time:?}");
+    let is_gone = |bench: &Bench| bench.world.with(|world| world.droplet(failing).is_err());
+    let time = bench.time_until(is_gone).await;
+    assert!(time <= MINUTE * 16, "{time:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_recovery_of_the_clones_steps_aside_too() {
     let bench = rush(BY_ID).await;
     let _service = bench.control_loop(SERVICE, true);

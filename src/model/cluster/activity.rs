@@ -11,7 +11,7 @@ use super::{
 
 /// The usual times, for an estimate.
 const CREATION_TIME: Duration = Duration::from_secs(60);
-const JOINING_TIME: Duration = Duration::from_secs(120);
+const JOINING_TIME: Duration = Duration::from_secs(60);
 const REMOVAL_TIME: Duration = Duration::from_secs(90);
 const RETURN_TIME: Duration = Duration::from_secs(180);
 
@@ -40,6 +40,11 @@ pub(crate) enum Addition {
 }
 
 impl Activity<'_> {
+    /// Says what it does, without the time.
+    pub fn describe(&self) -> String {
+        format!("{} {}", self.verb, short_list(&self.droplets, |it| it.droplet.name.clone()))
+    }
+
     /// Returns true while a clone exists, and is being prepared, attached or checked.
     pub fn has_joining_clone(&self) -> bool {
         self.droplets.iter().any(|clone| clone.stage() == Stage::Joining)
@@ -53,10 +58,9 @@ impl Activity<'_> {
 
 impl fmt::Display for Activity<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = short_list(&self.droplets, |member| member.droplet.name.clone());
         let minutes = self.time_left.as_secs().div_ceil(60).max(1);
         let time = format_duration(Duration::from_secs(minutes * 60));
-        write!(f, "{} {names}, which usually takes about {time} more", self.verb)
+        write!(f, "{}, which usually takes about {time} more", self.describe())
     }
 }
 

@@ -17,11 +17,13 @@ pub fn describe_wait(is_urgent: bool, context: &Context) -> Option<String> {
         return None;
     }
 
+    let time = RunningOperation::find(context).map(|it| it.time(context));
+    let time =
+        time.filter(|time| !time.is_empty()).map(|time| format!(" ({time})")).unwrap_or_default();
     let Some(activity) = observation.activity() else {
-        let time = RunningOperation::find(context).map(|it| format!(" ({})", it.time(context)));
-        return Some(format!("It waits for the running operation{}.", time.unwrap_or_default()));
+        return Some(format!("It waits for the running operation{time}."));
     };
-    let waits = format!("It waits for the operation that is {activity}.");
+    let waits = format!("It waits for the operation that is {}{time}.", activity.describe());
     if !is_urgent || activity.addition.is_none() {
         return Some(waits);
     }
@@ -41,9 +43,6 @@ fn why_lock_is_kept(activity: &Activity, context: &Context) -> Option<&'static s
         Addition::HealthTrial if is_joining => Some("it tries the health check"),
         Addition::Automatic if is_joining && !spec.has_load_balancer() => {
             Some("only that operation checks the new queue worker")
-        }
-        Addition::Automatic if is_joining && spec.timing.is_health_shortened() => {
-            Some("`timing.health` is shortened")
         }
         Addition::Automatic if activity.has_unattached_clone() => {
             Some("its hooks and attaching have to finish first")

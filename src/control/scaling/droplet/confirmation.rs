@@ -59,11 +59,20 @@ pub async fn join(
     }
 
     work.enter(Phase::Health);
-    if is_patient && !spec.timing.is_health_shortened() {
+    let has_deadline = droplet.unconfirmed_until().is_some();
+    if is_patient && (has_deadline || !spec.timing.is_health_shortened()) {
         return patience.wait_for_health(observation).await;
     }
+
     let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
-    wait_for_health(work, balancer, droplet, observation, results).await.map(Joined::Serving)
+    let wait = wait_for_health(work, balancer, droplet, observation, results);
+    if !is_patient {
+        return wait.await.map(Joined::Serving);
+    }
+    match work.unless_stepping_aside(wait).await {
+        Some(remark) => remark.map(Joined::Serving),
+        None => patience.hand_over().await,
+    }
 }
 
 async fn attach(
@@ -107,7 +116,8 @@ impl<'a> Patience<'a> {
         elapsed(self.work.run.cloud.clock().now(), self.until)
     }
 
-    /// A shortened `timing.health` can only be enforced while the operation is running.
+    /// A shortened `timing.health` can only be enforced while the operation is running. Only a person
+    /// comes before that.
     fn may_hand_over(&self) -> bool {
         !self.work.run.operation.awaits_confirmation
             && !self.timing.is_health_shortened()
