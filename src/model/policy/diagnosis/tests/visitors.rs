@@ -385,6 +385,12 @@ fn unanswered_requests_hold_removals_for_six_hours_and_buy_nothing() {
 }
 
 #[test]
+fn unanswered_requests_take_no_removal_back() {
+    let story = Story::new(4).fine(40, 100.0).unanswered(1.0).scales_to(3);
+    assert_eq!(story.with_samples(2, 110.0, 0.1, 100.0).desired(), 3);
+}
+
+#[test]
 fn unanswered_requests_get_droplets_beside_any_other_sign_of_overload() {
     let calm = Story::new(4).fine(40, 100.0);
     let slow = calm.clone().unanswered(1.0).overloaded(10, 100.0, 0.15);

@@ -154,7 +154,7 @@ impl Visitors {
             return visitors;
         }
 
-        if let Some(trouble) = trouble
+        if let Some(trouble) = trouble_with_proof
             && visitors.backfire.is_none_or(|it| it.undone_at.is_none())
         {
             visitors.overload = Overload::find(trouble, known_good, learned.as_ref(), &timeline);
