@@ -43,6 +43,8 @@ pub struct Counts {
 struct UsualRatio {
     median: f64,
     lowest: f64,
+    /// How many requests of a step got no response then.
+    missing: f64,
 }
 
 impl Counts {
@@ -193,27 +195,43 @@ impl Counts {
 
     fn count_missing(&self, step: &Responses, usual: &UsualRatio) -> f64 {
         let Some(requests) = self.requests.get(&step.at) else { return 0.0 };
-        let missing = requests * usual.median - step.all;
-        if step.all < requests * usual.lowest && missing >= FEW_ERRORS { missing } else { 0.0 }
+        // A steady trickle of clients that hang up is a larger share at night.
+        let usual_share = (1.0 - usual.median).max(0.0);
+        let trickle = (usual.missing - requests * usual_share).max(0.0);
+        let answers = step.all + trickle;
+
+        let missing = requests * usual.median - answers;
+        if answers < requests * usual.lowest && missing >= FEW_ERRORS { missing } else { 0.0 }
     }
 
-    /// Returns the responses for each request in the busy steps that both counts have, oldest first.
-    fn ratios(&self) -> impl Iterator<Item = f64> {
+    /// Returns the requests and the responses of the busy steps that both counts have, oldest first.
+    fn pairs(&self) -> impl Iterator<Item = (f64, f64)> {
         let busy = self.requests.iter().filter(|(_, count)| **count >= FEW_RESPONSES);
         let common = busy.filter(|(at, _)| self.responses.contains_key(at));
-        common.map(|(at, requests)| self.reported(*at).all / requests)
+        common.map(|(at, requests)| (*requests, self.reported(*at).all))
+    }
+
+    fn ratios(&self) -> impl Iterator<Item = f64> {
+        self.pairs().map(|(requests, responses)| responses / requests)
     }
 
     fn usual_ratio(&self) -> Option<UsualRatio> {
-        let matching = self.ratios().filter(|ratio| (ratio - 1.0).abs() <= MATCH);
-        let ratios: Vec<f64> = matching.take(USUAL_STEPS).collect();
-        if ratios.len() < LEAST_STEPS {
+        let matching = self
+            .pairs()
+            .filter(|(requests, responses)| (responses / requests - 1.0).abs() <= MATCH);
+        let pairs: Vec<(f64, f64)> = matching.take(USUAL_STEPS).collect();
+        if pairs.len() < LEAST_STEPS {
             return None;
         }
 
-        let median = quantile(ratios.iter().copied(), 50)?;
-        let deviation = quantile(ratios.iter().map(|ratio| (ratio - median).abs()), 50)?;
-        Some(UsualRatio { median, lowest: median - (deviation * DEVIATIONS).max(LEAST_SHORTFALL) })
+        let ratios = || pairs.iter().map(|(requests, responses)| responses / requests);
+        let median = quantile(ratios(), 50)?;
+        let deviation = quantile(ratios().map(|ratio| (ratio - median).abs()), 50)?;
+        Some(UsualRatio {
+            median,
+            lowest: median - (deviation * DEVIATIONS).max(LEAST_SHORTFALL),
+            missing: quantile(pairs.iter().map(|(requests, responses)| requests - responses), 50)?,
+        })
     }
 }
 
@@ -271,6 +289,24 @@ mod tests {
         assert_eq!(errors(&[100, 100, 100, 100, 100, 50, 50]).unwrap(), "0 0 0 0 0 50");
         assert_eq!(errors(&[9000, 21_000, 33_000]), Err(Defect::NoRates));
         assert_eq!(errors(&[20; 6]), Err(Defect::MostlyUnanswered));
+    }
+
+    #[test]
+    fn a_steady_trickle_of_hang_ups_is_no_error_at_night_and_hides_no_stall() {
+        let mut counts = Counts::default();
+        counts.add_requests(
+            &series(&[101, 101, 101, 101, 101, 101, 101, 61, 31, 16, 11, 11, 11]),
+            STEP,
+        );
+        counts.add_responses(
+            &series(&[100, 100, 100, 100, 100, 100, 100, 60, 30, 15, 10, 10, 5]),
+            &[],
+            STEP,
+        );
+        let steps =
+            counts.complete_responses(Timestamp::UNIX_EPOCH + STEP * 14, &Timing::default());
+        let has_errors: Vec<bool> = steps.iter().map(|step| step.server_errors > 0.0).collect();
+        assert_eq!(has_errors, [vec![false; 12], vec![true]].concat());
     }
 
     #[test]
