@@ -185,7 +185,7 @@ async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_it
 
     for frame in overview.frames_until("bad was rejected").await {
         let headline = frame.split('╭').next().unwrap();
-        assert!(headline.contains("of all responses were server errors"), "{frame}");
+        assert!(headline.contains("33.3% of all re"), "{frame}");
     }
     overview.screen.expect_absent("to roll back");
 }

@@ -278,6 +278,13 @@ fn describe_wait(waiting: &Waiting, observation: &Observation) -> String {
         ),
         Waiting::Lock(refusal) => format!("Waiting: {refusal}"),
         Waiting::Start(ids) => format!("Waiting for {} to start", names(ids)),
+        // Only the verdict knows whether most of them were unanswered.
+        Waiting::Doubt(ReleaseFailure::Errors { before, since }) => format!(
+            "Watching {} longer: {:.1}% of all requests failed or were unanswered, {:.1}% before",
+            target_name(observation),
+            since * 100.0,
+            before * 100.0
+        ),
         Waiting::Doubt(why) => format!("Watching {} longer: {why}", target_name(observation)),
         Waiting::Verdict => describe_health_checks(observation),
     }
