@@ -74,7 +74,12 @@ impl Checker {
         }
         self.tally.made_room += 1;
         let other = self.made_room.replace(id).filter(|other| self.ours.contains(other))?;
-        let is_busy = before.get(&other)?.is_finishing();
+        // One whose deletion keeps failing has no jobs left, and must not block a rollback.
+        let names_it = |tag: &String| {
+            tag.starts_with("dropscale-failed:") && tag.contains(&format!(":delete:{other}"))
+        };
+        let is_stuck = before.values().flat_map(|seen| &seen.tags).any(names_it);
+        let is_busy = before.get(&other)?.is_finishing() && !is_stuck;
         is_busy.then(|| {
             format!(
                 "droplet {id} drains without a successor, although droplet {other} makes room \
