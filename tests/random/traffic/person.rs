@@ -1,10 +1,11 @@
 //! Days on which a person takes a failing droplet out, while the service scales.
 
+use dropscale::cluster::RecordedReason;
 use dropscale::control::scaling::Change;
 use tokio::time::sleep;
 
-use super::day::{Day, Kind, Trouble};
-use super::run::{MINUTE, Outcome, run_with};
+use super::day::{Day, Kind, Trouble, Workers};
+use super::run::{MINUTE, Outcome, Scaling, run_with};
 
 /// The first clone that is tried serves by then.
 const TAKEN_OUT_AT: u32 = 18;
@@ -59,4 +60,17 @@ fn errors_that_go_on_after_the_wrong_droplet_was_taken_out_still_get_a_trial() {
     let outcome =
         take_out("web002", 6, &Day { min: 3, droplets: 4, rate: site(30).rate * 1.8, ..site(30) });
     assert!(additions_between(6, 20, &outcome) > 0);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_take_out_during_an_overload_is_not_blamed_on_the_last_clones() {
+    let workers = Trouble::always(Kind::Workers(Workers::full_at(0.4)));
+    let day = Day { min: 2, max: 10, ..Day::new(3, 30.0, 40) }.with(workers).with_step(2, 220.0);
+    for minute in crate::sample::sample(3, 6..=14) {
+        let outcome = take_out("web001", minute, &day);
+        let is_taken_back = |it: &Scaling| it.reason == RecordedReason::word("addition-taken-back");
+        assert!(!outcome.scalings.iter().any(is_taken_back), "minute {minute}");
+        assert!(!outcome.minutes.last().unwrap().is_failing(), "minute {minute}");
+    }
 }

@@ -21,6 +21,9 @@ impl Diagnosis {
         let is_stall = self.is_stall();
         let evidence = self.describe_harm(harm);
         let effect = match harm.hold_ends_at {
+            _ if self.visitors.awaits_sample_after_change && !harm.has_ended => {
+                "Autoscaling waits for a sample from after your change.".to_owned()
+            }
             Some(end) => format!(
                 "Autoscaling removes no droplet until that is over, for at most {}.",
                 self.time_until(end)

@@ -5,7 +5,7 @@ use super::effect::{Addition, Effect};
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::trial::is_trial;
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
-use super::{HOUR, MEMORY, Timeline};
+use super::{HOUR, MEMORY, Timeline, person};
 use crate::model::cluster::{RecordedReason, ScalingRecord, elapsed, last};
 use crate::model::policy::target::round_up;
 
@@ -78,6 +78,7 @@ impl Backfire {
                 newest.error_share() >= (after.error_share() - before.error_share()) / 2.0;
             if is_of_trouble
                 && is_still_there
+                && !person::is_between([before, after], timeline.evidence)
                 && have_errors_jumped(record, [before, after], trouble, timeline)
             {
                 return Some(Self {

@@ -67,6 +67,8 @@ pub struct Visitors {
     /// Whether recent responses were read.
     pub are_known: bool,
     pub harm: Option<RecentTrouble>,
+    /// Whether a person has taken a droplet out, and no sample shows the effect yet.
+    pub awaits_sample_after_change: bool,
     pub overload: Option<Overload>,
     pub trial: Option<VisitorTrial>,
     pub plateau: Option<Plateau>,
@@ -141,7 +143,8 @@ impl Visitors {
             visitors.has_load_risen = load > known_good * CLEARLY_MORE;
         }
         visitors.harm = trouble.map(|trouble| RecentTrouble::new(trouble, known_good, &timeline));
-        let trouble = trouble.filter(|it| !timeline.is_outdated(it));
+        visitors.awaits_sample_after_change = trouble.is_some_and(|it| timeline.is_outdated(it));
+        let trouble = trouble.filter(|_| !visitors.awaits_sample_after_change);
         let trouble_with_proof = trouble.filter(|it| !unanswered::is_only_evidence(it, &timeline));
         if let Some(trouble) = trouble_with_proof {
             visitors.plateau = Plateau::find(trouble, &timeline);
@@ -273,7 +276,7 @@ impl<'a> Timeline<'a> {
     /// Returns true if a person may have ended the trouble. A target still counts.
     fn is_outdated(&self, trouble: &Trouble) -> bool {
         let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
-        !misses_target && person::awaits_samples(trouble, self)
+        !misses_target && person::awaits_sample(trouble, self)
     }
 
     /// Returns true if the trouble may get more droplets than the cluster had before it.

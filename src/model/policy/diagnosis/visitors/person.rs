@@ -8,11 +8,8 @@ use super::trouble::Trouble;
 use super::{Evidence, Timeline};
 use crate::model::cluster::RecordedReason;
 
-/// So many samples have to follow a change before trouble from before it gets a droplet.
-const SAMPLES_AFTER_CHANGE: usize = 3;
-
-/// The errors of a droplet show in the step during which it leaves, and perhaps in the next one.
-const TRAILING_STEPS: u32 = 2;
+/// One droplet fails at most this many times its share of the requests.
+const MOST_SHARES: f64 = 1.5;
 
 /// Returns when a person has taken a droplet out or removed it.
 pub(super) fn find_changes(evidence: Evidence<'_>) -> Vec<Timestamp> {
@@ -26,7 +23,14 @@ pub(super) fn find_changes(evidence: Evidence<'_>) -> Vec<Timestamp> {
     changes
 }
 
-/// Returns true if one of these changes came right before the good step that follows the trouble.
+/// Returns the time after which a sample shows nothing from before a change. The load balancer needs
+/// a moment to follow.
+fn shows_at(change: Timestamp, evidence: Evidence<'_>) -> Timestamp {
+    let step = evidence.spec.timing.metrics_step;
+    change + step + step / 4
+}
+
+/// Returns true if one of these changes came during the trouble, and no sample from after it was bad.
 pub(super) fn has_ended(
     trouble: &Trouble,
     steps: &[TrafficStep],
@@ -34,15 +38,31 @@ pub(super) fn has_ended(
     evidence: Evidence<'_>,
 ) -> bool {
     let Some(first_good) = steps.get(trouble.last + 1) else { return false };
-    let step = evidence.spec.timing.metrics_step;
-    let earliest = (steps[trouble.last].at - step * TRAILING_STEPS).max(steps[trouble.first].at);
-    changes.iter().any(|change| (earliest..first_good.at).contains(change))
+    let period = steps[trouble.first].at..first_good.at;
+    let last_bad_at = steps[trouble.last].at;
+    changes
+        .iter()
+        .any(|change| period.contains(change) && last_bad_at <= shows_at(*change, evidence))
 }
 
-/// Returns true until samples can show what a change during the trouble has done.
-pub(super) fn awaits_samples(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
-    let steps = &timeline.steps;
-    let Some(change) = find_changes(timeline.evidence).into_iter().max() else { return false };
-    let later_steps = steps.iter().rev().take_while(|step| step.at > change).count();
-    change >= steps[trouble.first].at && later_steps < SAMPLES_AFTER_CHANGE
+/// Returns true until a sample shows what the first change during the trouble has done. Later ones
+/// don't count, or a script that takes out one droplet after another would block growth.
+pub(super) fn awaits_sample(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let Timeline { steps, evidence, .. } = timeline;
+    let changes = find_changes(*evidence).into_iter();
+    let Some(first) = changes.filter(|change| *change >= steps[trouble.first].at).min() else {
+        return false;
+    };
+    let Some(newest) = steps.last() else { return false };
+
+    let may_be_one_droplet =
+        newest.serving.is_none_or(|serving| newest.error_share() <= MOST_SHARES / serving);
+    may_be_one_droplet && newest.at <= shows_at(first, *evidence)
+}
+
+/// Returns true if a change may explain the difference between two steps.
+pub(super) fn is_between([before, after]: [&TrafficStep; 2], evidence: Evidence<'_>) -> bool {
+    let is_between =
+        |change: Timestamp| before.at <= shows_at(change, evidence) && change < after.at;
+    find_changes(evidence).into_iter().any(is_between)
 }
