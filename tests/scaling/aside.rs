@@ -8,7 +8,9 @@ use dropscale::cloud::Clock;
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{DropletId, Metric, Nonce};
 use dropscale::control::scaling::{Change, Operation, Outcome, Resize};
-use dropscale::control::worker::{ClusterSetup, Command, EventKind, Handle, Setup, start};
+use dropscale::control::worker::{
+    ClusterSetup, Command, ConfirmedReplacement, EventKind, Handle, Setup, start,
+};
 use dropscale::hook::{Processes, SharedSettings};
 use dropscale::simulator::{ApiFault, Call};
 use dropscale::worker::{ClusterState, Controller};
@@ -293,12 +295,33 @@ async fn a_withdrawn_change_never_starts() {
     send(&laptop, Change::Reboot(bench.suspect(), RebootMethod::Graceful)).await;
     sleep(SECOND * 10).await;
     assert_eq!(bench.tags_starting_with("dropscale-waiting:"), 1);
-    let resize: Option<Resize> = None;
-    laptop.commands.send(Command::Resize { cluster: 0, resize }).await.unwrap();
+    laptop.commands.send(Command::Withdraw { cluster: 0 }).await.unwrap();
 
     sleep(MINUTE * 10).await;
     assert!(!bench.mutations().iter().any(|request| request.ends_with("/actions")));
     bench.assert_addition_is_finished("withdrawn");
+}
+
+#[tokio::test(start_paused = true)]
+async fn withdrawing_a_replacement_leaves_a_waiting_number_of_droplets() {
+    let mut bench = rush(BY_ID).await;
+    let _service = bench.control_loop(SERVICE, true);
+    bench.configure().max = 7;
+    let laptop = bench.control_loop(PERSON, false);
+    bench.addition_has_run_for(MINUTE).await;
+
+    let suspect = bench.suspect();
+    let resize = Some(Resize { count: 6, change: Change::Up(1), keep: None });
+    for command in [
+        Command::Resize { cluster: 0, resize },
+        Command::Replace { cluster: 0, confirmed: ConfirmedReplacement::of(suspect) },
+        Command::Withdraw { cluster: 0 },
+    ] {
+        laptop.commands.send(command).await.unwrap();
+    }
+    bench.time_until(|bench| bench.count() == 6).await;
+    sleep(MINUTE * 3).await;
+    assert_eq!((bench.creates(), bench.suspect()), (3, suspect));
 }
 
 #[tokio::test(start_paused = true)]

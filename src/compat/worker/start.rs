@@ -79,9 +79,9 @@ impl Command {
     /// available.
     pub(crate) fn describing(command: New) -> Self {
         match command {
-            New::Refresh { cluster } | New::Resize { cluster, resize: None } => {
-                Self::Refresh { cluster }
-            }
+            New::Refresh { cluster }
+            | New::Withdraw { cluster }
+            | New::Resize { cluster, resize: None } => Self::Refresh { cluster },
             New::Auto { cluster, on } => Self::Auto { cluster, on },
             New::Run { cluster, operation } => {
                 let problem =

@@ -16,8 +16,10 @@ pub enum Command {
     /// Runs an operation. The user has confirmed it.
     Run { cluster: usize, operation: Operation },
     /// Changes the number of droplets as soon as possible. It replaces a resize that has not
-    /// started, and `None` withdraws whatever change is waiting.
+    /// started, and `None` withdraws that.
     Resize { cluster: usize, resize: Option<Resize> },
+    /// Withdraws the change that is waiting, other than a number of droplets.
+    Withdraw { cluster: usize },
     /// Replaces a clone. The user has confirmed it.
     Replace { cluster: usize, confirmed: ConfirmedReplacement },
     /// Takes back the removal of these clones, which a [`Self::Resize`] has asked for. One that has

@@ -394,6 +394,7 @@ fn recipients<'a>(
         | Command::Auto { cluster, .. }
         | Command::Run { cluster, .. }
         | Command::Resize { cluster, .. }
+        | Command::Withdraw { cluster }
         | Command::Replace { cluster, .. }
         | Command::PutBack { cluster, .. }
         | Command::Range { cluster, .. }

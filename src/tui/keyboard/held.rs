@@ -129,6 +129,7 @@ pub fn changes_cluster(task: &Task) -> bool {
                 Command::Auto { .. }
                     | Command::Run { .. }
                     | Command::Resize { .. }
+                    | Command::Withdraw { .. }
                     | Command::Replace { .. }
                     | Command::PutBack { .. }
                     | Command::Demo(DemoCommand::KillDroplet(_) | DemoCommand::BreakDroplet(_))

@@ -353,7 +353,7 @@ impl View for Confirm {
             KeyAction::Open | KeyAction::Back => self.cancel(),
             KeyAction::Withdraw => {
                 let cluster = context.settings.cluster;
-                vec![Effect::Close, Command::Resize { cluster, resize: None }.into()]
+                vec![Effect::Close, Command::Withdraw { cluster }.into()]
             }
             KeyAction::SwitchButton => {
                 self.is_accept_selected = !self.is_accept_selected && self.drawn.is_some();

@@ -261,7 +261,11 @@ impl<'a> ClusterTask<'a> {
             Command::Auto { on, .. } => self.set_autoscaling(on),
             Command::Run { operation, .. } => self.run_requested(operation),
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
-            Command::Resize { resize: None, .. } => self.withdraw(),
+            Command::Resize { resize: None, .. } => self.withdraw_resize(),
+            Command::Withdraw { .. } => {
+                let change = self.inbox.changes.withdraw();
+                self.report_withdrawal(change.map(|change| change.name()));
+            }
             Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {

@@ -13,7 +13,7 @@ impl ClusterTask<'_> {
             _ => Vec::new(),
         };
         if ids.iter().any(|id| waiting.contains(id)) {
-            self.withdraw();
+            self.withdraw_resize();
         }
         for id in ids.iter().filter(|id| !waiting.contains(id)) {
             self.reverse_removal(*id);

@@ -60,12 +60,13 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Withdraws the number of droplets that is waiting, or else any other change.
-    pub(super) fn withdraw(&mut self) {
-        let name = match self.inbox.resize.withdraw() {
-            Some(resize) => Some(resize.change.kind().name),
-            None => self.inbox.changes.withdraw().map(|change| change.name()),
-        };
+    pub(super) fn withdraw_resize(&mut self) {
+        let resize = self.inbox.resize.withdraw();
+        self.report_withdrawal(resize.map(|resize| resize.change.kind().name));
+    }
+
+    /// Reports what was withdrawn. `None` if nothing was waiting.
+    pub(super) fn report_withdrawal(&mut self, name: Option<&str>) {
         let event = match name {
             Some(name) => notice(Level::Info, format!("{name} was withdrawn")),
             None => notice(
