@@ -32,8 +32,8 @@ pub(in crate::control::worker) struct ChangeQueue {
 #[derive(Clone)]
 struct Confirmed {
     change: WaitingChange,
-    /// How many warnings its plan had.
-    warnings: usize,
+    /// The warnings of its plan.
+    warnings: Vec<String>,
 }
 
 impl ChangeQueue {
@@ -58,7 +58,7 @@ impl ClusterTask<'_> {
     /// Starts a change that the user has confirmed, or lets it wait.
     pub(super) fn request_change(&mut self, change: WaitingChange) {
         let is_blocked = self.is_blocked(&change);
-        let confirmed = Confirmed { warnings: self.warnings(&change).len(), change };
+        let confirmed = Confirmed { warnings: self.warnings(&change), change };
         if !is_blocked {
             self.start_change(confirmed);
             return;
@@ -79,17 +79,18 @@ impl ClusterTask<'_> {
         }
         let Some(confirmed) = self.inbox.changes.waiting.take() else { return };
 
-        let warnings = self.warnings(&confirmed.change);
-        if warnings.len() > confirmed.warnings {
-            let name = confirmed.change.name();
-            let text = format!("{name} has to be confirmed again: {}", warnings.join("; "));
-            self.log(EventKind::Finding { level: Level::Warning, droplet: None, text });
-            self.state.unconfirmed = Some(Arc::new(confirmed.change));
-        } else {
+        let mut warnings = self.warnings(&confirmed.change);
+        warnings.retain(|new| !confirmed.warnings.iter().any(|old| subject(old) == subject(new)));
+        if warnings.is_empty() {
             if matches!(confirmed.change, WaitingChange::Replacement(_)) {
                 self.inbox.changes.head_start_until = Some(Instant::now() + HEAD_START);
             }
             self.start_change(confirmed);
+        } else {
+            let name = confirmed.change.name();
+            let text = format!("{name} has to be confirmed again: {}", warnings.join("; "));
+            self.log(EventKind::Finding { level: Level::Warning, droplet: None, text });
+            self.state.unconfirmed = Some(Arc::new(confirmed.change));
         }
         self.publish_queue();
     }
@@ -213,4 +214,10 @@ impl ClusterTask<'_> {
         });
         guard
     }
+}
+
+/// Returns how a warning begins. Its numbers and its advice change with every sample.
+fn subject(warning: &str) -> String {
+    let start = warning.split([':', '(', ',']).next().unwrap_or_default();
+    start.chars().filter(|c| c.is_alphabetic()).collect()
 }
