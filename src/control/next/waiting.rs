@@ -22,6 +22,10 @@ impl Situation<'_> {
             return Err(refusal);
         };
 
+        // The figures after the colon are not those of the cluster as it is now.
+        for warning in &mut plan.warnings {
+            warning.truncate(warning.find(':').unwrap_or(warning.len()));
+        }
         let clones = droplet_names(&clones, self.observation);
         plan.text
             .prepend(format!("This waits for {clones}, because the minimum needs the droplet."));

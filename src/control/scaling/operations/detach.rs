@@ -42,7 +42,12 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let text = describe(member, balancer, observation);
     let mut plan = context.plan_one(Change::Detach(id), member, text, requests);
     if let Some(shortage) = Shortage::without(member, observation, policy) {
-        plan.warnings.push(format!("{}. {}", shortage.reason, shortage.advice()));
+        // `up` would be refused while clones are being added.
+        if observation.members.iter().any(|clone| observation.is_expected(clone)) {
+            plan.warnings.push(format!("{}. New clones are on their way", shortage.reason));
+        } else {
+            plan.warnings.push(format!("{}. {}", shortage.reason, shortage.advice()));
+        }
     }
     Ok(plan)
 }

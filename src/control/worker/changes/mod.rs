@@ -108,6 +108,10 @@ impl Changes {
 
         let mut events = self.compare_droplets(observation, spec);
         let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
+        if is_autoscaling && observation.is_arrival_due() {
+            // This process finishes them next, so nobody has to be asked for that.
+            findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
+        }
         findings.extend(self.find_returning_errors(situation));
         events.extend(self.compare_findings(&findings, Some(&evaluation.assessment), situation));
         events.extend(self.notices.compare(evaluation, spec));
