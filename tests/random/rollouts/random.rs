@@ -156,13 +156,6 @@ fn late_sources_and_an_overload_hide_no_broken_version() {
     assert_eq!(try_seed(4035), None);
 }
 
-/// Responses were slow in two samples after the removal, and only failed in the third.
-#[test]
-#[ignore = "slow: .ci/run runs it"]
-fn a_release_does_not_make_autoscaling_forget_a_failed_removal() {
-    assert_eq!(try_seed(156), None);
-}
-
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn our_own_work_costs_no_request_with_late_sources() {

@@ -252,6 +252,13 @@ fn a_failed_removal_is_not_repeated_even_if_a_stall_has_followed_it() {
 }
 
 #[test]
+fn a_failed_removal_is_remembered_if_its_queue_only_overflows_in_the_third_sample() {
+    let story = Story::new(4).fine(30, 160.0).scales_to(3).with_samples(2, 160.0, 0.0, 5000.0);
+    let story = story.overloaded(1, 160.0, 10.0 / 160.0).scales_to(4);
+    assert_eq!(story.stalled(20, 160.0, 0.4).fine(50, 160.0).desired(), 4);
+}
+
+#[test]
 fn a_trouble_that_goes_on_at_a_good_load_teaches_nothing() {
     let slow = |story: Story, samples| story.with_samples(samples, 170.0, 0.0, 2000.0);
     let story = slow(slow(known_good(), 3).scales_to(4), 5);
