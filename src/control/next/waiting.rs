@@ -1,5 +1,5 @@
-//! A change that a person confirms while the cluster is busy. It waits for the lock, or for the
-//! clones without which the minimum would refuse it, and then goes before autoscaling.
+//! A change that a person confirms while the cluster is busy. It waits for the lock, or for new
+//! clones that the minimum needs. It then runs before autoscaling's next operation.
 
 use super::{Delay, Next, Situation};
 use crate::control::scaling::{Change, NotReplaced, Plan, PlanOptions, ReplacementPlan, Wish};
@@ -52,7 +52,7 @@ impl Situation<'_> {
     }
 
     /// Returns the new clones that have to serve before the minimum allows a change.
-    pub fn awaited_clones(self, change: &Change) -> Vec<DropletId> {
+    pub fn needed_clones(self, change: &Change) -> Vec<DropletId> {
         if change.absent_droplet().is_none()
             || !matches!(self.plan_unlocked(change), Err(Refusal::AtMinimum { .. }))
         {

@@ -52,22 +52,22 @@ pub fn ask(
     Ok(true)
 }
 
-/// Returns further sentences about the clones that may be deleted once the `awaited` ones serve.
+/// Returns further sentences about the clones that may be deleted once the `new_clones` serve.
 fn describe_later_removals(
     wanted: usize,
-    awaited: &[DropletId],
+    new_clones: &[DropletId],
     observation: &Observation,
     spec: &ClusterSpec,
 ) -> String {
     let counted = CountedDroplets::of(observation);
     let is_requested = true;
     let mut idle: Vec<DropletId> = Vec::new();
-    let mut first_to_leave = awaited.to_vec();
+    let mut first_to_leave = new_clones.to_vec();
     for clone in observation.removable(spec, is_requested) {
         let id = clone.droplet.id;
         if !counted.contains(id) {
             idle.push(id);
-        } else if observation.is_outdated(clone, spec) && !awaited.contains(&id) {
+        } else if observation.is_outdated(clone, spec) && !new_clones.contains(&id) {
             first_to_leave.push(id);
         }
     }

@@ -109,7 +109,7 @@ impl Changes {
         let mut events = self.compare_droplets(observation, spec);
         let mut findings = self.without_single_failures(&evaluation.findings, observation.at);
         if is_autoscaling && observation.is_arrival_due() {
-            // This process finishes them next, so nobody has to be asked for that.
+            // This process is about to finish these clones, so the advice to repair them is needless.
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
         }
         findings.extend(self.find_returning_errors(situation));

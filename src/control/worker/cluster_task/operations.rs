@@ -235,8 +235,7 @@ impl ClusterTask<'_> {
     }
 
     fn requested_goals(&self, observation: &Observation) -> Vec<Goal> {
-        let mut goals =
-            vec![Goal::Arrival([self.pending_clones(), self.awaited_clones()].concat())];
+        let mut goals = vec![Goal::Arrival([self.pending_clones(), self.needed_clones()].concat())];
 
         if let Some(last_operation) = &self.state.operation {
             let mut unfinished = Vec::new();

@@ -119,20 +119,18 @@ impl ClusterTask<'_> {
     }
 
     fn is_blocked(&self, change: &WaitingChange) -> bool {
-        self.operation.is_some()
-            || self.is_locked_by_others()
-            || !self.awaited_by(change).is_empty()
+        self.operation.is_some() || self.is_locked_by_others() || !self.needed_by(change).is_empty()
     }
 
     /// Returns the new clones without which the minimum refuses the waiting change.
-    pub(super) fn awaited_clones(&self) -> Vec<DropletId> {
-        self.inbox.changes.get().map(|change| self.awaited_by(change)).unwrap_or_default()
+    pub(super) fn needed_clones(&self) -> Vec<DropletId> {
+        self.inbox.changes.get().map(|change| self.needed_by(change)).unwrap_or_default()
     }
 
-    fn awaited_by(&self, change: &WaitingChange) -> Vec<DropletId> {
+    fn needed_by(&self, change: &WaitingChange) -> Vec<DropletId> {
         match (change, self.state.situation()) {
             (WaitingChange::Operation(operation), Some(situation)) => {
-                situation.awaited_clones(&operation.change)
+                situation.needed_clones(&operation.change)
             }
             _ => Vec::new(),
         }
@@ -168,7 +166,7 @@ impl ClusterTask<'_> {
     /// Returns true while a change or a number of droplets only waits for the lock. What waits for a
     /// clone must not hold up the operation that brings it.
     pub(super) fn needs_lock(&self) -> bool {
-        let has_change = self.inbox.changes.get().is_some() && self.awaited_clones().is_empty();
+        let has_change = self.inbox.changes.get().is_some() && self.needed_clones().is_empty();
         has_change || self.does_resize_need_lock()
     }
 

@@ -23,10 +23,10 @@ impl Driver<'_> {
 
         if !is_beside_addition || !self.ask(goal, |it| it.observation.lock().is_some()).await? {
             self.follow(goal).await?;
-            // An addition may have begun since the cluster was read.
             if !self.was_locked_out {
                 return Ok(());
             }
+            // Autoscaling may have started an addition after our last read.
             is_beside_addition |= self.ask(goal, |it| it.goes_before_addition(change)).await?;
             if !is_beside_addition {
                 return Ok(());
@@ -51,8 +51,8 @@ impl Driver<'_> {
         change: &Change,
     ) -> Result<(), DriverError> {
         loop {
-            let awaited = self.ask(goal, |it| it.awaited_clones(change)).await?;
-            if awaited.is_empty() {
+            let needed = self.ask(goal, |it| it.needed_clones(change)).await?;
+            if needed.is_empty() {
                 return Ok(());
             }
             self.report_once(
@@ -60,8 +60,8 @@ impl Driver<'_> {
                 "Waiting for a new clone, because the minimum needs the droplet",
             );
 
-            // Nobody else may be left to finish them.
-            self.follow(&Goal::Arrival(awaited)).await?;
+            // If the service has stopped, this command has to finish the clones.
+            self.follow(&Goal::Arrival(needed)).await?;
             self.attempts.operations.clear();
             self.pause_before_next_read().await?;
 

@@ -1,6 +1,6 @@
 //! Holds autoscaling back: from scaling down while a series runs, or from any operation while a
-//! person waits for the lock. A hold is a tag that is renewed beside the work, so it ends by itself
-//! if this process dies.
+//! person waits for the lock. A hold is a tag that is renewed in the background, so it expires if this
+//! process dies.
 
 use std::sync::Arc;
 use std::time::Duration;

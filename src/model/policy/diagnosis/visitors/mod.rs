@@ -144,7 +144,7 @@ impl Visitors {
         }
         visitors.harm = trouble.map(|trouble| RecentTrouble::new(trouble, known_good, &timeline));
         visitors.awaits_sample_after_change = trouble.is_some_and(|it| timeline.is_outdated(it));
-        let trouble = trouble.filter(|_| !visitors.awaits_sample_after_change);
+        let trouble = if visitors.awaits_sample_after_change { None } else { trouble };
         let trouble_with_proof = trouble.filter(|it| !unanswered::is_only_evidence(it, &timeline));
         if let Some(trouble) = trouble_with_proof {
             visitors.plateau = Plateau::find(trouble, &timeline);

@@ -30,7 +30,8 @@ pub(super) fn is_only_evidence(trouble: &Trouble, timeline: &Timeline<'_>) -> bo
 
 fn has_lost_successes(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let is_sudden_loss = |steps: &[TrafficStep]| {
-        let (before, after) = (&steps[0], &steps[SUDDEN_STEPS]);
+        let before = &steps[0];
+        let after = &steps[SUDDEN_STEPS];
         after.error_share() >= SUDDEN_LOSS
             && after.successes <= before.successes * (1.0 - SUDDEN_LOSS)
     };
