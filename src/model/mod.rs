@@ -7,3 +7,5 @@ pub(crate) mod log_summary;
 pub mod policy;
 pub mod release;
 pub(crate) mod survey;
+#[cfg(test)]
+mod tests;

@@ -8,8 +8,7 @@ use crate::config::When;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::Change;
 use crate::model::cluster::{Droplet, DropletId, TemporaryLimits};
-use crate::model::findings::Level;
-use crate::model::policy::LikelyCause;
+use crate::model::findings::{Level, LikelyCause};
 use crate::util::advice::add_flags;
 
 /// Reads a line as the command line does. That is defined above the interface, so it is passed in.

@@ -14,16 +14,14 @@ use crate::app::program::json::StatusValues;
 use crate::app::program::options::Global;
 use crate::config::{Config, Flags, parse_str};
 use crate::control::scaling::{Change, PlanOptions, Selection};
-use crate::control::worker::Evaluation;
+use crate::control::worker::{Decided, Evaluation};
 use crate::io::cloud::Usage;
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, LoadBalancerId, Marker,
     Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
 };
 use crate::model::findings::findings;
-use crate::model::policy::{
-    Assessment, Circumstances, Evidence, Past, Policy, ScalingAction, decide,
-};
+use crate::model::policy::{Evidence, Past, Policy, ScalingAction, decide};
 
 const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = \
                       'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
@@ -104,23 +102,17 @@ impl Scene {
             past: Past::UNKNOWN,
             ignores_errors: false,
         };
-        let mut diagnosis = evidence.diagnose();
-        let circumstances = Circumstances {
-            decision: None,
-            stolen_percents: &[].into(),
-            is_release_suspect: false,
-        };
-        let evaluation = Evaluation {
-            assessment: Arc::new(Assessment::new(&mut diagnosis, evidence, circumstances)),
-            ignores_errors: false,
-            unanswered_shares: Arc::default(),
-            ruler: Arc::default(),
-            diagnosis: Arc::new(diagnosis),
-            policy: Arc::clone(self.policy()),
+        let evaluation = Evaluation::new(Decided {
+            observation: Arc::new(self.observation.clone()),
+            diagnosis: evidence.diagnose(),
             decision: Arc::new(decide(&self.observation, self.spec(), self.policy())),
             findings: Arc::new(findings(&self.observation, self.spec(), self.policy())),
-            observation: Arc::new(self.observation.clone()),
-        };
+            policy: Arc::clone(self.policy()),
+            spec: self.spec(),
+            past: evidence.past,
+            ignores_errors: false,
+            stolen_percents: &[].into(),
+        });
         let usage = Usage { hour_left: 4990, ..Usage::default() };
         show(StatusValues {
             evaluation: &evaluation,

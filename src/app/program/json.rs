@@ -97,7 +97,7 @@ pub struct StatusValues<'a> {
 
 impl StatusValues<'_> {
     pub fn problems(&self) -> ProblemList {
-        self.evaluation.problems(self.spec, self.certificates, self.scales_here)
+        self.evaluation.shown_problems(self.certificates, self.scales_here)
     }
 }
 

@@ -19,6 +19,7 @@ use crate::control::worker::{
 };
 use crate::io::cloud::{Cloud, CloudError, RebootMethod};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
+use crate::model::findings::LoadText;
 use crate::model::policy::Policy;
 use crate::model::release::Deployment;
 
@@ -122,7 +123,8 @@ impl<C: Cloud> Controller<C> {
         stop: impl Future<Output = ()>,
     ) -> Option<OperationState> {
         let Evaluation { observation, decision, policy, .. } = evaluation;
-        let why = self.0.diagnose(observation, policy).explain(decision, Some(observation));
+        let diagnosis = &self.0.diagnose(observation, policy);
+        let why = LoadText { diagnosis, decision, cause: None }.explain(Some(observation));
         let goal = Goal::Autoscale(Arc::clone(decision), why);
 
         self.0.start_round(observation).await;

@@ -3,20 +3,16 @@
 use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::model::cluster::{Problem, Stage};
-use crate::model::findings::{Finding, FindingKind, Notice, NoticeKind, ReleaseFinding};
-use crate::model::policy::Assessment;
+use crate::model::findings::{
+    Finding, FindingKind, Notice, NoticeKind, ProblemList, ReleaseFinding,
+};
 use crate::util::text::capitalize;
 
-pub fn check(facts: &Facts<'_>, assessment: Option<&Assessment>) -> Vec<Diagnosis> {
-    let is_real = |finding: &&Finding| {
+pub fn check(facts: &Facts<'_>, problems: &ProblemList) -> Vec<Diagnosis> {
+    let real = problems.with_only(|finding| {
         !is_normal_or_explained(&finding.kind, facts) && !is_outdated(finding, facts)
-    };
-    let mut notices = Notice::of_findings(facts.findings.iter().filter(is_real));
-    notices.extend(Notice::of_setup(facts.observation, facts.policy));
-    if let Some(assessment) = assessment {
-        Notice::explain_all(&mut notices, assessment);
-    }
-    notices.into_iter().map(|notice| explain(notice, facts)).collect()
+    });
+    real.iter().map(|notice| explain(notice.clone(), facts)).collect()
 }
 
 /// The rest of the account can show a better solution for a resource that is missing.

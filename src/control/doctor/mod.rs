@@ -54,8 +54,7 @@ pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 
 use crate::io::cloud::digitalocean::ImageOrigin;
 use crate::model::cluster::{Droplet, DropletId};
-use crate::model::findings::Level;
-use crate::model::policy::Assessment;
+use crate::model::findings::{Level, Notice, ProblemList};
 use crate::util::sort::Sort;
 
 /// What a problem is about.
@@ -166,18 +165,21 @@ impl Diagnosis {
 pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let image = facts.base().and_then(|base| base.image.as_ref());
     let distribution = image.and_then(|image| image.distribution.clone());
-    diagnose_with(facts, &KeyNeed::of(ImageOrigin { distribution, is_custom: false }), None)
+    let notices = Notice::of_setup(facts.observation, facts.policy);
+    let problems = ProblemList::without_evaluation(facts.findings, notices);
+    diagnose_with(facts, &KeyNeed::of(ImageOrigin { distribution, is_custom: false }), &problems)
 }
 
-/// Like [`diagnose`], with what a request has shown about the image of clones, and the assessment.
+/// Like [`diagnose`], with what a request has shown about the image of clones, and with the problems
+/// of an evaluation.
 pub(crate) fn diagnose_with(
     facts: &Facts<'_>,
     key_need: &KeyNeed,
-    assessment: Option<&Assessment>,
+    problems: &ProblemList,
 ) -> Vec<Diagnosis> {
     let mut found = token::check(facts);
     found.extend(clock::check(facts));
-    found.extend(findings::check(facts, assessment));
+    found.extend(findings::check(facts, problems));
     found.extend(snapshot::check(facts));
     found.extend(load_balancer::check(facts));
     found.extend(jobs::check(facts));

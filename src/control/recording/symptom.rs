@@ -93,14 +93,14 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
 }
 
 fn diagnosed(diagnosis: &Diagnosis, decision: &Decision) -> Option<Sighting> {
-    let report = diagnosis.reports(decision).into_iter().find(|report| report.needs_attention)?;
-    let symptom = match report.cause {
+    let concern = diagnosis.concerns(decision).into_iter().find(|it| it.needs_attention)?;
+    let symptom = match concern.cause {
         Cause::OneDroplet if diagnosis.has_overloaded_droplet() => Symptom::Busiest,
         Cause::UnevenWork => Symptom::UnevenWork,
         Cause::Shared if diagnosis.is_stall() => Symptom::Stall,
         _ => return None,
     };
-    Some(Sighting { droplet: report.droplet.map(|id| id.0), symptom })
+    Some(Sighting { droplet: concern.droplet.map(|id| id.0), symptom })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::learned_limit::LimitWriter;
 use super::operation::OperationRunner;
 use super::presence::{Autoscaling, announce};
 use super::upgrade::{Upgrade, adopt_former_clones};
-use super::{Evaluation, upkeep};
+use super::{Decided, Evaluation, upkeep};
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
 use crate::control::scaling::{
@@ -22,10 +22,10 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
-use crate::model::findings::{Finding, findings, other_limits};
+use crate::model::findings::{findings, other_limits};
 use crate::model::policy::{
-    Assessment, Circumstances, Decision, Diagnosis, Evidence, ForecastMode, Past, Policy, Reason,
-    Refusal, ScalingAction, ScalingMode, decide_after,
+    Assessment, Decision, Diagnosis, ForecastMode, Past, Policy, Reason, Refusal, ScalingAction,
+    ScalingMode, decide_after, diagnose,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -174,30 +174,23 @@ impl ClusterController {
             observation.live = self.live.take();
 
             let policy = Arc::new(self.policy.in_force(&observation));
-            let (mut diagnosis, decision) = self.decide(&mut observation, &policy).await;
+            let (diagnosis, decision) = self.decide(&mut observation, &policy).await;
             self.limit_writer.compare(&diagnosis, &observation, &self.spec);
 
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
 
-            let evidence = self.evidence(&observation, &policy);
-            let circumstances = Circumstances {
-                decision: Some(&decision),
-                stolen_percents: &self.observer.samples().stolen_percents,
-                is_release_suspect: findings.iter().any(Finding::suspects_release),
-            };
-            let assessment = Assessment::new(&mut diagnosis, evidence, circumstances);
-            Ok(Evaluation {
-                ignores_errors: evidence.ignores_errors,
-                unanswered_shares: Arc::clone(&self.observer.samples().unanswered_shares),
-                ruler: Arc::default(),
-                assessment: Arc::new(assessment),
-                diagnosis: Arc::new(diagnosis),
+            Ok(Evaluation::new(Decided {
+                observation: Arc::new(observation),
+                diagnosis,
                 decision: Arc::new(decision),
                 findings: Arc::new(findings),
-                observation: Arc::new(observation),
                 policy,
-            })
+                spec: &self.spec,
+                past: self.past(),
+                ignores_errors: self.ignores_errors(),
+                stolen_percents: &self.observer.samples().stolen_percents,
+            }))
         })
     }
 
@@ -297,22 +290,20 @@ impl ClusterController {
     }
 
     pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> Diagnosis {
-        self.evidence(observation, policy).diagnose()
+        diagnose(observation, &self.spec, policy, self.past(), self.ignores_errors())
     }
 
-    fn evidence<'a>(&'a self, observation: &'a Observation, policy: &'a Policy) -> Evidence<'a> {
+    fn past(&self) -> Past<'_> {
         let samples = self.observer.samples();
-        Evidence {
-            observation,
-            spec: &self.spec,
-            policy,
-            past: Past {
-                droplets: samples.droplets(),
-                records: self.observer.records(),
-                unanswered_shares: samples.unanswered_shares.samples(),
-            },
-            ignores_errors: self.observer.settings.of(&self.spec.name).ignores_errors,
+        Past {
+            droplets: samples.droplets(),
+            records: self.observer.records(),
+            unanswered_shares: samples.unanswered_shares.samples(),
         }
+    }
+
+    fn ignores_errors(&self) -> bool {
+        self.observer.settings.of(&self.spec.name).ignores_errors
     }
 
     /// Reads the cluster, and again if the result shows that one reading is not enough.

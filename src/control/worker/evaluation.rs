@@ -1,12 +1,17 @@
 //! What a refresh has worked out. The control loop publishes it, and every output reads it.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use super::overdue;
 use crate::control::next::{Goal, Situation};
-use crate::model::cluster::{ClusterSpec, Observation, Series};
-use crate::model::findings::{Finding, Notice, ProblemList};
-use crate::model::policy::{Assessment, Decision, Diagnosis, Explanation, Policy, Ruler};
+use crate::model::cluster::{ClusterSpec, DropletId, Observation, Series};
+use crate::model::findings::{
+    Circumstances, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList, ProblemSources,
+};
+use crate::model::policy::{
+    Assessment, Decision, Diagnosis, Evidence, Explanation, Past, Policy, Ruler,
+};
 
 /// A cluster at one moment, and what to do about it.
 #[derive(Debug, Clone)]
@@ -16,6 +21,8 @@ pub(crate) struct Evaluation {
     pub assessment: Arc<Assessment>,
     pub decision: Arc<Decision>,
     pub findings: Arc<Vec<Finding>>,
+    /// Everything that is wrong, with its likely cause.
+    pub problems: Arc<ProblemList>,
     /// The policy with the limits that apply now.
     pub policy: Arc<Policy>,
     /// `scale_on_errors = false`.
@@ -26,48 +33,90 @@ pub(crate) struct Evaluation {
     pub ruler: Arc<OnceLock<Option<Ruler>>>,
 }
 
+/// A cluster that has been read and decided on.
+pub(crate) struct Decided<'a> {
+    pub observation: Arc<Observation>,
+    pub diagnosis: Diagnosis,
+    pub decision: Arc<Decision>,
+    pub findings: Arc<Vec<Finding>>,
+    pub policy: Arc<Policy>,
+    pub spec: &'a ClusterSpec,
+    pub past: Past<'a>,
+    pub ignores_errors: bool,
+    pub stolen_percents: &'a BTreeMap<DropletId, f64>,
+}
+
 impl Evaluation {
+    /// Assesses the cluster, finds the likely cause, and lists the problems.
+    pub(crate) fn new(decided: Decided<'_>) -> Self {
+        let Decided {
+            observation,
+            diagnosis,
+            decision,
+            findings,
+            policy,
+            spec,
+            past,
+            ignores_errors,
+            stolen_percents,
+        } = decided;
+        let evidence =
+            Evidence { observation: &observation, spec, policy: &policy, past, ignores_errors };
+        let assessment = Assessment::new(&diagnosis, evidence, stolen_percents);
+
+        let circumstances = Circumstances {
+            decision: &decision,
+            stolen_percents,
+            is_release_suspect: findings.iter().any(Finding::suspects_release),
+        };
+        let cause = LikelyCause::find(assessment.harm, &diagnosis, evidence, circumstances);
+
+        let situation = Situation { observation: &observation, spec, policy: &policy };
+        let problems = ProblemList::new(ProblemSources {
+            evidence,
+            diagnosis: &diagnosis,
+            decision: &decision,
+            assessment: &assessment,
+            findings: &findings,
+            cause,
+            overdue: overdue::find(&decision, situation, &findings),
+        });
+        Self {
+            observation,
+            diagnosis: Arc::new(diagnosis),
+            assessment: Arc::new(assessment),
+            decision,
+            findings,
+            problems: Arc::new(problems),
+            policy,
+            ignores_errors,
+            unanswered_shares: Arc::new(Series::new(past.unanswered_shares.to_vec())),
+            ruler: Arc::default(),
+        }
+    }
+
     pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
         Situation { observation: &self.observation, spec, policy: &self.policy }
     }
 
-    pub(crate) fn notices(&self, spec: &ClusterSpec) -> Vec<Notice> {
-        let mut notices = Notice::of_failures(&self.observation, &self.decision, &spec.timing);
-        notices.extend(Notice::of_load(&self.diagnosis, &self.decision));
-        notices.extend(Notice::of_setup(&self.observation, &self.policy));
-        notices
+    /// Returns the problems for an output. A program that `scales_here` acts at once, so nothing is
+    /// overdue.
+    pub(crate) fn shown_problems(&self, certificates: &[Notice], scales_here: bool) -> ProblemList {
+        let problems = ProblemList::clone(&self.problems).with_certificates(certificates);
+        if scales_here { problems.without(NoticeKind::Overdue) } else { problems }
     }
 
-    /// Returns what is wrong. A program that `scales_here` acts at once, so nothing is overdue.
-    pub(crate) fn problems(
-        &self,
-        spec: &ClusterSpec,
-        certificates: &[Notice],
-        scales_here: bool,
-    ) -> ProblemList {
-        let notices = self.listed_notices(spec, scales_here);
-        let mut problems = ProblemList::new(&self.findings, certificates, notices);
-        problems.explain_by(&self.assessment);
-        problems
+    pub(crate) fn cause(&self) -> Option<&LikelyCause> {
+        self.problems.cause()
     }
 
-    fn listed_notices(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
-        let mut notices = self.notices_of_load(spec, scales_here);
-        notices.extend(Notice::of_setup(&self.observation, &self.policy));
-        notices
-    }
-
-    pub(crate) fn notices_of_load(&self, spec: &ClusterSpec, scales_here: bool) -> Vec<Notice> {
-        let mut notices = Notice::of_failures(&self.observation, &self.decision, &spec.timing);
-        if !scales_here {
-            notices.extend(overdue::find(&self.decision, self.situation(spec), &self.findings));
-        }
-        notices.extend(Notice::of_load(&self.diagnosis, &self.decision));
-        notices
+    pub(crate) fn load_text(&self) -> LoadText<'_> {
+        let cause = self.cause().map(|cause| cause.kind);
+        LoadText { diagnosis: &self.diagnosis, decision: &self.decision, cause }
     }
 
     pub(crate) fn explanation(&self) -> Explanation {
-        self.diagnosis.explain(&self.decision, Some(&self.observation))
+        self.load_text().explain(Some(&self.observation))
     }
 
     /// Returns true if the samples teach a limit, or a tag has one that some machine may follow.

@@ -44,7 +44,7 @@ pub use driver::reboots::RebootSeries;
 #[doc(hidden)]
 pub use driver::replacement::Replacement;
 pub(crate) use driver::{Driver, DriverError, cancelled_by};
-pub(crate) use evaluation::Evaluation;
+pub(crate) use evaluation::{Decided, Evaluation};
 pub use event::{Event, EventKind, Witness};
 pub(crate) use expected::ExpectedCluster;
 pub use outage::{Outage, Retry};

@@ -45,15 +45,15 @@ pub(super) fn find(
     } else {
         "check that dropscale still runs there, with the same configuration".to_owned()
     };
-    Some(Notice {
-        kind: NoticeKind::Overdue,
-        level: Level::Warning,
-        droplet: None,
-        findings: Vec::new(),
-        what: format!("a scale-up has been due for {}, but {host} has not acted", rounded(delay)),
-        consequence: "The cluster stays too small.".to_owned(),
-        solution,
-    })
+    Some(
+        Notice::new(
+            NoticeKind::Overdue,
+            Level::Warning,
+            format!("a scale-up has been due for {}, but {host} has not acted", rounded(delay)),
+        )
+        .with_consequence("The cluster stays too small.")
+        .with_solution(solution),
+    )
 }
 
 /// Leaves out the seconds, so that the text rarely changes.

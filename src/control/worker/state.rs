@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{AccountOverview, Evaluation, Event, Retry, WaitingChange, overdue};
+use super::{AccountOverview, Decided, Evaluation, Event, Retry, WaitingChange};
 use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
@@ -17,10 +17,9 @@ use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
     ScalingRecord, Series, Unit,
 };
-use crate::model::findings::{Finding, Notice, ProblemList};
+use crate::model::findings::{Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList};
 use crate::model::policy::{
-    Assessment, Circumstances, Decision, Evidence, Explanation, LikelyCause, Past, Policy, Refusal,
-    Ruler,
+    Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
 };
 use crate::util::advice;
 use crate::util::text::clean;
@@ -219,13 +218,15 @@ impl ClusterState {
 
     pub(crate) fn explanation(&self, decision: &Decision) -> Explanation {
         match &self.evaluation {
-            Some(evaluation) => evaluation.diagnosis.explain(decision, self.observation.as_deref()),
+            Some(evaluation) => {
+                LoadText { decision, ..evaluation.load_text() }.explain(self.observation.as_deref())
+            }
             None => decision.explain(self.observation.as_deref()),
         }
     }
 
     pub(crate) fn cause(&self) -> Option<&LikelyCause> {
-        self.assessment.as_ref()?.cause.as_ref()
+        self.evaluation.as_ref()?.cause()
     }
 
     pub(crate) fn ruler(&self) -> Option<&Ruler> {
@@ -257,44 +258,44 @@ impl ClusterState {
             self.assessment = None;
             return;
         };
-        let circumstances = Circumstances {
-            decision: self.decision.as_deref(),
-            stolen_percents: &BTreeMap::new(),
-            is_release_suspect: self.findings.iter().any(Finding::suspects_release),
-        };
-        let mut diagnosis = evidence.diagnose();
-        let assessment = Arc::new(Assessment::new(&mut diagnosis, evidence, circumstances));
+        let diagnosis = evidence.diagnose();
+        let stolen_percents = &BTreeMap::new();
 
-        self.evaluation = match (&self.observation, &self.decision) {
-            (Some(observation), Some(decision)) if self.group.is_none() => Some(Evaluation {
+        if let (Some(observation), Some(decision), None) =
+            (&self.observation, &self.decision, &self.group)
+        {
+            let evaluation = Evaluation::new(Decided {
                 observation: Arc::clone(observation),
-                diagnosis: Arc::new(diagnosis),
-                assessment: Arc::clone(&assessment),
+                diagnosis,
                 decision: Arc::clone(decision),
                 findings: Arc::clone(&self.findings),
                 policy: Arc::clone(&self.policy),
+                spec: &self.spec,
+                past: evidence.past,
                 ignores_errors: evidence.ignores_errors,
-                unanswered_shares: Arc::new(Series::new(evidence.past.unanswered_shares.to_vec())),
-                ruler: Arc::default(),
-            }),
-            _ => None,
-        };
-        self.assessment = Some(assessment);
+                stolen_percents,
+            });
+            self.assessment = Some(Arc::clone(&evaluation.assessment));
+            self.evaluation = Some(evaluation);
+        } else {
+            self.assessment =
+                Some(Arc::new(Assessment::new(&diagnosis, evidence, stolen_percents)));
+            self.evaluation = None;
+        }
     }
 
     /// Returns what is wrong. Certificates are read apart from the control loop.
     pub(crate) fn problems(&self, certificates: &[Notice]) -> ProblemList {
         match &self.evaluation {
-            Some(evaluation) => evaluation.problems(&self.spec, certificates, self.auto),
-            None => ProblemList::new(&self.findings, certificates, Vec::new()),
+            Some(evaluation) => evaluation.shown_problems(certificates, self.auto),
+            None => ProblemList::without_evaluation(&self.findings, certificates.to_vec()),
         }
     }
 
     /// Returns true if another machine should have added a droplet minutes ago.
     pub(crate) fn is_scale_up_overdue(&self) -> bool {
-        let Some(decision) = &self.decision else { return false };
-        let Some(situation) = self.situation() else { return false };
-        !self.auto && overdue::find(decision, situation, &self.findings).is_some()
+        let Some(evaluation) = &self.evaluation else { return false };
+        !self.auto && evaluation.problems.iter().any(|problem| problem.kind == NoticeKind::Overdue)
     }
 
     /// Describes a refusal, with the droplets that are its cause.

@@ -38,15 +38,9 @@ impl Notice {
     }
 
     pub fn about_certificate(level: Level, what: String, solution: &str) -> Self {
-        Self {
-            kind: NoticeKind::Certificate,
-            level,
-            droplet: None,
-            findings: Vec::new(),
-            what,
-            consequence: "Browsers refuse the whole site without a valid certificate.".to_owned(),
-            solution: solution.to_owned(),
-        }
+        Self::new(NoticeKind::Certificate, level, what)
+            .with_consequence("Browsers refuse the whole site without a valid certificate.")
+            .with_solution(solution)
     }
 }
 

@@ -40,15 +40,14 @@ impl Notice {
         };
 
         let is_serious = record.has_lasted() || record.refuses_token();
-        Self {
-            kind: NoticeKind::Failure(record.work),
-            level: if is_serious { Level::Error } else { Level::Warning },
-            droplet: only_droplet(&droplets),
-            findings: Vec::new(),
+        Self::new(
+            NoticeKind::Failure(record.work),
+            if is_serious { Level::Error } else { Level::Warning },
             what,
-            consequence: describe_consequence(record.work).to_owned(),
-            solution: advise(record),
-        }
+        )
+        .on(only_droplet(&droplets))
+        .with_consequence(describe_consequence(record.work))
+        .with_solution(advise(record))
     }
 
     fn of_overdue_creations(observation: &Observation) -> Option<Self> {
@@ -64,15 +63,16 @@ impl Notice {
         } else {
             "Autoscaling adds other clones if the load needs them."
         };
-        Some(Self {
-            kind: NoticeKind::OverdueCreation,
-            level: Level::Warning,
-            droplet: only_droplet(&overdue),
-            findings: Vec::new(),
-            what: format!("DigitalOcean is still creating {}, although {usual}", names(&overdue)),
-            consequence: consequence.to_owned(),
-            solution: format!("check {STATUS_PAGE}, or ask DigitalOcean's support"),
-        })
+        Some(
+            Self::new(
+                NoticeKind::OverdueCreation,
+                Level::Warning,
+                format!("DigitalOcean is still creating {}, although {usual}", names(&overdue)),
+            )
+            .on(only_droplet(&overdue))
+            .with_consequence(consequence)
+            .with_solution(format!("check {STATUS_PAGE}, or ask DigitalOcean's support")),
+        )
     }
 }
 

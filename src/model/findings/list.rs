@@ -1,36 +1,113 @@
-//! The one list of what is wrong with a cluster. The interface, `status`, the metrics and the
-//! notifications all read it, so that they agree.
+//! The one list of what is wrong with a cluster. It is built once for each evaluation, when the likely
+//! cause is known. The interface, `status`, `doctor`, the events, the metrics and the notifications only
+//! filter and render it, so that they agree.
 
 use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 
-use super::{Finding, Level, Notice, NoticeKind};
-use crate::model::policy::Assessment;
+use super::explained::Insight;
+use super::{Finding, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings};
+use crate::model::policy::diagnosis::Basis;
+use crate::model::policy::{Assessment, Decision, Diagnosis, Evidence};
 use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
-pub(crate) struct ProblemList(Vec<Notice>);
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ProblemList {
+    problems: Vec<Notice>,
+    insight: Insight,
+}
+
+/// What an evaluation has worked out before its problems.
+pub(crate) struct ProblemSources<'a> {
+    pub evidence: Evidence<'a>,
+    pub diagnosis: &'a Diagnosis,
+    pub decision: &'a Decision,
+    pub assessment: &'a Assessment,
+    pub findings: &'a [Finding],
+    pub cause: Option<LikelyCause>,
+    /// The warning about a machine that claims to scale, but does not.
+    pub overdue: Option<Notice>,
+}
 
 impl ProblemList {
-    pub fn new(findings: &[Finding], certificates: &[Notice], notices: Vec<Notice>) -> Self {
-        // A failure says why a droplet is unfinished, so it comes before that finding.
-        let (mut problems, others): (Vec<Notice>, Vec<Notice>) =
-            notices.into_iter().partition(|notice| matches!(notice.kind, NoticeKind::Failure(_)));
+    pub fn new(sources: ProblemSources<'_>) -> Self {
+        let ProblemSources { evidence, diagnosis, decision, cause, .. } = sources;
+        let Evidence { observation, spec, policy, .. } = evidence;
+        let load = LoadText { diagnosis, decision, cause: cause.as_ref().map(|it| it.kind) };
 
-        problems.extend(Notice::of_findings(findings));
-        problems.extend_from_slice(certificates);
-        problems.extend(others);
-        problems.stable_sort_by_key(|problem| Reverse(problem.level));
-        Self(problems)
+        let mut notices = Notice::of_failures(observation, decision, &spec.timing);
+        notices.extend(sources.overdue);
+        notices.extend(load.notices());
+        for notice in Notice::of_setup(observation, policy) {
+            let is_reason = notice.kind == NoticeKind::ErroredBalancer
+                && load.is_reason(Basis::ErroredBalancer);
+            notices.push(Notice { is_reason, ..notice });
+        }
+
+        let are_errors_unanswered = sources.assessment.are_errors_unanswered;
+        Self::assemble(sources.findings, notices, Insight { cause, are_errors_unanswered })
     }
 
-    pub fn explain_by(&mut self, assessment: &Assessment) {
-        Notice::explain_all(&mut self.0, assessment);
+    /// Returns the list for droplets that are not evaluated, such as a group that is only watched.
+    pub fn without_evaluation(findings: &[Finding], notices: Vec<Notice>) -> Self {
+        Self::assemble(findings, notices, Insight::default())
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Notice> {
-        self.0.iter()
+    fn assemble<'a>(
+        findings: impl IntoIterator<Item = &'a Finding>,
+        notices: Vec<Notice>,
+        insight: Insight,
+    ) -> Self {
+        let mut list = Self { problems: notices, insight };
+        list.problems.extend(list.describe(findings));
+
+        // The notice about errors has the cause already.
+        if let Some(cause) = list.cause()
+            && !list.iter().any(Notice::is_about_errors)
+        {
+            list.problems.push(Notice::of_cause(cause));
+        }
+        list.problems.stable_sort_by_key(position);
+        list
+    }
+
+    /// Adds the problems of certificates, which are read apart from the control loop.
+    pub fn with_certificates(mut self, certificates: &[Notice]) -> Self {
+        self.problems.extend_from_slice(certificates);
+        self.problems.stable_sort_by_key(position);
+        self
+    }
+
+    pub fn without(mut self, kind: NoticeKind) -> Self {
+        self.problems.retain(|problem| problem.kind != kind);
+        self
+    }
+
+    /// Keeps only some of the findings, although others may have shared their line.
+    pub fn with_only(&self, is_kept: impl Fn(&Finding) -> bool) -> Self {
+        let others = self.iter().filter(|it| it.findings.is_empty() && !it.is_cause());
+        let findings = self.findings().filter(|finding| is_kept(finding));
+        Self::assemble(findings, others.cloned().collect(), self.insight.clone())
+    }
+
+    /// Describes findings in the words of this list, with one notice for all droplets that have the
+    /// same one.
+    pub fn describe<'a>(&self, findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Notice> {
+        group_findings(findings).iter().map(|group| self.insight.describe(group)).collect()
+    }
+
+    pub fn cause(&self) -> Option<&LikelyCause> {
+        self.insight.cause.as_ref()
+    }
+
+    pub fn are_errors_unanswered(&self) -> bool {
+        self.insight.are_errors_unanswered
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Notice> + Clone {
+        self.problems.iter()
     }
 
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
@@ -73,4 +150,16 @@ impl ProblemList {
         }
         documents
     }
+}
+
+/// Returns the key by which problems are sorted.
+fn position(problem: &Notice) -> (Reverse<Level>, u8) {
+    let within_level = match problem.kind {
+        // A failure says why a droplet is unfinished, so it comes before that finding.
+        NoticeKind::Failure(_) => 0,
+        _ if !problem.findings.is_empty() => 1,
+        NoticeKind::Certificate => 2,
+        _ => 3,
+    };
+    (Reverse(problem.level), within_level)
 }

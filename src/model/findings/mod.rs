@@ -1,8 +1,9 @@
 //! What is wrong with a cluster, and what to do about it. Pure functions of an observation.
 //!
 //! Every output reads a problem as a `notice`. `list` collects them, `rank` orders them among the
-//! other news, and `lasting` has the words for messages that are read later. `failure` and
-//! `certificate` find some of them.
+//! other news, and `lasting` has the words for messages that are read later. `failure`, `setup` and
+//! `certificate` find some of them, and `load` has those of the diagnosis. `cause` finds out why
+//! visitors suffer, and `explained` gives its words to the problems that it explains.
 //!
 //! The others start as a `finding`, which the library has released. `kind` lists those, `check` and
 //! `droplet` find them, and `text` has their words. `release` has all three for releases, and `end`
@@ -13,23 +14,28 @@ mod certificate;
 mod check;
 mod droplet;
 mod end;
+mod explained;
 mod failure;
 mod finding;
 mod kind;
 mod lasting;
 mod list;
+mod load;
 mod notice;
 mod rank;
 mod release;
+mod setup;
 mod text;
 
+pub(crate) use cause::{CauseKind, Circumstances, LikelyCause};
 pub use check::{findings, other_limits};
 pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use failure::STATUS_PAGE;
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
-pub(crate) use list::ProblemList;
+pub(crate) use list::{ProblemList, ProblemSources};
+pub(crate) use load::LoadText;
 pub(crate) use notice::{Notice, NoticeKind};
 pub(crate) use rank::Rank;
 pub use release::ReleaseFinding;

@@ -1,12 +1,9 @@
 //! A problem of a cluster, in the one form that every output reads. The released [`Finding`] cannot
 //! grow, so it is only one of the sources, and each new problem is a [`NoticeKind`].
 
-use super::{Finding, FindingGroup, FindingKind, Level, Rank, group_findings};
-use crate::model::cluster::{
-    DropletId, Member, Metric, Observation, Problem, Role, Scope, Work, short_list,
-};
-use crate::model::policy::{Cause, CauseKind, Decision, Diagnosis, Policy, Report, Topic};
-use crate::model::release::{WaitingBase, deploy_command};
+use super::{CauseKind, Finding, FindingGroup, FindingKind, Level, Rank};
+use crate::model::cluster::{DropletId, Work};
+use crate::model::policy::Cause;
 use crate::util::text::capitalize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,161 +52,34 @@ pub(crate) struct Notice {
     pub what: String,
     pub consequence: String,
     pub solution: String,
-}
-
-impl From<Report> for Notice {
-    fn from(report: Report) -> Self {
-        Self {
-            kind: match report.topic {
-                Topic::Load => NoticeKind::Diagnosis(report.cause),
-                Topic::Trial => NoticeKind::Trial,
-                Topic::Limit => NoticeKind::LearnedLimit,
-            },
-            level: if report.needs_attention { Level::Warning } else { Level::Info },
-            droplet: report.droplet,
-            findings: Vec::new(),
-            what: report.evidence,
-            consequence: report.effect,
-            solution: report.advice,
-        }
-    }
-}
-
-impl From<FindingGroup<'_>> for Notice {
-    fn from(group: FindingGroup<'_>) -> Self {
-        Self {
-            kind: NoticeKind::Finding,
-            level: group.level(),
-            droplet: group.only_droplet(),
-            findings: group.findings().iter().copied().cloned().collect(),
-            what: group.what(),
-            consequence: group.consequence().to_owned(),
-            solution: group.solution(),
-        }
-    }
+    /// Whether the reason for the decision says the same as `what`.
+    pub is_reason: bool,
 }
 
 impl Notice {
-    /// Returns one for all droplets that have the same finding.
-    pub fn of_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Self> {
-        group_findings(findings).into_iter().map(Self::from).collect()
-    }
-
-    /// Finds those that depend on the load.
-    pub fn of_load(diagnosis: &Diagnosis, decision: &Decision) -> Vec<Self> {
-        diagnosis.reports(decision).into_iter().map(Self::from).collect()
-    }
-
-    /// Finds those that do not depend on the load.
-    pub fn of_setup(observation: &Observation, policy: &Policy) -> Vec<Self> {
-        let mut notices = Vec::from_iter(Self::errored_balancer(observation));
-        notices.extend(Self::untried_snapshot(observation));
-        notices.extend(Self::partial_counts(observation, policy));
-        notices.extend(Self::waiting_base(observation));
-        for member in &observation.members {
-            notices.extend(Self::unconfirmed(member, observation));
-        }
-        notices
-    }
-
-    pub fn errored_balancer(observation: &Observation) -> Option<Self> {
-        Some(Self {
-            kind: NoticeKind::ErroredBalancer,
-            level: Level::Error,
+    pub fn new(kind: NoticeKind, level: Level, what: impl Into<String>) -> Self {
+        Self {
+            kind,
+            level,
             droplet: None,
             findings: Vec::new(),
-            what: observation.errored_balancer()?.describe_error(),
-            consequence: "Droplets may get no traffic, so a low load removes none.".to_owned(),
-            solution: "ask DigitalOcean's support: https://cloudsupport.digitalocean.com"
-                .to_owned(),
-        })
-    }
-
-    /// Finds a newer snapshot with the configured name than the one that droplets run.
-    pub fn untried_snapshot(observation: &Observation) -> Option<Self> {
-        let newest = observation.snapshot.as_ref()?;
-        if observation.release.is_some() {
-            return None;
-        }
-
-        let clones = observation.serving().filter(|member| member.role == Role::Clone);
-        let is_namesake = |id: &u64| *id != newest.id && observation.image_name(*id) == newest.name;
-        let of_clones = clones.filter_map(|clone| observation.image_of(clone)).find(is_namesake);
-        let older = of_clones.or_else(|| observation.superseded_image())?;
-        let who = if of_clones.is_some() { "the clones run" } else { "the cluster has used" };
-
-        Some(Self {
-            kind: NoticeKind::UntriedSnapshot,
-            level: Level::Warning,
-            droplet: None,
-            findings: Vec::new(),
-            what: format!(
-                "new clones get the newest snapshot {:?} (ID {}), but {who} an older one \
-                 (ID {older})",
-                newest.name, newest.id
-            ),
-            consequence: "Scaling gives users that version without a canary.".to_owned(),
-            solution: format!(
-                "try it on a canary with `{}`, or set `snapshot = \"{older}\"`",
-                deploy_command(newest.id, observation)
-            ),
-        })
-    }
-
-    fn partial_counts(observation: &Observation, policy: &Policy) -> Option<Self> {
-        let balancer = observation.load_balancer.as_ref()?;
-        let metrics: Vec<Metric> =
-            policy.metrics().filter(|metric| metric.scope() == Scope::LoadBalancer).collect();
-        let mut problems = observation.problems.iter();
-        let counts_none = problems.any(|problem| matches!(problem, Problem::NoHttpMetrics { .. }));
-        if balancer.forwards_http || counts_none || metrics.is_empty() {
-            return None;
-        }
-
-        Some(Self {
-            kind: NoticeKind::PartialCounts,
-            level: Level::Warning,
-            droplet: None,
-            findings: Vec::new(),
-            what: format!(
-                "the load balancer {:?} passes TLS through, so scaling by {} leaves out those \
-                 requests",
-                balancer.name,
-                short_list(&metrics, |metric| metric.key())
-            ),
-            consequence: "The cluster may be too small for the visitors who use HTTPS.".to_owned(),
-            solution: "scale by `cpu` instead, or give the load balancer a certificate".to_owned(),
-        })
-    }
-
-    pub fn waiting_base(observation: &Observation) -> Option<Self> {
-        let base = WaitingBase::find(observation)?;
-        let droplet = &base.member.droplet;
-        Some(Self {
-            kind: NoticeKind::WaitingBase,
-            level: Level::Info,
-            droplet: Some(droplet.id),
-            findings: Vec::new(),
-            what: format!("{} waits outside the load balancer with {}", droplet.name, base.version),
-            consequence: "It gets no requests.".to_owned(),
-            solution: base.advice().to_owned(),
-        })
-    }
-
-    pub fn unconfirmed(member: &Member, observation: &Observation) -> Option<Self> {
-        if !observation.is_unconfirmed(member) {
-            return None;
-        }
-        let until = member.droplet.unconfirmed_until()?.strftime("%H:%M UTC");
-        Some(Self {
-            kind: NoticeKind::Unconfirmed,
-            level: Level::Info,
-            droplet: Some(member.droplet.id),
-            findings: Vec::new(),
-            what: format!("the load balancer has not confirmed {} yet", member.droplet.name),
-            consequence: format!("If it still fails at {until}, the next operation removes it."),
+            what: what.into(),
+            consequence: String::new(),
             solution: String::new(),
-        })
+            is_reason: false,
+        }
+    }
+
+    pub fn on(self, droplet: Option<DropletId>) -> Self {
+        Self { droplet, ..self }
+    }
+
+    pub fn with_consequence(self, consequence: impl Into<String>) -> Self {
+        Self { consequence: consequence.into(), ..self }
+    }
+
+    pub fn with_solution(self, solution: impl Into<String>) -> Self {
+        Self { solution: solution.into(), ..self }
     }
 
     pub fn finding_kind(&self) -> Option<&FindingKind> {
@@ -225,6 +95,11 @@ impl Notice {
 
     pub fn is_about_errors(&self) -> bool {
         matches!(self.finding_kind(), Some(FindingKind::ServerErrors { .. }))
+    }
+
+    /// Returns true if it comes from the diagnosis.
+    pub fn is_about_load(&self) -> bool {
+        matches!(self.kind, NoticeKind::Diagnosis(_) | NoticeKind::Trial | NoticeKind::LearnedLimit)
     }
 
     pub fn is_cause(&self) -> bool {
@@ -275,14 +150,9 @@ impl Notice {
         )
     }
 
-    /// Returns true if it explains a decision with this cause.
-    pub fn explains(&self, cause: &str) -> bool {
-        self.kind != NoticeKind::Finding && self.what == cause
-    }
-
-    /// Like [`Self::text`], without repeating a cause that stands right above it.
-    pub fn text_below(&self, cause: &str) -> String {
-        if self.explains(cause) { self.effect_and_advice() } else { self.text() }
+    /// Like [`Self::text`], without repeating the reason for a decision that stands right above it.
+    pub fn text_below_decision(&self) -> String {
+        if self.is_reason { self.effect_and_advice() } else { self.text() }
     }
 
     fn effect_and_advice(&self) -> String {

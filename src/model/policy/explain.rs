@@ -17,7 +17,7 @@ use crate::util::text::{fit, fit_name};
 /// What a line of 80 columns leaves after `1000 → 1000: `.
 const CAUSE_WIDTH: usize = 67;
 
-pub(super) const NAME_WIDTH: usize = 24;
+pub(crate) const NAME_WIDTH: usize = 24;
 
 /// What a decision changes and why, in words and for its scaling record.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,7 +40,7 @@ impl fmt::Display for Explanation {
 }
 
 /// Returns the first text that fits, or else the start of the last one.
-pub(super) fn first_fitting<const N: usize>(texts: [String; N]) -> String {
+pub(crate) fn first_fitting<const N: usize>(texts: [String; N]) -> String {
     let mut chosen = String::new();
     for text in texts {
         chosen = text;

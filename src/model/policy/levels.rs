@@ -31,3 +31,6 @@ pub(crate) const FULL_SHARE: f64 = FULL_PERCENT / 100.0;
 
 /// A droplet stands out if it is this much busier than the others.
 pub(crate) const NOTABLE_EXCESS_PERCENT: f64 = 15.0;
+
+/// The host takes a notable share of the processors. Shared ones always lose a few percent.
+pub(crate) const HIGH_STEAL_PERCENT: f64 = 20.0;

@@ -5,7 +5,7 @@ mod assessment;
 mod common_step;
 mod decide;
 mod decision;
-mod diagnosis;
+pub(crate) mod diagnosis;
 mod due;
 mod estimate;
 mod evaluate;
@@ -29,19 +29,18 @@ mod unknown_source;
 mod unused_forecast;
 
 pub(crate) use assessment::{
-    Assessment, CapacityEstimate, CapacitySource, CauseKind, Circumstances, CpuLine, CpuPoint,
-    ErrorLevel, Fit, Harm, Hold, HoldEnd, LASTING_SAMPLES, LikelyCause, Ruler, Side,
-    format_estimate, format_rate,
+    Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, Fit, Harm, Hold,
+    HoldEnd, LASTING_SAMPLES, Ruler, Side, format_estimate, format_rate,
 };
 pub use decide::decide;
 pub(crate) use decide::decide_after;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use diagnosis::{
-    CLEARLY_MORE, Cause, Diagnosis, Evidence, LostTraffic, Past, RESPONSE_STEPS, Report, Topic,
-    cap_load_averages, diagnose, is_far_slower, is_mostly_served, known_good_load,
+    CLEARLY_MORE, Cause, Diagnosis, Evidence, LostTraffic, Past, RESPONSE_STEPS, cap_load_averages,
+    diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
 pub(crate) use estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
-pub(crate) use explain::Explanation;
+pub(crate) use explain::{Explanation, NAME_WIDTH, first_fitting};
 pub(crate) use explain_need::explain_wait;
 pub(crate) use forecast::capped_cpu_targets;
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};

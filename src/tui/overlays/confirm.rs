@@ -20,8 +20,8 @@ use crate::control::worker::{
 };
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, PROTECT_TAG, plural};
-use crate::model::findings::Level;
-use crate::model::policy::{CauseKind, Refusal, ScalingAction};
+use crate::model::findings::{CauseKind, Level};
+use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_wait, name_change};

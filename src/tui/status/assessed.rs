@@ -3,7 +3,8 @@
 use super::stale_for;
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{DropletId, Metric};
-use crate::model::policy::{Assessment, CapacityEstimate, Harm, LikelyCause};
+use crate::model::findings::LikelyCause;
+use crate::model::policy::{Assessment, CapacityEstimate, Harm};
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
 
@@ -26,7 +27,8 @@ impl<'a> Context<'a> {
 
     /// Returns the likely cause, unless its data is outdated.
     pub(crate) fn cause(&self) -> Option<&'a LikelyCause> {
-        self.current_assessment()?.cause.as_ref()
+        self.current_assessment()?;
+        self.cluster.cause()
     }
 
     /// Returns the droplet that is marked as the likely cause, unless several are.

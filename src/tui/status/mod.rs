@@ -285,13 +285,10 @@ pub(super) fn problems(
     let cluster = context.cluster;
     // An operation or a lost connection takes the headline from the decision.
     let is_in_headline = cluster.connection == ConnectionState::Live && !cluster.is_operating();
-    let cause = match &cluster.decision {
-        Some(decision) if is_in_headline => cluster.why(decision),
-        _ => String::new(),
-    };
+    let describe = if is_in_headline { Notice::text_below_decision } else { Notice::text };
 
     let problems = context.problems();
     let shown =
         problems.iter().filter(|problem| is_shown(problem) && !repeats_failure(problem, cluster));
-    shown.map(|problem| (problem.level, problem.text_below(&cause))).collect()
+    shown.map(|problem| (problem.level, describe(problem))).collect()
 }

@@ -73,7 +73,7 @@ async fn choose_suspect(session: &Session, console: Console) -> Option<Droplet> 
     let mut controller = session.status_controller();
     controller.show(&[], Duration::ZERO);
     let evaluation = controller.examine().await.ok()?;
-    let cause = evaluation.assessment.cause.as_ref()?;
+    let cause = evaluation.cause()?;
     // Steal alone matters less than a droplet that fails its check.
     evaluation.assessment.harm?;
     let droplet = evaluation.observation.droplet(*cause.suspects.first()?)?;

@@ -21,8 +21,8 @@ use crate::model::cluster::{
     ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration,
     plural,
 };
-use crate::model::findings::Level;
-use crate::model::policy::{Assessment, Policy, Rule};
+use crate::model::findings::{Level, LikelyCause};
+use crate::model::policy::{Policy, Rule};
 
 /// The age of data, in seconds or more.
 fn age(since: Timestamp, now: Timestamp) -> String {
@@ -56,7 +56,7 @@ pub fn status(values: StatusValues<'_>, style: Style) -> String {
     text.push('\n');
 
     let shown = decision::with_decisive_readings(observation, decision, history);
-    text += &members(&shown, &decision.rules, Some(&evaluation.assessment), style).render(style);
+    text += &members(&shown, &decision.rules, evaluation.cause(), style).render(style);
     text += &style.wrap(&decision::note_on_sample(decision, style));
 
     let has_plenty_of_requests = usage.hour_left > usage.hour_limit / 4;
@@ -114,7 +114,7 @@ pub fn finding_line(level: Level, text: &str, style: Style) -> String {
 pub fn members(
     observation: &Observation,
     rules: &[Rule],
-    assessment: Option<&Assessment>,
+    cause: Option<&LikelyCause>,
     style: Style,
 ) -> TextTable {
     let metrics: Vec<Metric> =
@@ -129,7 +129,7 @@ pub fn members(
     let optional = &["DATA AGE", "ROLE", "ID", "DISK", "FREE", "LOAD"];
     let mut table = TextTable::new(&titles).fitted("DROPLET", optional);
     for member in &observation.members {
-        let mark = assessment.and_then(|it| it.mark_of(member.droplet.id));
+        let mark = cause.and_then(|it| it.mark_of(member.droplet.id));
         table.row(member_row(member, mark, &metrics, observation, style));
     }
     table

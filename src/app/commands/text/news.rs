@@ -94,8 +94,8 @@ impl News<'_> {
         let mut others = Vec::new();
         for problem in self.values.problems().iter() {
             let level = problem.level;
-            let line = self.problem_line(level, &problem.text_below(&explanation.cause));
-            if continues_decision(problem, &explanation.cause) {
+            let line = self.problem_line(level, &problem.text_below_decision());
+            if continues_decision(problem) {
                 text += &line;
                 if level >= Level::Warning {
                     rank = rank.min(Rank::Hold);
@@ -167,8 +167,8 @@ impl News<'_> {
 }
 
 /// Returns true for a problem that only makes sense right below the decision.
-fn continues_decision(problem: &Notice, cause: &str) -> bool {
-    problem.kind == NoticeKind::Overdue || problem.explains(cause)
+fn continues_decision(problem: &Notice) -> bool {
+    problem.kind == NoticeKind::Overdue || problem.is_reason
 }
 
 fn rank_of(decision: &Decision, harm: Option<Harm>) -> Rank {

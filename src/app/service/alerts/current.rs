@@ -11,9 +11,10 @@ use crate::model::cluster::{
     FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
 };
 use crate::model::findings::{
-    Finding, FindingKey, FindingKind, Notice, NoticeKind, ProblemList, ReleaseFinding, STATUS_PAGE,
+    Finding, FindingKey, FindingKind, Level, LikelyCause, Notice, NoticeKind, ProblemList,
+    ReleaseFinding, STATUS_PAGE,
 };
-use crate::model::policy::{Decision, LikelyCause, Reason, Refusal, ScalingAction, Topic};
+use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
 use crate::model::release::{remark_on_share, remark_on_times};
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
@@ -99,7 +100,9 @@ impl CurrentAlerts {
     fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList, known: Known<'_>) {
         if let Some(evaluation) = &cluster.evaluation {
             self.add_diagnosis(evaluation, problems);
-            self.add_errored_balancer(evaluation);
+        }
+        if let Some(problem) = problems.iter().find(|it| it.kind == NoticeKind::ErroredBalancer) {
+            self.add(AlertEvent::TrafficLost, None, problem.text());
         }
         let (explained, others): (Vec<&Notice>, Vec<&Notice>) =
             problems.iter().partition(|problem| problem.kind == NoticeKind::Explained);
@@ -171,9 +174,6 @@ impl CurrentAlerts {
     /// A diagnosis is sent as the event that it explains. It says more than the finding would.
     fn add_diagnosis(&mut self, evaluation: &Evaluation, problems: &ProblemList) {
         let Evaluation { diagnosis, decision, .. } = evaluation;
-        let mut reports = diagnosis.reports(decision);
-        reports.retain(|report| report.needs_attention);
-
         if let Some(errors) = problems.iter().find(|problem| problem.is_about_errors())
             && diagnosis.has_probe_failed()
         {
@@ -181,33 +181,25 @@ impl CurrentAlerts {
             self.add(AlertEvent::ServerErrors, None, text);
         }
 
-        // While a trial decides the count, it is still open whether more clones help.
-        let deciding = diagnosis.report(decision);
-        let is_trying = deciding.is_some_and(|it| it.topic == Topic::Trial && !it.needs_attention);
-        let is_in_vain = decision.is_addition_in_vain() && !is_trying;
-        if (is_in_vain || diagnosis.has_failed_trial())
-            && let Some(report) =
-                reports.iter().find(|it| it.topic == Topic::Trial).or(reports.first())
-        {
-            match &evaluation.assessment.cause {
-                Some(cause) if report.advice.is_empty() => {
-                    self.add_with_cause(NO_HELP, report.evidence.clone(), Some(cause));
-                }
-                None if report.advice.is_empty() && diagnosis.has_harm() => {
-                    let text = format!(
-                        "{}. See what fails with `dropscale logs --summary`",
-                        report.evidence
-                    );
-                    self.add_with_cause(NO_HELP, text, None);
-                }
-                _ => self.add_with_cause(NO_HELP, Notice::from(report.clone()).text(), None),
-            }
+        let is_in_vain = decision.is_addition_in_vain() && !diagnosis.is_trying(decision);
+        if !is_in_vain && !diagnosis.has_failed_trial() {
+            return;
         }
-    }
+        let mut warnings =
+            problems.iter().filter(|it| it.is_about_load() && it.level >= Level::Warning);
+        let of_trial = warnings.clone().find(|it| it.kind == NoticeKind::Trial);
+        let Some(problem) = of_trial.or_else(|| warnings.next()) else { return };
 
-    fn add_errored_balancer(&mut self, evaluation: &Evaluation) {
-        if let Some(notice) = Notice::errored_balancer(&evaluation.observation) {
-            self.add(AlertEvent::TrafficLost, None, notice.text());
+        match problems.cause() {
+            Some(cause) if problem.solution.is_empty() => {
+                self.add_with_cause(NO_HELP, problem.what.clone(), Some(cause));
+            }
+            None if problem.solution.is_empty() && diagnosis.has_harm() => {
+                let text =
+                    format!("{}. See what fails with `dropscale logs --summary`", problem.what);
+                self.add_with_cause(NO_HELP, text, None);
+            }
+            _ => self.add_with_cause(NO_HELP, problem.text(), None),
         }
     }
 

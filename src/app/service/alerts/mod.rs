@@ -15,8 +15,10 @@ use self::outage::{Fall, Suffering};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::{DropletId, Health, Member, Problem, Work, elapsed, short_list};
-use crate::model::findings::{FindingKey, GONE, Level, Notice, NoticeKind, RESOLVED};
-use crate::model::policy::{CauseKind, ErrorLevel, LikelyCause};
+use crate::model::findings::{
+    CauseKind, FindingKey, GONE, Level, LikelyCause, Notice, NoticeKind, RESOLVED,
+};
+use crate::model::policy::ErrorLevel;
 use crate::util::text::clean;
 
 /// An event is over if it has not occurred for this long.

@@ -10,7 +10,6 @@ use super::{AlertKey, Alerts, DAY, FAILING_CHECKS, NO_HELP};
 use crate::config::AlertEvent;
 use crate::control::worker::Evaluation;
 use crate::model::cluster::{Responses, elapsed};
-use crate::model::findings::Notice;
 use crate::model::policy::{Harm, LostTraffic};
 
 const TRAFFIC_LOST: AlertKey = AlertKey::of(AlertEvent::TrafficLost);
@@ -120,7 +119,7 @@ impl Alerts {
             alert.is_open = false;
             alert.notified_at = None;
         }
-        let text = Notice::from(diagnosis.report_lost_traffic(&traffic)).text();
+        let text = evaluation.load_text().lost_traffic(&traffic).text();
         self.mark_seen(TRAFFIC_LOST, CurrentAlert { text, cause: None, has_lasted: true }, now);
     }
 }

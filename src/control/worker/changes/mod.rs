@@ -20,9 +20,9 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, Member, Observation, Problem, Role, elapsed, short_list,
 };
 use crate::model::findings::{
-    Finding, FindingKey, FindingKind, GONE, Level, Notice, group_findings,
+    Finding, FindingKey, FindingKind, GONE, Level, ProblemList, group_findings,
 };
-use crate::model::policy::{Assessment, Decision, ErrorLevel, Refusal, ScalingAction};
+use crate::model::policy::{Decision, ErrorLevel, Refusal, ScalingAction};
 
 /// Requests that fail again and again are reported after this time, and resolved after this time
 /// without a failure.
@@ -113,8 +113,8 @@ impl Changes {
             findings.retain(|finding| finding.kind != FindingKind::PartlyCreated);
         }
         findings.extend(self.find_returning_errors(situation));
-        events.extend(self.compare_findings(&findings, Some(&evaluation.assessment), situation));
-        events.extend(self.notices.compare(evaluation, spec));
+        events.extend(self.compare_findings(&findings, &evaluation.problems, situation));
+        events.extend(self.notices.compare(evaluation));
 
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             let mut event = NewEvent::from(recommendation);
@@ -145,7 +145,7 @@ impl Changes {
         findings: &[Finding],
     ) -> Vec<NewEvent> {
         let mut events = self.compare_droplets(situation.observation, situation.spec);
-        events.extend(self.compare_findings(findings, None, situation));
+        events.extend(self.compare_findings(findings, &ProblemList::default(), situation));
         events
     }
 
@@ -258,11 +258,11 @@ impl Changes {
     fn compare_findings(
         &mut self,
         findings: &[Finding],
-        assessment: Option<&Assessment>,
+        problems: &ProblemList,
         situation: Situation<'_>,
     ) -> Vec<NewEvent> {
         let previous = mem::replace(&mut self.findings, findings.to_vec());
-        let mut events = self.find_new_problems(&previous, findings, assessment);
+        let mut events = self.find_new_problems(&previous, findings, problems);
         events.extend(self.find_ended_problems(&previous, findings, situation));
         events
     }
@@ -271,7 +271,7 @@ impl Changes {
         &mut self,
         previous: &[Finding],
         current: &[Finding],
-        assessment: Option<&Assessment>,
+        problems: &ProblemList,
     ) -> Vec<NewEvent> {
         let known: HashSet<FindingKey> = previous.iter().map(Finding::key).collect();
         let mut unreported: Vec<&Finding> =
@@ -284,12 +284,9 @@ impl Changes {
         }
 
         let mut events = Vec::new();
-        for mut problem in Notice::of_findings(unreported) {
-            if let Some(assessment) = assessment {
-                problem.explain_by(assessment);
-                if problem.is_about_errors() {
-                    self.were_errors_unanswered = assessment.are_errors_unanswered;
-                }
+        for problem in problems.describe(unreported) {
+            if problem.is_about_errors() {
+                self.were_errors_unanswered = problems.are_errors_unanswered();
             }
             if problem.findings.iter().any(is_release) {
                 events.push(EventKind::done_elsewhere(None, problem.what).into());

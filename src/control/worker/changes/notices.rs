@@ -6,9 +6,9 @@ use jiff::Timestamp;
 
 use crate::control::worker::event::NewEvent;
 use crate::control::worker::{Evaluation, EventKind};
-use crate::model::cluster::{ClusterSpec, DropletId, elapsed};
-use crate::model::findings::{Level, Notice, NoticeKind};
-use crate::model::policy::{Cause, CauseKind, Harm};
+use crate::model::cluster::{DropletId, elapsed};
+use crate::model::findings::{CauseKind, Level, Notice, NoticeKind};
+use crate::model::policy::{Cause, Harm};
 
 /// A notice ends after this many steps of the metrics without it, so that a value near a limit is
 /// not reported again and again.
@@ -29,11 +29,16 @@ struct Reported {
 }
 
 impl ReportedNotices {
-    pub fn compare(&mut self, evaluation: &Evaluation, spec: &ClusterSpec) -> Vec<NewEvent> {
+    pub fn compare(&mut self, evaluation: &Evaluation) -> Vec<NewEvent> {
         let now = evaluation.observation.at;
         let mut events = Vec::new();
-        let mut notices = evaluation.notices(spec);
-        if let Some(cause) = &evaluation.assessment.cause
+        // Findings are reported for each droplet, and an overdue scale-up only matters while it lasts.
+        let is_reported = |it: &&Notice| {
+            it.findings.is_empty() && !it.is_cause() && it.kind != NoticeKind::Overdue
+        };
+        let mut notices: Vec<Notice> =
+            evaluation.problems.iter().filter(is_reported).cloned().collect();
+        if let Some(cause) = evaluation.cause()
             && cause.kind != CauseKind::Unknown
         {
             // The log leaves notes out, but it has to say why requests fail.

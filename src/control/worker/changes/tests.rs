@@ -34,7 +34,7 @@ fn droplets(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> 
 fn problems(changes: &mut Changes, observation: &Observation) -> Vec<NewEvent> {
     changes.compare_findings(
         &findings(observation, &spec(), &policy()),
-        None,
+        &ProblemList::default(),
         Situation { observation, spec: &spec(), policy: &policy() },
     )
 }

@@ -46,8 +46,8 @@ use crate::io::live::LoadWatch;
 use crate::model::cluster::{
     Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation,
 };
-use crate::model::findings::Level;
-use crate::model::policy::{Assessment, CauseKind, Policy, ScalingMode};
+use crate::model::findings::{CauseKind, Level};
+use crate::model::policy::{Assessment, Policy, ScalingMode};
 use crate::model::release::Deployment;
 
 /// What survives a crash of the task: pending commands, the view state that they set, and the

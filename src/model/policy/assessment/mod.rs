@@ -1,12 +1,11 @@
 //! The one judgement of a cluster that every output reads, so that none contradicts another. It
 //! follows from the diagnosis, costs no API request, and changes no decision.
 //!
-//! `harm` and `errors` say how the visitors are, `cause` why, and `droplets` which droplet differs.
+//! `harm` and `errors` say how the visitors are, and `droplets` which droplet differs.
 //! `capacity` says how much the cluster can take, from `traffic`, `processors` and `cpu_line`.
 //! `removal` applies that to a plan. `ruler` finds the next change, with `what_if` and `hold`.
 
 mod capacity;
-mod cause;
 mod cpu_line;
 mod droplets;
 mod errors;
@@ -18,8 +17,9 @@ mod ruler;
 mod traffic;
 mod what_if;
 
+use std::collections::BTreeMap;
+
 pub(crate) use capacity::{CapacityEstimate, CapacitySource, Fit};
-pub(crate) use cause::{CauseKind, Circumstances, LikelyCause};
 pub(crate) use cpu_line::{CpuLine, CpuPoint};
 pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES};
 pub(crate) use harm::Harm;
@@ -36,7 +36,6 @@ pub(crate) struct Assessment {
     pub harm: Option<Harm>,
     /// Whether most of the present errors are requests that got no response.
     pub are_errors_unanswered: bool,
-    pub cause: Option<LikelyCause>,
     pub outliers: Outliers,
     /// `None` without request counts, or if the droplets have been too idle to tell.
     pub capacity: Option<CapacityEstimate>,
@@ -53,11 +52,10 @@ impl Assessment {
     /// These point to a droplet. They take three requests for each, so they are only needed during harm.
     pub const METRICS_OF_SUSPECTS: [Metric; 2] = [Metric::Memory, Metric::OutboundBandwidth];
 
-    /// Also tells the diagnosis the likely cause, so that its words do not contradict that.
     pub fn new(
-        diagnosis: &mut Diagnosis,
+        diagnosis: &Diagnosis,
         evidence: Evidence<'_>,
-        circumstances: Circumstances<'_>,
+        stolen_percents: &BTreeMap<DropletId, f64>,
     ) -> Self {
         let Evidence { observation, policy, .. } = evidence;
         let has_visitors = observation.load_balancer.is_some();
@@ -66,35 +64,15 @@ impl Assessment {
         let harm = Harm::worst(harm_of_responses, overload);
 
         let outliers = Outliers::of(observation, policy).with_busiest(diagnosis);
-        let capacity = CapacityEstimate::estimate(
-            diagnosis,
-            evidence,
-            circumstances.stolen_percents,
-            harm.is_some(),
-        );
-        let cause = LikelyCause::find(harm, diagnosis, evidence, circumstances);
-        diagnosis.likely_cause = cause.as_ref().map(|cause| cause.kind);
+        let capacity =
+            CapacityEstimate::estimate(diagnosis, evidence, stolen_percents, harm.is_some());
         let are_errors_unanswered = evidence.are_errors_unanswered();
-        Self {
-            harm,
-            are_errors_unanswered,
-            cause,
-            outliers,
-            capacity,
-            harm_of_responses,
-            has_visitors,
-        }
+        Self { harm, are_errors_unanswered, outliers, capacity, harm_of_responses, has_visitors }
     }
 
     /// Returns true if [`Self::METRICS_OF_SUSPECTS`] could show the cause.
     pub fn needs_suspects(&self) -> bool {
         self.has_visitors && self.harm_of_responses.is_some_and(|harm| harm != Harm::Down)
-    }
-
-    /// Returns the words that mark a droplet, if it is a suspect.
-    pub fn mark_of(&self, id: DropletId) -> Option<&'static str> {
-        let cause = self.cause.as_ref()?;
-        if cause.suspects.contains(&id) { cause.kind.mark() } else { None }
     }
 
     /// Returns the harm by live metrics, which are minutes ahead of the API's.

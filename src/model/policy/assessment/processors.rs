@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::cause::HIGH_STEAL_PERCENT;
 use super::cpu_line::{CpuLine, CpuPoint};
 use super::traffic::rate_at;
 use crate::model::cluster::{DropletId, LoadSample, Member, Metric, elapsed, last, quantile};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
-use crate::model::policy::levels::{FULL_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT};
+use crate::model::policy::levels::{
+    FULL_PERCENT, HIGH_STEAL_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT,
+};
 
 /// Below this, the usage is mostly not that of the requests.
 const LEAST_LOAD: f64 = 1.0;

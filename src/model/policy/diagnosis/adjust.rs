@@ -58,6 +58,8 @@ pub enum Basis {
     ErroredBalancer,
     /// An index into the trials of metrics.
     Trial(usize),
+    /// Most droplets fail the health check, so one clone is tried. This only limits an addition.
+    HealthTrial,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,7 +139,7 @@ impl Diagnosis {
         hold.filter(|hold| hold.droplets > needed.max(self.min_droplets))
     }
 
-    pub(super) fn binding_limit(&self) -> Option<&Limit> {
+    pub fn binding_limit(&self) -> Option<&Limit> {
         self.visitors.limit.as_ref().filter(|limit| !limit.is_of_processors())
     }
 

@@ -23,12 +23,13 @@
 //! `visitors` has the rules of the example. `spread` compares the droplets, and `only_droplet` stands
 //! in for that if there is just one. `steady` tells noise from change, and `outage` notices vanished
 //! traffic. `health_trial` and `metric_trial` try a clone for failing checks and for memory. `adjust`
-//! has the priorities of all these, and `text` and `visitor_text` have the words.
+//! has the priorities of all these, and `concern` says which of them a person should know.
 //!
 //! Everything follows from what the API returns now, so a timer decides like the service. Both a
 //! missing and a needless droplet can fail requests, so every conclusion ends with its evidence.
 
 mod adjust;
+mod concern;
 mod health_trial;
 mod metric_trial;
 mod only_droplet;
@@ -36,34 +37,30 @@ mod outage;
 mod retry;
 mod spread;
 mod steady;
-#[cfg(test)]
-mod tests;
-mod text;
-mod visitor_text;
 mod visitors;
 
 use std::collections::BTreeMap;
 
-pub(super) use health_trial::HealthTrial;
+pub(crate) use adjust::{Adjustment, Basis};
+pub(crate) use concern::{Concern, Topic};
+pub(crate) use health_trial::HealthTrial;
 use jiff::Timestamp;
-use metric_trial::MetricTrial;
-use only_droplet::OnlyDroplet;
-pub(crate) use outage::LostTraffic;
-use outage::Outage;
-pub(super) use retry::{FIRST_WAIT, TrialStep};
+pub(crate) use metric_trial::MetricTrial;
+pub(crate) use only_droplet::OnlyDroplet;
+pub(crate) use outage::{LostTraffic, Outage};
+pub(super) use retry::FIRST_WAIT;
+pub(crate) use retry::TrialStep;
 use serde::Serialize;
-pub(crate) use spread::cap_load_averages;
-use spread::{Busiest, Spread};
+pub(crate) use spread::{Burden, Busiest, Spread, Uneven, cap_load_averages};
 use steady::Steady;
-pub(crate) use text::{Report, Topic};
-pub(super) use visitors::Symptom;
+use visitors::Visitors;
 pub(crate) use visitors::{
-    CLEARLY_MORE, HARMLESS_ERROR_SHARE, RESPONSE_STEPS, fails_more_than_on_good_days,
-    is_far_slower, is_mostly_served, known_good_load,
+    Backfire, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Limit, Plateau, RESPONSE_STEPS, RecentTrouble,
+    Symptom, VisitorTrial, fails_more_than_on_good_days, is_far_slower, is_mostly_served,
+    known_good_load,
 };
-use visitors::{RecentTrouble, VisitorTrial, Visitors};
 
-use super::{CauseKind, Decision, Policy, ScalingAction};
+use super::{Decision, Policy, ScalingAction};
 use crate::model::cluster::{
     ClusterSpec, DropletId, LearnedLimit, LoadBalancer, Metric, Observation, Price, Sample,
     ScalingRecord, Series, SeriesHold, elapsed,
@@ -115,29 +112,27 @@ pub(crate) enum Cause {
 /// All that the evidence shows. Several things can be wrong at once.
 #[derive(Debug, Clone)]
 pub(crate) struct Diagnosis {
-    at: Timestamp,
+    pub at: Timestamp,
     min_droplets: usize,
-    clone_price: Option<Price>,
-    balancer_address: String,
+    pub clone_price: Option<Price>,
+    pub balancer_address: String,
     /// Whether the responses were read, and the load has a recent sample.
     is_measured: bool,
     has_full_droplet: bool,
     /// By this factor, the forecast lets known traffic exceed a target for requests.
-    requests_allowance: f64,
-    pub(super) visitors: Visitors,
-    only_droplet: Option<OnlyDroplet>,
-    spread: Spread,
+    pub requests_allowance: f64,
+    pub visitors: Visitors,
+    pub only_droplet: Option<OnlyDroplet>,
+    pub spread: Spread,
     /// For each metric that only varies by noise.
     steady: BTreeMap<Metric, Steady>,
-    outage: Option<Outage>,
+    pub outage: Option<Outage>,
     pub lost_traffic: Option<LostTraffic>,
-    errored_balancer: Option<LoadBalancer>,
-    pub(super) health_trial: Option<HealthTrial>,
-    metric_trials: Vec<MetricTrial>,
+    pub errored_balancer: Option<LoadBalancer>,
+    pub health_trial: Option<HealthTrial>,
+    pub metric_trials: Vec<MetricTrial>,
     /// During a series, a low load does not mean that a droplet is spare.
     pub series_hold: Option<SeriesHold>,
-    /// What the assessment has found since. It only changes words.
-    pub(super) likely_cause: Option<CauseKind>,
 }
 
 /// The inputs of a diagnosis.
@@ -165,7 +160,7 @@ impl Evidence<'_> {
         self.past.is_mostly_unanswered(self.observation.at)
     }
 
-    pub(super) fn is_fresh(&self, at: Timestamp) -> bool {
+    pub fn is_fresh(&self, at: Timestamp) -> bool {
         elapsed(at, self.observation.at) <= self.policy.stale_after
     }
 }
@@ -199,7 +194,7 @@ pub(crate) fn diagnose(
             .unwrap_or_default(),
         is_measured: evidence.counts_requests() && has_sample && observation.responses.is_some(),
         has_full_droplet: spread::is_one_full(evidence),
-        requests_allowance: visitor_text::requests_allowance(policy),
+        requests_allowance: concern::requests_allowance(policy),
         only_droplet: OnlyDroplet::find(evidence, &visitors),
         visitors,
         spread,
@@ -210,7 +205,6 @@ pub(crate) fn diagnose(
         health_trial,
         metric_trials: MetricTrial::find_all(evidence),
         series_hold: observation.series_hold(spec),
-        likely_cause: None,
     }
 }
 
@@ -262,7 +256,7 @@ impl Diagnosis {
         observation: &Observation,
         policy: &Policy,
     ) {
-        self.visitors.limit = Some(visitors::Limit::for_backtest(learned, observation, policy));
+        self.visitors.limit = Some(Limit::for_backtest(learned, observation, policy));
     }
 
     /// Returns true if a stored limit has ended, or was replaced or disproved.
@@ -298,11 +292,11 @@ impl Diagnosis {
     }
 
     /// Returns true if the only droplet is busy while its visitors are fine.
-    pub(super) fn suspects_backup(&self) -> bool {
+    pub fn suspects_backup(&self) -> bool {
         self.only_droplet.is_some()
     }
 
-    pub(super) fn busiest(&self) -> Option<&Busiest> {
+    pub fn busiest(&self) -> Option<&Busiest> {
         if let Spread::Busiest(busiest) = &self.spread { Some(busiest) } else { None }
     }
 }

@@ -117,7 +117,7 @@ impl Outage {
 /// so the alert keeps a copy to detect its end.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LostTraffic {
-    pub(super) outage: Outage,
+    pub outage: Outage,
     /// The requests per second that the hour of the fall usually has.
     usual_rate: f64,
 }

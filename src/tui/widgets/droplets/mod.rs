@@ -526,7 +526,7 @@ fn count_by_stage(observation: &Observation) -> String {
 }
 
 fn suspect_mark(member: &Member, context: &Context) -> Option<&'static str> {
-    context.cluster.assessment.as_ref()?.mark_of(member.droplet.id)
+    context.cluster.cause()?.mark_of(member.droplet.id)
 }
 
 fn has_border(frame: &Frame) -> bool {

@@ -362,9 +362,7 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     let key_need = read_key_need(session, &facts).await;
 
     let mut found = check_configuration(session);
-    found.extend(diagnose_with(&facts, &key_need, Some(&evaluation.assessment)));
-    let notices = evaluation.notices_of_load(facts.spec, false);
-    found.extend(notices.into_iter().map(Diagnosis::of_notice));
+    found.extend(diagnose_with(&facts, &key_need, &evaluation.problems));
     let harm = evaluation.assessment.harm;
     found.extend(check_capacity(harm, findings, observation, &evaluation.policy));
     found.extend(scopes.refusal.as_ref().map(Diagnosis::of_refused_change));

@@ -121,7 +121,7 @@ async fn describe(
     let spec = Subject::Group(watched).spec();
     let findings = watched_findings(observation, spec, &Policy::watched(group, &spec.timing));
     let certificates = certificates.check(&watched.account.client, observation).await;
-    let problems = ProblemList::new(&findings, &certificates, Vec::new());
+    let problems = ProblemList::without_evaluation(&findings, certificates);
 
     let document = json!({
         "group": group.name,

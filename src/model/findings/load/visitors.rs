@@ -1,14 +1,13 @@
 //! The words for what the visitors have experienced. They give the evidence, so that an operator
-//! can check it against the charts. The cause and the advice are left to the assessment.
+//! can check it against the charts. The cause and the advice are left to `findings::cause`.
 
-use super::adjust::needed_now;
-use super::text::{Report, Topic};
-use super::visitors::{Backfire, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial};
-use super::{Cause, Diagnosis};
+use super::{Description, LoadText};
 use crate::model::cluster::{Metric, plural};
-use crate::model::policy::explain::first_fitting;
-use crate::model::policy::forecast::planned_limit;
-use crate::model::policy::{CauseKind, Decision, ForecastMode, Policy};
+use crate::model::findings::CauseKind;
+use crate::model::policy::diagnosis::{
+    Backfire, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial,
+};
+use crate::model::policy::first_fitting;
 
 /// A load of this many requests per second is given without a decimal.
 const WHOLE_LOAD: f64 = 10.0;
@@ -16,12 +15,11 @@ const WHOLE_LOAD: f64 = 10.0;
 const NEXT_TRIAL: &str =
     "Autoscaling tries another clone if that changes, or after an hour or more.";
 
-impl Diagnosis {
-    pub(super) fn report_harm(&self, harm: &RecentTrouble) -> Report {
-        let is_stall = self.is_stall();
+impl LoadText<'_> {
+    pub(super) fn describe_hold(&self, harm: &RecentTrouble) -> Description {
         let evidence = self.describe_harm(harm);
         let effect = match harm.hold_ends_at {
-            _ if self.visitors.awaits_sample_after_change && !harm.has_ended => {
+            _ if self.diagnosis.visitors.awaits_sample_after_change && !harm.has_ended => {
                 "Autoscaling waits for a sample from after your change.".to_owned()
             }
             Some(end) => format!(
@@ -33,15 +31,7 @@ impl Diagnosis {
             }
         };
 
-        Report {
-            cause: if is_stall { Cause::Shared } else { Cause::Unknown },
-            droplet: None,
-            topic: Topic::Load,
-            needs_attention: is_stall,
-            evidence,
-            effect,
-            advice: String::new(),
-        }
+        Description::new(evidence, effect)
     }
 
     fn describe_harm(&self, harm: &RecentTrouble) -> String {
@@ -58,7 +48,7 @@ impl Diagnosis {
             }
         };
 
-        let Some(known_good) = self.visitors.known_good_load else { return symptom };
+        let Some(known_good) = self.diagnosis.visitors.known_good_load else { return symptom };
 
         let load = format_load(harm.load);
         let good = format_load(known_good);
@@ -68,31 +58,23 @@ impl Diagnosis {
         ])
     }
 
-    pub(super) fn report_overload(&self) -> Option<Report> {
-        let harm = self.visitors.harm.as_ref()?;
+    pub(super) fn describe_overload(&self) -> Option<Description> {
+        let harm = self.diagnosis.visitors.harm.as_ref()?;
         let evidence = match harm.symptom {
-            _ if self.visitors.has_probe_failed => {
+            _ if self.diagnosis.visitors.has_probe_failed => {
                 "visitors suffer, which ends the test of the learned limit".to_owned()
             }
-            _ if !self.visitors.overload?.is_taken_back => self.describe_harm(harm),
+            _ if !self.diagnosis.visitors.overload?.is_taken_back => self.describe_harm(harm),
             Symptom::Errors => "requests have failed since the last removal".to_owned(),
             Symptom::SlowResponses => "responses have been slow since the last removal".to_owned(),
         };
-        Some(Report {
-            cause: Cause::Traffic,
-            droplet: None,
-            topic: Topic::Load,
-            needs_attention: false,
-            evidence,
-            effect: "Autoscaling returns to a load that was fine, whatever the CPU says."
-                .to_owned(),
-            advice: String::new(),
-        })
+        let effect = "Autoscaling returns to a load that was fine, whatever the CPU says.";
+        Some(Description::new(evidence, effect))
     }
 
-    pub(super) fn report_visitor_trial(&self) -> Option<Report> {
-        let harm = self.visitors.harm.as_ref()?;
-        let trial = self.visitors.trial?;
+    pub(super) fn describe_visitor_trial(&self) -> Option<Description> {
+        let harm = self.diagnosis.visitors.harm.as_ref()?;
+        let trial = self.diagnosis.visitors.trial?;
         let symptom = match (harm.symptom, harm.p95_ms) {
             (Symptom::SlowResponses, Some(p95_ms)) => {
                 format!("responses take {}", Metric::ResponseTime.format(p95_ms))
@@ -100,7 +82,7 @@ impl Diagnosis {
             _ => describe_errors(harm),
         };
         let has_other_cause =
-            self.likely_cause.is_some_and(|it| it.is_beyond_scaling() || it.mark().is_some());
+            self.cause.is_some_and(|it| it.is_beyond_scaling() || it.mark().is_some());
         let (outcome, effect) = match trial {
             VisitorTrial::Due { .. } => ("so one clone is tried", "More follow only if it helps."),
             VisitorTrial::Running => ("and a clone is on trial", "More follow only if it helps."),
@@ -124,21 +106,14 @@ impl Diagnosis {
             VisitorTrial::Useless { .. } => ("and another droplet did not help", NEXT_TRIAL),
         };
 
-        let is_useless = matches!(trial, VisitorTrial::Useless { .. });
-        Some(Report {
-            cause: if is_useless { Cause::Shared } else { Cause::Unknown },
-            droplet: None,
-            topic: Topic::Trial,
-            needs_attention: is_useless && harm.is_serious(),
-            evidence: format!("{symptom}, {outcome}"),
-            effect: effect.to_owned(),
-            advice: String::new(),
-        })
+        Some(Description::new(format!("{symptom}, {outcome}"), effect))
     }
 
-    pub(super) fn report_bottleneck(&self) -> Option<Report> {
-        let (evidence, effect) = match self.visitors.backfire {
-            Some(backfire) if backfire.undone_at.is_some() || self.visitors.plateau.is_none() => {
+    pub(super) fn describe_bottleneck(&self) -> Option<Description> {
+        let (evidence, effect) = match self.diagnosis.visitors.backfire {
+            Some(backfire)
+                if backfire.undone_at.is_some() || self.diagnosis.visitors.plateau.is_none() =>
+            {
                 let effect = match backfire.undone_at {
                     Some(_) => "Autoscaling takes that addition back, unless the load needs it.",
                     None => "Autoscaling only removes droplets again once the traffic falls.",
@@ -146,23 +121,15 @@ impl Diagnosis {
                 (describe_backfire(backfire), effect)
             }
             // The cause has the numbers.
-            _ if self.likely_cause == Some(CauseKind::Bottleneck) => {
+            _ if self.cause == Some(CauseKind::Bottleneck) => {
                 ("autoscaling cannot end the errors".to_owned(), NEXT_TRIAL)
             }
-            _ => (describe_plateau(self.visitors.plateau?), NEXT_TRIAL),
+            _ => (describe_plateau(self.diagnosis.visitors.plateau?), NEXT_TRIAL),
         };
-        Some(Report {
-            cause: Cause::Shared,
-            droplet: None,
-            topic: Topic::Trial,
-            needs_attention: true,
-            evidence,
-            effect: effect.to_owned(),
-            advice: String::new(),
-        })
+        Some(Description::new(evidence, effect))
     }
 
-    pub(super) fn report_limit(&self, limit: &Limit, decision: &Decision) -> Report {
+    pub(super) fn describe_limit(&self, limit: &Limit) -> Description {
         let mut evidence = format!(
             "your application seems full at {} requests a second per droplet",
             format_load(limit.learned.load)
@@ -181,29 +148,14 @@ impl Diagnosis {
             format!("only removes a droplet if the others stay {margin:.0}% below that")
         };
         let mut effect = format!("Autoscaling {action}");
-        if let extra @ 1.. = self.droplets_kept_by(limit, decision) {
+        if let extra @ 1.. = self.diagnosis.droplets_kept_by(limit, self.decision) {
             effect = format!(
                 "{effect}. The limit keeps {} than your targets need",
                 plural(extra, "more droplet")
             );
         }
 
-        Report {
-            cause: Cause::Traffic,
-            droplet: None,
-            topic: Topic::Limit,
-            needs_attention: false,
-            evidence,
-            effect: format!("{effect}."),
-            advice: self.advise_on_limit(limit),
-        }
-    }
-
-    /// Returns how many droplets are only there for a limit.
-    fn droplets_kept_by(&self, limit: &Limit, decision: &Decision) -> usize {
-        let current = decision.current;
-        let needed = needed_now(&decision.rules, current).unwrap_or(current).max(self.min_droplets);
-        limit.droplets_to_keep(current).min(current).saturating_sub(needed)
+        Description::new(evidence, format!("{effect}.")).with_advice(self.advise_on_limit(limit))
     }
 
     /// One overload may have taught a false limit, which a target would keep for ever.
@@ -213,18 +165,19 @@ impl Diagnosis {
             return forget.to_owned();
         }
 
-        let target = format_load(limit.planned_load() / self.requests_allowance);
+        let target = format_load(limit.planned_load() / self.diagnosis.requests_allowance);
         let mut advice =
             format!("{forget}. To make it permanent, set `target.requests = {target}`");
-        if self.requests_allowance > 1.0 {
+        if self.diagnosis.requests_allowance > 1.0 {
             advice += " (which is lower because the forecast exceeds a target by up to half)";
         }
         advice
     }
 
     /// Returns the reason for a removal that only a probe allows.
-    pub(super) fn describe_probe(&self, decision: &Decision) -> Option<String> {
-        let limit = self.binding_limit().filter(|limit| limit.probe.is_some())?;
+    pub(super) fn describe_probe(&self) -> Option<String> {
+        let decision = self.decision;
+        let limit = self.diagnosis.binding_limit().filter(|limit| limit.probe.is_some())?;
         let is_removal = decision.desired < decision.current && decision.reason.can_be_low_load();
         if !is_removal || decision.desired >= limit.planned_droplets(decision.current) {
             return None;
@@ -233,21 +186,14 @@ impl Diagnosis {
         Some(format!("a test of whether droplets are still full at {full} requests a second"))
     }
 
-    /// Returns true if a target for requests stays below a limit, which is then no news.
-    pub(super) fn is_permanent(&self, limit: &Limit, decision: &Decision) -> bool {
-        let requests = decision.rules.iter().find(|rule| rule.metric == Metric::Requests);
-        let target = requests.and_then(|rule| rule.target);
-        target.is_some_and(|target| target * self.requests_allowance < limit.learned.load)
-    }
-
     pub(super) fn describe_small_steps(&self) -> String {
-        if self.visitors.is_briefly_slow {
+        if self.diagnosis.visitors.is_briefly_slow {
             return "the last responses were slow, which may be chance".to_owned();
         }
-        if self.visitors.has_recent_trouble {
+        if self.diagnosis.visitors.has_recent_trouble {
             return "visitors have suffered recently, so droplets leave a few at a time".to_owned();
         }
-        let good = format_load(self.visitors.known_good_load.unwrap_or(0.0));
+        let good = format_load(self.diagnosis.visitors.known_good_load.unwrap_or(0.0));
         format!("only {good}/s for each droplet are known to be fine so far")
     }
 }
@@ -287,11 +233,6 @@ pub(super) fn compare_with_limit(limit: &Limit, current: usize) -> String {
         }
         None => format!("the requests are unknown, and droplets seem full at {full}/s"),
     }
-}
-
-/// Returns by which factor a policy lets known traffic exceed a target for requests.
-pub(super) fn requests_allowance(policy: &Policy) -> f64 {
-    if policy.forecast == ForecastMode::Full { planned_limit(Metric::Requests, 1.0) } else { 1.0 }
 }
 
 fn format_load(load: f64) -> String {

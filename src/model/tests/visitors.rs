@@ -166,8 +166,7 @@ fn one_overload_teaches_a_limit_that_only_keeps_droplets() {
         story.says("your application seems full at 50 requests a second per droplet, at 50% CPU")
     );
     assert!(story.says("`dropscale limits --forget`") && !story.says("target.requests"));
-    let effect = story.diagnosis().report(&story.decision()).unwrap().effect;
-    assert!(effect.ends_with("keeps 1 more droplet than your targets need."), "{effect}");
+    assert!(story.says("keeps 1 more droplet than your targets need."));
 
     assert_eq!(story.clone().fine(1, 245.0).desired(), 5);
     assert_eq!(story.fine(8, 160.0).desired(), 4);

@@ -6,14 +6,12 @@ use std::collections::BTreeMap;
 use super::signs::Signs;
 use super::{CauseKind, LikelyCause, SUMMARY_OF_LOGS};
 use crate::model::cluster::{DropletId, Member, Metric, Role, elapsed, quantile, short_list};
+use crate::model::findings::LoadText;
 use crate::model::policy::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
-use crate::model::policy::explain::NAME_WIDTH;
-use crate::model::policy::{Decision, ErrorLevel, ScalingAction};
+use crate::model::policy::levels::HIGH_STEAL_PERCENT;
+use crate::model::policy::{Decision, ErrorLevel, NAME_WIDTH, ScalingAction};
 use crate::util::advice;
 use crate::util::text::fit_name;
-
-/// Shared processors always lose a few percent.
-pub(in crate::model::policy) const HIGH_STEAL_PERCENT: f64 = 20.0;
 
 const FULL_MEMORY_PERCENT: f64 = 95.0;
 
@@ -237,12 +235,13 @@ pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<Like
     if !signs.diagnosis.has_overloaded_droplet() || !signs.is_slow || is_idler {
         return None;
     }
-    let report = signs.diagnosis.report_spread(decision)?;
+    let text = LoadText { diagnosis: signs.diagnosis, decision, cause: None };
+    let spread = text.describe_spread()?;
     Some(LikelyCause::of_cluster(
         CauseKind::UnevenWork,
         "The work is uneven",
-        report.evidence,
-        report.advice,
+        spread.evidence,
+        spread.advice,
     ))
 }
 

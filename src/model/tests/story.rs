@@ -11,6 +11,7 @@ use crate::model::cluster::{
     Member, Membership, Metric, Observation, RecordedReason, Responses, Role, Sample,
     ScalingRecord, Series, Timing,
 };
+use crate::model::findings::LoadText;
 use crate::model::policy::{Decision, Diagnosis, Past, Policy, decide_after, diagnose};
 
 const STEP: Duration = Duration::from_secs(120);
@@ -164,7 +165,7 @@ impl Story {
     #[track_caller]
     pub fn scales_to(self, droplets: usize) -> Self {
         assert_eq!(self.desired(), droplets, "{}", self.cause());
-        let reason = self.diagnosis().explain(&self.decision(), None).recorded;
+        let reason = self.with_text(|text| text.explain(None).recorded);
         self.scaled_to(droplets, reason)
     }
 
@@ -206,7 +207,7 @@ impl Story {
     }
 
     pub fn cause(&self) -> String {
-        self.diagnosis().explain(&self.decision(), Some(&self.observation)).cause
+        self.with_text(|text| text.explain(Some(&self.observation)).cause)
     }
 
     pub fn limit(&self) -> Option<LearnedLimit> {
@@ -214,7 +215,10 @@ impl Story {
     }
 
     pub fn says(&self, words: &str) -> bool {
-        let reports = self.diagnosis().reports(&self.decision());
-        reports.iter().any(|it| it.evidence.contains(words) || it.advice.contains(words))
+        self.with_text(|text| text.notices()).iter().any(|notice| notice.text().contains(words))
+    }
+
+    fn with_text<T>(&self, read: impl FnOnce(&LoadText<'_>) -> T) -> T {
+        read(&LoadText { diagnosis: &self.diagnosis(), decision: &self.decision(), cause: None })
     }
 }

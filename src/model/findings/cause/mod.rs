@@ -12,12 +12,10 @@ mod suspects;
 use std::collections::BTreeMap;
 
 use signs::Signs;
-pub(super) use suspects::HIGH_STEAL_PERCENT;
 
-use super::Harm;
 use crate::model::cluster::{DropletId, Health};
-use crate::model::policy::Decision;
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::model::policy::{Decision, Harm};
 use crate::util::text::capitalize;
 
 const SUMMARY_OF_LOGS: &str = "`dropscale logs --summary`";
@@ -73,8 +71,7 @@ pub(crate) struct LikelyCause {
 /// What the search for a cause reads besides the evidence of the diagnosis.
 #[derive(Clone, Copy)]
 pub(crate) struct Circumstances<'a> {
-    /// `None` for a group that is only watched, which gets no cause.
-    pub decision: Option<&'a Decision>,
+    pub decision: &'a Decision,
     pub stolen_percents: &'a BTreeMap<DropletId, f64>,
     /// Whether the errors are blamed on a version, whose rollback is the next step.
     pub is_release_suspect: bool,
@@ -85,14 +82,14 @@ impl LikelyCause {
     pub const RAISE_MAXIMUM: &str = "limits --max NUMBER --until 4h";
 
     /// Returns `None` if nothing is wrong, or if another problem says what is.
-    pub(super) fn find(
+    pub fn find(
         harm: Option<Harm>,
         diagnosis: &Diagnosis,
         evidence: Evidence<'_>,
         circumstances: Circumstances<'_>,
     ) -> Option<Self> {
         let observation = evidence.observation;
-        let decision = circumstances.decision?;
+        let decision = circumstances.decision;
         observation.load_balancer.as_ref()?;
         let is_of_release = circumstances.is_release_suspect || observation.releasing.is_some();
         if is_of_release || observation.errored_balancer().is_some() {
@@ -154,6 +151,11 @@ impl LikelyCause {
             step,
             explains_checks: false,
         }
+    }
+
+    /// Returns the words that mark a droplet, if it is a suspect.
+    pub fn mark_of(&self, id: DropletId) -> Option<&'static str> {
+        if self.suspects.contains(&id) { self.kind.mark() } else { None }
     }
 
     /// Returns the cause with its evidence.

@@ -1,0 +1,99 @@
+//! Turns findings into notices. Those that the likely cause explains get its words, in place of advice
+//! of their own.
+
+use super::text::after_release;
+use super::{Finding, FindingGroup, FindingKind, Level, LikelyCause, Notice, NoticeKind};
+
+/// What is known about the findings beyond their own fields.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Insight {
+    pub cause: Option<LikelyCause>,
+    /// Whether most of the present errors are requests that got no response.
+    pub are_errors_unanswered: bool,
+}
+
+impl Finding {
+    /// Returns true for errors that are blamed on a release.
+    pub(crate) fn suspects_release(&self) -> bool {
+        matches!(self.kind, FindingKind::ServerErrors { released: Some(_), .. })
+    }
+}
+
+impl Notice {
+    /// A cause is only a note, because the harm that it explains has a level of its own.
+    pub fn of_cause(cause: &LikelyCause) -> Self {
+        let droplet = if let [only] = cause.suspects[..] { Some(only) } else { None };
+        Self::new(NoticeKind::LikelyCause(cause.kind), Level::Info, cause.statement())
+            .on(droplet)
+            .with_solution(cause.step.clone())
+    }
+}
+
+impl Insight {
+    pub fn describe(&self, group: &FindingGroup<'_>) -> Notice {
+        match &group.first().kind {
+            FindingKind::ServerErrors { percent, released } => {
+                self.describe_errors(group, *percent, released.as_deref())
+            }
+            FindingKind::MassFailure(failure) => {
+                self.describe_checks(group, failure.describe_count())
+            }
+            FindingKind::Unhealthy => self.describe_checks(group, group.what()),
+            _ => group.plain_notice(),
+        }
+    }
+
+    fn describe_errors(
+        &self,
+        group: &FindingGroup<'_>,
+        percent: f64,
+        released: Option<&str>,
+    ) -> Notice {
+        let what = if self.are_errors_unanswered {
+            format!(
+                "{percent:.1}% of all requests are unanswered or fail{}",
+                after_release(released)
+            )
+        } else {
+            group.what()
+        };
+
+        if let Some(cause) = &self.cause {
+            return group
+                .notice(NoticeKind::Explained, what)
+                .with_consequence(format!("{}.", cause.statement()))
+                .with_solution(cause.step.clone());
+        }
+        let kind =
+            if self.are_errors_unanswered { NoticeKind::Unanswered } else { NoticeKind::Finding };
+        group
+            .notice(kind, what)
+            .with_consequence(group.consequence())
+            .with_solution(group.solution())
+    }
+
+    fn describe_checks(&self, group: &FindingGroup<'_>, what: String) -> Notice {
+        if !self.cause.as_ref().is_some_and(|cause| cause.explains_checks) {
+            return group.plain_notice();
+        }
+        group
+            .notice(NoticeKind::Explained, what)
+            .with_consequence("The check probably waits as long as the requests do.")
+    }
+}
+
+impl FindingGroup<'_> {
+    fn notice(&self, kind: NoticeKind, what: String) -> Notice {
+        Notice {
+            droplet: self.only_droplet(),
+            findings: self.findings().iter().copied().cloned().collect(),
+            ..Notice::new(kind, self.level(), what)
+        }
+    }
+
+    fn plain_notice(&self) -> Notice {
+        self.notice(NoticeKind::Finding, self.what())
+            .with_consequence(self.consequence())
+            .with_solution(self.solution())
+    }
+}

@@ -1,0 +1,125 @@
+//! The words of a diagnosis. `status`, the interface, the log and notifications all take them from
+//! here. Causes are guesses, so they say "may" and come with their numbers.
+//!
+//! `visitors` describes what the responses show, `droplets` the differences between droplets, and
+//! `trials` the clones that are tried for a metric or the health check. `reason` explains a decision.
+
+mod droplets;
+mod reason;
+mod trials;
+mod visitors;
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{CauseKind, Level, Notice, NoticeKind};
+use crate::model::cluster::{Metric, elapsed, format_duration};
+use crate::model::policy::diagnosis::{Basis, Concern, LostTraffic, Outage, Topic};
+use crate::model::policy::{Cause, Decision, Diagnosis};
+
+/// Puts a diagnosis into words. They know the likely cause, so that they do not contradict it.
+#[derive(Clone, Copy)]
+pub(crate) struct LoadText<'a> {
+    pub diagnosis: &'a Diagnosis,
+    pub decision: &'a Decision,
+    pub cause: Option<CauseKind>,
+}
+
+/// The words of one concern.
+pub(super) struct Description {
+    /// The measurements, and what may have caused them.
+    pub evidence: String,
+    /// What autoscaling does about it, and until when.
+    pub effect: String,
+    pub advice: String,
+}
+
+impl Description {
+    fn new(evidence: impl Into<String>, effect: impl Into<String>) -> Self {
+        Self { evidence: evidence.into(), effect: effect.into(), advice: String::new() }
+    }
+
+    fn with_advice(self, advice: impl Into<String>) -> Self {
+        Self { advice: advice.into(), ..self }
+    }
+
+    fn into_notice(self, kind: NoticeKind, level: Level) -> Notice {
+        Notice::new(kind, level, self.evidence)
+            .with_consequence(self.effect)
+            .with_solution(self.advice)
+    }
+}
+
+impl LoadText<'_> {
+    /// Returns a notice for each concern of the diagnosis.
+    pub fn notices(&self) -> Vec<Notice> {
+        let concerns = self.diagnosis.concerns(self.decision);
+        concerns.into_iter().filter_map(|concern| self.notice(concern)).collect()
+    }
+
+    fn notice(&self, concern: Concern) -> Option<Notice> {
+        let kind = match concern.topic {
+            Topic::Load => NoticeKind::Diagnosis(concern.cause),
+            Topic::Trial => NoticeKind::Trial,
+            Topic::Limit => NoticeKind::LearnedLimit,
+        };
+        let level = if concern.needs_attention { Level::Warning } else { Level::Info };
+        Some(Notice {
+            droplet: concern.droplet,
+            is_reason: self.is_reason(concern.basis),
+            ..self.describe(concern.basis)?.into_notice(kind, level)
+        })
+    }
+
+    /// Describes a suspected outage, whether or not it keeps any droplets.
+    pub fn lost_traffic(&self, lost: &LostTraffic) -> Notice {
+        let kind = NoticeKind::Diagnosis(Cause::Shared);
+        self.describe_outage(lost.outage).into_notice(kind, Level::Info)
+    }
+
+    fn describe(&self, basis: Basis) -> Option<Description> {
+        let diagnosis = self.diagnosis;
+        let visitors = &diagnosis.visitors;
+        match basis {
+            Basis::Harm => Some(self.describe_hold(visitors.harm.as_ref()?)),
+            Basis::Bottleneck => self.describe_bottleneck(),
+            Basis::Overload => self.describe_overload(),
+            Basis::VisitorTrial => self.describe_visitor_trial(),
+            Basis::Limit => Some(self.describe_limit(visitors.limit.as_ref()?)),
+            Basis::OnlyDroplet => Some(droplets::describe_only(diagnosis.only_droplet.as_ref()?)),
+            Basis::Spread => self.describe_spread(),
+            Basis::Outage => Some(self.describe_outage(diagnosis.outage?)),
+            Basis::Trial(index) => {
+                Some(self.describe_metric_trial(diagnosis.metric_trials.get(index)?))
+            }
+            Basis::HealthTrial => {
+                Some(self.describe_health_trial(diagnosis.health_trial.as_ref()?))
+            }
+            Basis::Noise | Basis::SmallSteps | Basis::ErroredBalancer => None,
+        }
+    }
+
+    fn describe_outage(&self, outage: Outage) -> Description {
+        let before = Metric::Requests.format(outage.rate_before);
+        let fall = if outage.is_silent {
+            format!("requests fell from {before} to none, unless only the metric is missing")
+        } else {
+            let now = Metric::Requests.format(outage.rate);
+            format!("requests fell from {before} to {now}, far below the usual")
+        };
+        let effect = format!(
+            "Everyone may return at once, so autoscaling removes nothing for {}.",
+            self.time_until(outage.hold_ends_at)
+        );
+        Description::new(format!("this may be an outage: {fall}"), effect)
+            .with_advice("check that visitors can reach the load balancer")
+    }
+
+    /// Longer times are given in whole minutes, so that the screen rarely changes.
+    fn time_until(&self, end: Timestamp) -> String {
+        let seconds = elapsed(self.diagnosis.at, end).as_secs().max(1);
+        let rounded = if seconds < 60 { seconds } else { seconds.next_multiple_of(60) };
+        format_duration(Duration::from_secs(rounded))
+    }
+}
