@@ -8,7 +8,7 @@ use ratatui::layout::Rect;
 use super::worker::{AppState, ClusterState};
 use crate::config::keymap::KeyContext;
 use crate::config::keymap::released::KeyAction;
-use crate::model::cluster::{DropletId, Member};
+use crate::model::cluster::{Advice, DropletId, Member, Remedy};
 use crate::tui::{self, App, Live, Options, RecordedPast, Settings, Target, Targets, Theme};
 
 /// The state on the screen in its released form, once [`App::context`] has needed it.
@@ -77,8 +77,20 @@ impl<'a> Context<'a> {
         self.original.target(area, target);
     }
 
+    /// Replaces the commands in a message, which stand in backticks, by what works here.
     pub fn complete(&self, message: &str) -> String {
-        self.original.complete(message)
+        let mut advice = Advice::default();
+        let mut rest = message;
+        while let Some((before, after)) = rest.split_once('`')
+            && let Some((command, following)) = after.split_once('`')
+        {
+            advice = match before.strip_suffix("run ") {
+                Some(words) => advice.then(words).run(Remedy::command(command)),
+                None => advice.then(before).name(Remedy::command(command)),
+            };
+            rest = following;
+        }
+        self.original.advise(&advice.then(rest))
     }
 
     pub fn sentence(&self, text: &str) -> String {

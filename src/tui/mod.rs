@@ -29,6 +29,7 @@ mod live;
 mod options;
 mod overlays;
 mod pages;
+mod remedy;
 mod status;
 mod tab;
 #[doc(hidden)]

@@ -11,7 +11,7 @@ use ratatui::layout::{Position, Rect};
 use ratatui::text::Line;
 use tui_input::InputRequest;
 
-use super::command::{CommandParser, adapt_advice};
+use super::command::CommandParser;
 use super::export::Records;
 use super::feeds::replay_feed::RecordedPast;
 use super::live::Live;
@@ -27,6 +27,7 @@ use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, c
 use crate::io::logs::ParsedBatch;
 use crate::model::cluster::{Droplet, DropletId, Member, Metric, Nonce, start_sentence};
 use crate::model::findings::{Level, Notice, ProblemList};
+use crate::util::advice::add_flags;
 
 /// A page or an overlay.
 pub trait View {
@@ -236,9 +237,9 @@ impl<'a> Context<'a> {
         self.targets.borrow_mut().add(area, target);
     }
 
-    /// Replaces the commands in a message by what works here.
+    /// Gives the commands in a text the flags that they need in a shell.
     pub fn complete(&self, message: &str) -> String {
-        adapt_advice(message, self)
+        add_flags(message, &self.command_flags())
     }
 
     /// Shows the keys and commands in a line of our own without their backticks.

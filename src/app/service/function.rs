@@ -176,7 +176,7 @@ async fn scale(running: &Running, kind: Kind) -> Value {
     let guard = running.scaling.try_lock();
     if guard.is_err() || before.clusters[0].is_operating() {
         let refusal = Refusal::InFlight { host: None, lock_expires_in: None };
-        return refused(&before.clusters[0].explain(&refusal));
+        return refused(&before.clusters[0].explain(&refusal).to_string());
     }
 
     let command = match plan(&before, kind) {
@@ -231,7 +231,7 @@ fn plan(state: &AppState, kind: Kind) -> Result<Operation, String> {
     let change = Change::of_key(kind, None).ok_or(documents::NOT_READ)?;
     match cluster.plan_change(&change) {
         Some(Ok(plan)) => Ok(Operation::requested(plan.change)),
-        Some(Err(refusal)) => Err(cluster.explain(&refusal)),
+        Some(Err(refusal)) => Err(cluster.explain(&refusal).to_string()),
         None => Err(documents::NOT_READ.to_owned()),
     }
 }

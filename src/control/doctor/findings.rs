@@ -35,7 +35,7 @@ impl Diagnosis {
         let prices: Vec<f64> = wasted.iter().filter_map(|finding| finding.price).collect();
 
         let topic = topic(&notice);
-        let solution = capitalize(&notice.solution);
+        let solution = capitalize(&notice.solution.to_string());
         Self {
             droplets,
             monthly: if prices.is_empty() { None } else { Some(prices.iter().sum()) },

@@ -110,7 +110,7 @@ impl fmt::Display for Overload {
         write!(f, "{}. ", self.reason())?;
         let advice = advise_addition(self.clones);
         match &self.limit {
-            None => f.write_str(&advice),
+            None => advice.fmt(f),
             Some(Refusal::AtMaximum { max, .. }) => {
                 let max = max + self.clones;
                 write!(f, "Make room with `dropscale limits --max {max} --until 6h`. {advice}")

@@ -2,17 +2,21 @@
 
 use std::fmt;
 
+use crate::model::cluster::Advice;
+
 /// The effect of an operation, in words.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PlanText {
     pub lines: Vec<PlanLine>,
     /// What is good to know. It comes last, as a paragraph of its own.
-    pub remarks: Option<String>,
+    pub(crate) remarks: Option<Advice>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum PlanLine {
     Plain(String),
+    /// A line that names remedies.
+    Advice(Advice),
     /// The clones to add. `details` follows their names.
     Addition {
         names: Vec<String>,
@@ -30,8 +34,18 @@ pub enum PlanLine {
 
 impl PlanText {
     /// Returns the lines without the remarks.
-    pub fn effect(&self) -> String {
-        self.lines.iter().map(PlanLine::to_string).collect::<Vec<_>>().join("\n")
+    pub fn effect(&self) -> Advice {
+        let mut effect = Advice::default();
+        for (index, line) in self.lines.iter().enumerate() {
+            if index > 0 {
+                effect = effect.then("\n");
+            }
+            effect = match line {
+                PlanLine::Advice(advice) => effect.then(advice.clone()),
+                other => effect.then(other.to_string()),
+            };
+        }
+        effect
     }
 
     pub fn push(&mut self, line: impl Into<PlanLine>) {
@@ -53,10 +67,11 @@ impl PlanText {
     pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
         let texts = self.lines.iter_mut().flat_map(|line| match line {
             PlanLine::Plain(text) | PlanLine::Price(text) | PlanLine::Time(text) => vec![text],
+            PlanLine::Advice(advice) => Vec::from_iter(advice.as_text_mut()),
             PlanLine::Addition { details, .. } => vec![details],
             PlanLine::Droplet { action, course } => vec![action, course],
         });
-        texts.chain(&mut self.remarks)
+        texts.chain(self.remarks.as_mut().and_then(Advice::as_text_mut))
     }
 }
 
@@ -88,7 +103,7 @@ impl fmt::Display for PlanText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.remarks {
             Some(remarks) => write!(f, "{}\n\n{remarks}", self.effect()),
-            None => f.write_str(&self.effect()),
+            None => self.effect().fmt(f),
         }
     }
 }
@@ -97,6 +112,7 @@ impl fmt::Display for PlanLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Plain(text) => f.write_str(text),
+            Self::Advice(advice) => advice.fmt(f),
             Self::Addition { names, details } => {
                 let clones = if names.len() == 1 { "clone" } else { "clones" };
                 write!(f, "Add {clones} {} {details}", names.join(", "))

@@ -5,7 +5,8 @@ use super::operations::first_tags;
 use super::{Change, Plan, PlanOptions, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, PROTECT_TAG, Role,
+    Advice, ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation,
+    PROTECT_TAG, Remedy, Role,
 };
 use crate::model::policy::{NotRemovable, Policy, Refusal, RemainingLoad};
 
@@ -44,18 +45,22 @@ impl From<Refusal> for NotReplaced {
 
 impl NotReplaced {
     pub fn explain(&self, observation: &Observation) -> String {
+        self.explanation(observation).to_string()
+    }
+
+    pub(crate) fn explanation(&self, observation: &Observation) -> Advice {
         let (no_room, why) = match self {
-            Self::Refused(refusal) => return refusal.explain(observation),
+            Self::Refused(refusal) => return refusal.explanation(observation),
             Self::Needed { no_room, why } => (no_room, why),
         };
 
-        let text =
-            format!("{why}, and no clone can be added first: {}", no_room.explain(observation));
+        let text = Advice::new(format!("{why}, and no clone can be added first: "))
+            .then(no_room.explanation(observation));
         if !matches!(no_room, Refusal::AtMaximum { .. }) {
             return text;
         }
-        let max = observation.count() + 1;
-        format!("{text}. To make room, run `dropscale limits --max {max} --until 1h`")
+        let raise = format!("dropscale limits --max {} --until 1h", observation.count() + 1);
+        text.then(". To make room, ").run(Remedy::Command(raise))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::control::observe::Samples;
 use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
-    Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
+    Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
     ScalingRecord, Series, Unit,
 };
 use crate::model::findings::{Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList};
@@ -299,15 +299,15 @@ impl ClusterState {
     }
 
     /// Describes a refusal, with the droplets that are its cause.
-    pub(crate) fn explain(&self, refusal: &Refusal) -> String {
+    pub(crate) fn explain(&self, refusal: &Refusal) -> Advice {
         if let Refusal::MassFailure(failure) = refusal
             && self.cause().is_some_and(|cause| cause.explains_checks)
         {
-            return failure.describe_count();
+            return failure.describe_count().into();
         }
         match &self.observation {
-            Some(observation) => refusal.explain(observation),
-            None => refusal.to_string(),
+            Some(observation) => refusal.explanation(observation),
+            None => refusal.message(),
         }
     }
 

@@ -17,6 +17,7 @@ mod name;
 mod observation;
 mod problem;
 mod releases;
+mod remedy;
 mod resources;
 mod spec;
 mod stage;
@@ -60,6 +61,7 @@ pub use releases::release::{
 };
 pub(crate) use releases::release::{deploying_tag, renewing_tag};
 pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
+pub(crate) use remedy::{Advice, Instruction, Remedy};
 pub(crate) use resources::access::{
     AllowList, FirewallRule, FirewallRules, RuleDirection, TrustedSource,
 };

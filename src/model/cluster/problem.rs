@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-use super::{Metric, UNPREPARED_TAG, parse_preparation, short_list};
+use super::{Advice, Metric, Remedy, UNPREPARED_TAG, parse_preparation, short_list};
 
 /// Something that is missing from an observation. In JSON it is its text.
 ///
@@ -172,7 +172,11 @@ impl Problem {
 
     /// Describes what to do. Empty if dropscale tries again.
     pub fn solution(&self) -> String {
-        match self {
+        self.advice().to_string()
+    }
+
+    pub(crate) fn advice(&self) -> Advice {
+        let words = match self {
             Self::UnusedTag { .. } => {
                 "correct `tag` in the configuration, or tag the droplets".to_owned()
             }
@@ -200,10 +204,13 @@ impl Problem {
                                         the configuration"
                 .to_owned(),
             Self::SnapshotDeleted { earlier, .. } => {
-                format!("until you release another one with `dropscale deploy`, {earlier} is used")
+                return Advice::new("until you release another one with ")
+                    .name(Remedy::command("dropscale deploy"))
+                    .then(format!(", {earlier} is used"));
             }
             Self::NotReleased { newest, .. } => {
-                format!("release it with `dropscale deploy {newest}`")
+                return Advice::new("release it with ")
+                    .name(Remedy::Command(format!("dropscale deploy {newest}")));
             }
             Self::SeveralSnapshots { newest, .. } => {
                 format!("delete the others, or set `snapshot = \"{newest}\"` in the configuration")
@@ -231,7 +238,8 @@ impl Problem {
                 format!("check its source and `metrics.{name}` in the configuration")
             }
             Self::CheckCannotRun { .. } => "correct it in the configuration".to_owned(),
-        }
+        };
+        words.into()
     }
 
     /// Returns true if the configuration names something that does not exist.

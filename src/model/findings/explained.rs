@@ -69,7 +69,7 @@ impl Insight {
         group
             .notice(kind, what)
             .with_consequence(group.consequence())
-            .with_solution(group.solution())
+            .with_solution(group.full_solution())
     }
 
     fn describe_checks(&self, group: &FindingGroup<'_>, what: String) -> Notice {
@@ -94,6 +94,6 @@ impl FindingGroup<'_> {
     fn plain_notice(&self) -> Notice {
         self.notice(NoticeKind::Finding, self.what())
             .with_consequence(self.consequence())
-            .with_solution(self.solution())
+            .with_solution(self.full_solution())
     }
 }

@@ -5,7 +5,7 @@ use std::mem::{Discriminant, discriminant};
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use super::{FindingGroup, FindingKind, ReleaseFinding};
-use crate::model::cluster::{Droplet, DropletId, Problem};
+use crate::model::cluster::{Advice, Droplet, DropletId, Problem};
 
 /// The importance of a message.
 #[derive(
@@ -148,7 +148,11 @@ impl Finding {
 
     /// Describes the problem and the solution.
     pub fn text(&self) -> String {
-        FindingGroup(vec![self]).text()
+        self.message().to_string()
+    }
+
+    pub(crate) fn message(&self) -> Advice {
+        FindingGroup(vec![self]).message()
     }
 }
 

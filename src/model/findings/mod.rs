@@ -6,8 +6,8 @@
 //! visitors suffer, and `explained` gives its words to the problems that it explains.
 //!
 //! The others start as a `finding`, which the library has released. `kind` lists those, `check` and
-//! `droplet` find them, and `text` has their words. `release` has all three for releases, and `end`
-//! knows when one is over.
+//! `droplet` find them, and `text` and `solution` have their words. `release` has all of that for
+//! releases, and `end` knows when one is over.
 
 mod cause;
 mod certificate;
@@ -25,6 +25,7 @@ mod notice;
 mod rank;
 mod release;
 mod setup;
+mod solution;
 mod text;
 
 pub(crate) use cause::{CauseKind, Circumstances, LikelyCause};

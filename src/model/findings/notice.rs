@@ -2,9 +2,8 @@
 //! grow, so it is only one of the sources, and each new problem is a [`NoticeKind`].
 
 use super::{CauseKind, Finding, FindingGroup, FindingKind, Level, Rank};
-use crate::model::cluster::{DropletId, Work};
+use crate::model::cluster::{Advice, DropletId, Work};
 use crate::model::policy::Cause;
-use crate::util::text::capitalize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NoticeKind {
@@ -51,7 +50,7 @@ pub(crate) struct Notice {
     pub findings: Vec<Finding>,
     pub what: String,
     pub consequence: String,
-    pub solution: String,
+    pub solution: Advice,
     /// Whether the reason for the decision says the same as `what`.
     pub is_reason: bool,
 }
@@ -65,7 +64,7 @@ impl Notice {
             findings: Vec::new(),
             what: what.into(),
             consequence: String::new(),
-            solution: String::new(),
+            solution: Advice::default(),
             is_reason: false,
         }
     }
@@ -78,7 +77,7 @@ impl Notice {
         Self { consequence: consequence.into(), ..self }
     }
 
-    pub fn with_solution(self, solution: impl Into<String>) -> Self {
+    pub fn with_solution(self, solution: impl Into<Advice>) -> Self {
         Self { solution: solution.into(), ..self }
     }
 
@@ -116,16 +115,22 @@ impl Notice {
 
     /// Describes the problem and the solution in one line.
     pub fn text(&self) -> String {
+        self.message().to_string()
+    }
+
+    /// Like [`Self::text`], with the remedies as values.
+    pub fn message(&self) -> Advice {
         if let Some(group) = self.group() {
-            return group.text();
+            return group.message();
         }
+        let what = Advice::new(&self.what);
         if self.is_cause() && self.solution.is_empty() {
-            return self.what.clone();
+            return what;
         }
         if self.affects_scaling() || self.is_cause() || self.kind == NoticeKind::Explained {
-            return format!("{}. {}", self.what, self.effect_and_advice());
+            return what.then(". ").then(self.effect_and_advice());
         }
-        format!("{}: {}", self.what, self.solution)
+        what.then(": ").then(self.solution.clone())
     }
 
     /// Like [`Self::text`], for a list of events, which outlasts any advice.
@@ -150,12 +155,13 @@ impl Notice {
         )
     }
 
-    /// Like [`Self::text`], without repeating the reason for a decision that stands right above it.
-    pub fn text_below_decision(&self) -> String {
-        if self.is_reason { self.effect_and_advice() } else { self.text() }
+    /// Like [`Self::message`], without repeating the reason for a decision that stands right above it.
+    pub fn message_below_decision(&self) -> Advice {
+        if self.is_reason { self.effect_and_advice() } else { self.message() }
     }
 
-    fn effect_and_advice(&self) -> String {
-        format!("{} {}", self.consequence, capitalize(&self.solution)).trim().to_owned()
+    fn effect_and_advice(&self) -> Advice {
+        let gap = if self.consequence.is_empty() || self.solution.is_empty() { "" } else { " " };
+        Advice::new(&self.consequence).then(gap).then(self.solution.clone().capitalized())
     }
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::{Finding, FindingKind, Level};
 use crate::model::cluster::{
-    Backoff, ClusterSpec, FailureClass, Observation, Role, elapsed, format_time_left,
+    Advice, Backoff, ClusterSpec, FailureClass, Observation, Remedy, Role, elapsed,
+    format_time_left,
 };
 use crate::model::policy::{Limits, Policy};
 use crate::model::release::{
@@ -242,37 +243,40 @@ impl ReleaseFinding {
     }
 
     /// Says what to do. `lasting` is the command of its [`Finding`].
-    pub(super) fn solution(&self, lasting: Option<&str>) -> String {
+    pub(super) fn solution(&self, lasting: Option<&str>) -> Advice {
+        let with = |words: &str, command: &str| Advice::new(words).name(Remedy::command(command));
         match self {
             Self::Blocked(blockage) => blockage.way_out(),
             Self::BaseServesRejected { command: None, .. } => {
-                "correct it and run `dropscale deploy`".to_owned()
+                Advice::new("correct it and ").run(Remedy::command("dropscale deploy"))
             }
             Self::BaseServesRejected { command: Some(command), .. } => {
-                format!("let a clone take its place with `{command} --retire-base`")
+                with("let a clone take its place with ", &format!("{command} --retire-base"))
             }
-            Self::NotServed { command, .. } => format!("add a clone with `{command}`"),
+            Self::NotServed { command, .. } => with("add a clone with ", command),
             Self::ClonesFail { command, .. } => {
-                let command = lasting.unwrap_or(command);
-                format!("if the snapshot is the cause, replace it with `{command}`")
+                with("if the snapshot is the cause, replace it with ", lasting.unwrap_or(command))
             }
             Self::TagsLost => {
-                "the next operation puts them back, and so does `dropscale doctor --fix`".to_owned()
+                with("the next operation puts them back, and so does ", "dropscale doctor --fix")
             }
             Self::VersionLost { command, configured, .. } => {
-                let keep = configured
-                    .as_ref()
-                    .map(|command| format!(", or keep the configured one with `{command}`"));
-                format!("release it again with `{command}`{}", keep.unwrap_or_default())
+                let release = with("release it again with ", command);
+                match configured {
+                    Some(command) => {
+                        release.then(with(", or keep the configured one with ", command))
+                    }
+                    None => release,
+                }
             }
             Self::PauseLost { remaining } => {
-                format!(
-                    "run `dropscale pause {}m`, or forget it with `dropscale resume`",
-                    remaining.as_secs().div_ceil(60)
-                )
+                let pause = format!("dropscale pause {}m", remaining.as_secs().div_ceil(60));
+                Advice::default()
+                    .run(Remedy::Command(pause))
+                    .then(with(", or forget it with ", "dropscale resume"))
             }
             Self::LimitsLost { .. } => {
-                "set them again, or forget them with `dropscale limits --end`".to_owned()
+                with("set them again, or forget them with ", "dropscale limits --end")
             }
         }
     }

@@ -1,7 +1,9 @@
 //! The notices about the load balancer, snapshots and single droplets that do not depend on the load.
 
 use super::{Level, Notice, NoticeKind};
-use crate::model::cluster::{Member, Metric, Observation, Problem, Role, Scope, short_list};
+use crate::model::cluster::{
+    Advice, Member, Metric, Observation, Problem, Remedy, Role, Scope, short_list,
+};
 use crate::model::policy::Policy;
 use crate::model::release::{WaitingBase, deploy_command};
 
@@ -54,10 +56,11 @@ impl Notice {
                 ),
             )
             .with_consequence("Scaling gives users that version without a canary.")
-            .with_solution(format!(
-                "try it on a canary with `{}`, or set `snapshot = \"{older}\"`",
-                deploy_command(newest.id, observation)
-            )),
+            .with_solution(
+                Advice::new("try it on a canary with ")
+                    .name(Remedy::Command(deploy_command(newest.id, observation)))
+                    .then(format!(", or set `snapshot = \"{older}\"`")),
+            ),
         )
     }
 

@@ -1,14 +1,12 @@
-//! The words of findings: problem, consequence and solution. The same finding on many droplets
-//! takes one line.
+//! The words of findings: the problem and its consequence. The same finding on many droplets takes
+//! one line.
 
 use std::mem::discriminant;
 
 use super::{Finding, FindingKind, Level};
 use crate::model::cluster::{
-    DropletId, LoadBalancer, StuckDrain, dollars, format_duration, format_time_left, plural,
-    short_list,
+    Advice, DropletId, StuckDrain, dollars, format_duration, format_time_left, plural, short_list,
 };
-use crate::util::advice;
 
 /// What stands before a problem that has ended, and before that of a droplet that was deleted.
 pub const RESOLVED: &str = "Resolved";
@@ -70,10 +68,16 @@ impl FindingGroup<'_> {
 
     /// Describes the problem and the solution in one line.
     pub fn text(&self) -> String {
-        match self.short_solution().as_str() {
-            "" => self.what(),
-            solution => format!("{}: {solution}", self.what()),
+        self.message().to_string()
+    }
+
+    /// Like [`Self::text`], with the remedies as values.
+    pub(crate) fn message(&self) -> Advice {
+        let solution = self.short_solution();
+        if solution.is_empty() {
+            return self.what().into();
         }
+        Advice::new(self.what()).then(": ").then(solution)
     }
 
     pub fn what(&self) -> String {
@@ -316,176 +320,6 @@ impl FindingGroup<'_> {
             FindingKind::NoMetrics { .. } => "Missing data prevents scaling down.",
             _ => "",
         }
-    }
-
-    /// Describes what to do, with all commands. Empty if there is nothing to do.
-    pub fn solution(&self) -> String {
-        let finding = self.first();
-        let solution = self.short_solution();
-        match (&finding.kind, &finding.command) {
-            (FindingKind::NoMetrics { .. }, _) => self.with_command(&solution),
-            (FindingKind::Unhealthy | FindingKind::MassFailure(_), Some(check)) => {
-                format!(
-                    "{solution}. `{check}` must succeed, for HTTP with a 2xx status. {}",
-                    LoadBalancer::FIREWALL_ADVICE
-                )
-            }
-            _ => solution,
-        }
-    }
-
-    /// Describes what to do, without the commands to run on the droplet itself. They do not fit a
-    /// line.
-    fn short_solution(&self) -> String {
-        let has_command = self.first().command.is_some();
-        match &self.first().kind {
-            FindingKind::Problem(problem) => problem.solution(),
-            FindingKind::Release(found) => found.solution(self.first().command.as_deref()),
-            FindingKind::TooManyDroplets { count, .. } => {
-                format!("to keep them, set `max = {count}` in the configuration")
-            }
-            FindingKind::MassFailure(_) if !has_command => {
-                "correct `clone.check`, or the droplets. If all fail, a new clone included, only a \
-                 metric adds more"
-                    .to_owned()
-            }
-            FindingKind::MassFailure(_) => {
-                "correct the load balancer's settings, or the servers".to_owned()
-            }
-            FindingKind::DuplicateName { .. } => "rename all but one with `doctl compute \
-                                                  droplet-action rename ID --droplet-name NAME`"
-                .to_owned(),
-            FindingKind::DropletsOutsideCluster { .. } => {
-                self.with_command("detach them, or tag them")
-            }
-            FindingKind::FirewallGap { .. } => self.with_command("attach it to their tag"),
-            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => {
-                "run `sudo timedatectl set-ntp true` on the machine that wrote it, then `dropscale \
-                 doctor --fix`"
-                    .to_owned()
-            }
-            FindingKind::NobodyScales { has_stopped: true, .. } => {
-                "to scale automatically, run `dropscale auto --watch`".to_owned()
-            }
-            FindingKind::NobodyScales { host, .. } => {
-                format!("check `dropscale auto --watch` on {host}")
-            }
-            FindingKind::ServerErrors { released: Some(_), .. } => {
-                let command = self.first().command.as_deref().unwrap_or("dropscale rollback");
-                format!("to roll back, run `{command}`")
-            }
-            FindingKind::ServerErrors { .. } => {
-                "find the cause with `dropscale logs --summary`".to_owned()
-            }
-            FindingKind::OtherLimits { .. } => {
-                "use the same `min` and `max` on both machines".to_owned()
-            }
-            FindingKind::Paused { .. } => "run `dropscale resume` to end the pause".to_owned(),
-            FindingKind::TemporaryLimits { .. } => {
-                "run `dropscale limits --end` to end them now".to_owned()
-            }
-            FindingKind::NoLiveSamples { .. } => {
-                "check that `dropscale top` works for this user".to_owned()
-            }
-            _ => self.solution_for_droplets(),
-        }
-    }
-
-    fn solution_for_droplets(&self) -> String {
-        let them = self.number("it", "them");
-        let has_command = self.first().command.is_some();
-
-        match &self.first().kind {
-            // A droplet that may run a rejected version gets no command that puts it back.
-            kind if kind.is_out_of_service() && !has_command => {
-                let runs = self.number("it runs", "they run");
-                self.or_remove(&format!(
-                    "leave {them} out of service while {runs} a version that is not in use"
-                ))
-            }
-            FindingKind::DetachedTogether => {
-                "put them back with `dropscale attach --all`".to_owned()
-            }
-            FindingKind::NotDrained(StuckDrain::Kept) => {
-                self.with_command("start the workers again, and end the removal")
-            }
-            FindingKind::NotDrained(_) => self.with_command(&format!(
-                "check the command and the jobs, or give the jobs up by powering {them} off"
-            )),
-            FindingKind::DiskFull { .. } => self.with_command("free some space"),
-            FindingKind::LeftOut => format!("run `dropscale doctor --fix` to put {them} back"),
-            FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
-                format!("run `dropscale doctor --fix` to finish or remove {them}")
-            }
-            FindingKind::ForeignOperationTag { .. } => self.with_command("delete the tag"),
-            FindingKind::Off => self.or_remove(&self.with_command(&format!("power {them} on"))),
-            FindingKind::NeverActive => {
-                self.or_replace(&format!("check {them} at https://cloud.digitalocean.com/droplets"))
-            }
-            // It may be the base droplet, whose update nothing shows until its release starts.
-            FindingKind::Detached if !self.first().is_removable => {
-                let holds = self.number("it holds", "they hold");
-                self.with_command(&format!("unless {holds} an untried update, put {them} back"))
-            }
-            FindingKind::Detached => {
-                self.or_remove(&self.with_command(&format!("put {them} back")))
-            }
-            FindingKind::Outdated => {
-                format!(
-                    "run `{}` to replace {them}",
-                    self.first().command.as_deref().unwrap_or("dropscale deploy")
-                )
-            }
-            FindingKind::TakenOut => {
-                self.or_replace(&self.with_command(&format!("put {them} back")))
-            }
-            FindingKind::BaseNotReplaced if !has_command => "update it by hand".to_owned(),
-            FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
-            FindingKind::Untagged { .. } => self.with_command("add the tag"),
-            FindingKind::FailsCheck => {
-                self.or_replace(&format!("check {them} with `dropscale ssh`"))
-            }
-            FindingKind::Unhealthy => {
-                self.or_replace(self.number("check its server", "check their servers"))
-            }
-            FindingKind::NoMetrics { silent_for: Some(_) } => {
-                format!("restart the metrics agent on {them}")
-            }
-            FindingKind::NoMetrics { silent_for: None } => {
-                format!("install the metrics agent on {them}")
-            }
-            FindingKind::Guest => self.with_command(&format!("let dropscale manage {them}")),
-            _ => String::new(),
-        }
-    }
-
-    /// Adds the command for the first droplet.
-    fn with_command(&self, solution: &str) -> String {
-        let Some(command) = &self.first().command else { return solution.to_owned() };
-        format!("{solution}{} `{command}`", self.number(" with", ", starting with"))
-    }
-
-    fn or_remove(&self, solution: &str) -> String {
-        self.or_else(solution, "remove", "down")
-    }
-
-    /// For sick clones, whose place the cluster may still need.
-    fn or_replace(&self, solution: &str) -> String {
-        self.or_else(solution, "replace", "replace")
-    }
-
-    fn or_else(&self, solution: &str, verb: &str, command: &str) -> String {
-        if !self.first().is_removable {
-            return solution.to_owned();
-        }
-        let [only] = self.findings() else { return format!("{solution}, or {verb} them") };
-
-        // The next clone gets the name of one that was removed.
-        let clone = match only.droplet {
-            Some(id) => id.to_string(),
-            None => only.name.clone(),
-        };
-        format!("{solution}, or {verb} it with `{}`", advice::command([command, &clone]))
     }
 
     pub(super) fn number(&self, one: &'static str, many: &'static str) -> &'static str {

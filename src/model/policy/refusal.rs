@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
-    Absence, ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Member, Metric,
-    Observation, Problem, SERVING, Stage, Work, elapsed, format_time_left, plural, seconds_left,
-    short_list,
+    Absence, Advice, ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Member,
+    Metric, Observation, Problem, Remedy, SERVING, Stage, Work, elapsed, format_time_left, plural,
+    seconds_left, short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -123,7 +123,7 @@ pub enum Refusal {
     #[error("the minimum of {min} is above the maximum of {max}")]
     ContradictoryLimits { min: usize, max: usize },
     /// A reboot or a rolling command would take out droplets that the minimum needs.
-    #[error("without {droplets}, fewer than the minimum of {min} would serve. {}", make_room(*min))]
+    #[error("{}", none_to_spare(droplets, *min))]
     NoneToSpare { droplets: String, min: usize },
     /// Nothing tells when a clone has finished its jobs.
     #[error(
@@ -348,16 +348,29 @@ impl Refusal {
         }
     }
 
+    /// Returns its text, with the remedies as values.
+    pub(crate) fn message(&self) -> Advice {
+        match self {
+            Self::NoneToSpare { droplets, min } => none_to_spare(droplets, *min),
+            _ => self.to_string().into(),
+        }
+    }
+
     /// Describes it, with the droplets that are its cause.
     pub(crate) fn explain(&self, observation: &Observation) -> String {
+        self.explanation(observation).to_string()
+    }
+
+    /// Like [`Self::explain`], with the remedies as values.
+    pub(crate) fn explanation(&self, observation: &Observation) -> Advice {
         if matches!(self, Self::InFlight { .. })
             && let Some(activity) = observation.activity()
         {
-            return format!("{self}. It is {activity}");
+            return self.message().then(format!(". It is {activity}"));
         }
         match self.describe_leavers(observation) {
-            Some(leavers) => format!("{self}; {leavers}"),
-            None => self.to_string(),
+            Some(leavers) => self.message().then(format!("; {leavers}")),
+            None => self.message(),
         }
     }
 
@@ -438,9 +451,13 @@ impl From<Problem> for Refusal {
     }
 }
 
-fn make_room(min: usize) -> String {
-    let lower = if min > 1 { ", or lower the minimum with `dropscale limits`" } else { "" };
-    format!("Add a droplet with `dropscale up`{lower}")
+fn none_to_spare(droplets: &str, min: usize) -> Advice {
+    let lack = format!("without {droplets}, fewer than the minimum of {min} would serve");
+    let advice = Advice::new(lack).then(". Add a droplet with ").name(Remedy::AddDroplet);
+    if min > 1 {
+        return advice.then(", or lower the minimum with ").name(Remedy::ChangeLimits);
+    }
+    advice
 }
 
 /// With fewer droplets, it still has room for a part of an addition.

@@ -19,7 +19,7 @@ use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{DropletId, PROTECT_TAG, plural};
+use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, plural};
 use crate::model::findings::{CauseKind, Level};
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
@@ -27,7 +27,6 @@ use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_wait, name_change};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
-use crate::util::advice::add_flags;
 use crate::util::text::capitalize;
 
 /// After the plan has changed, it cannot be confirmed for this long.
@@ -468,18 +467,18 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     } else {
         situation.plan_in_turn(change)
     };
-    plan.map_err(|refusal| context.complete(&context.cluster.explain(&refusal)))
+    plan.map_err(|refusal| context.advise(&context.cluster.explain(&refusal)))
 }
 
 fn plan_replacement(context: &Context, id: DropletId) -> Result<ReplacementPlan, String> {
     let situation = context.cluster.situation().ok_or(STILL_READING)?;
     let plan = situation.plan_replacement_in_turn(id);
-    plan.map_err(|why| context.complete(&why.explain(situation.observation)))
+    plan.map_err(|why| context.advise(&why.explanation(situation.observation)))
 }
 
 /// Adds to the effect of a change what it would wait for.
-fn with_wait(effect: &str, is_urgent: bool, context: &Context) -> String {
-    let effect = context.complete(effect);
+fn with_wait(effect: &Advice, is_urgent: bool, context: &Context) -> String {
+    let effect = context.advise(effect);
     match describe_wait(is_urgent, context) {
         Some(wait) => format!("{effect}\n\n{wait}"),
         None => effect,
@@ -690,7 +689,7 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
     let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
     let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
 
-    let remarks = plan.text.remarks.as_deref().unwrap_or_default();
+    let remarks = plan.text.remarks.clone().unwrap_or_default();
     let run = Command::Run { cluster: context.settings.cluster, operation };
     let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
     let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
@@ -698,11 +697,11 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
     Dialog {
         title: format!("{}?", change.title()),
         text: if kind.id().needs_no_lock() {
-            context.complete(&plan.text.effect())
+            context.advise(&plan.text.effect())
         } else {
             with_wait(&plan.text.effect(), change.is_urgent(), context)
         },
-        remarks: add_flags(remarks, &context.command_flags()),
+        remarks: context.advise(&remarks),
         warnings: warnings(
             context,
             [Vec::from_iter(opposite_advice(context, kind)), plan.warnings].concat(),

@@ -285,10 +285,10 @@ pub(super) fn problems(
     let cluster = context.cluster;
     // An operation or a lost connection takes the headline from the decision.
     let is_in_headline = cluster.connection == ConnectionState::Live && !cluster.is_operating();
-    let describe = if is_in_headline { Notice::text_below_decision } else { Notice::text };
+    let describe = if is_in_headline { Notice::message_below_decision } else { Notice::message };
 
     let problems = context.problems();
     let shown =
         problems.iter().filter(|problem| is_shown(problem) && !repeats_failure(problem, cluster));
-    shown.map(|problem| (problem.level, describe(problem))).collect()
+    shown.map(|problem| (problem.level, context.advise(&describe(problem)))).collect()
 }

@@ -96,7 +96,7 @@ impl Autoscaler {
             let symbol = Span::styled(format!("{symbol} "), style);
             let list =
                 if level == Level::Error { &mut summary.errors } else { &mut summary.warnings };
-            list.push(Line::from(vec![symbol, context.complete(&text).into()]));
+            list.push(Line::from(vec![symbol, text.into()]));
         }
         summary
     }

@@ -77,7 +77,7 @@ impl HarmNews {
         if fits(&whole) || cause.step.is_empty() {
             return vec![whole];
         }
-        let step = capitalize(&cause.step);
+        let step = capitalize(&cause.step.to_string());
         let shortened_row = |text: String| {
             let mut line = first_row(text);
             if !fits(&line) && self.start.spans.len() > 1 {
@@ -101,8 +101,9 @@ impl HarmNews {
 
 fn with_keys(cause: &LikelyCause, context: &Context) -> LikelyCause {
     // The next news says who adds droplets.
-    let step = if cause.kind == CauseKind::Overload { "" } else { &cause.step };
-    LikelyCause { step: context.complete(step), ..cause.clone() }
+    let step =
+        if cause.kind == CauseKind::Overload { String::new() } else { context.advise(&cause.step) };
+    LikelyCause { step: step.into(), ..cause.clone() }
 }
 
 /// Returns what a release says about errors, or the advice of their finding if they have no cause.
@@ -118,7 +119,7 @@ fn remark_on_errors(context: &Context) -> Option<String> {
     }
     let problems = context.problems();
     let errors = problems.iter().find(|problem| problem.is_about_errors())?;
-    Some(format!(": {}", context.complete(&errors.solution)))
+    Some(format!(": {}", context.advise(&errors.solution)))
 }
 
 /// Names the key for a rollback while responses are worse, but not bad enough to count as harm.

@@ -129,8 +129,8 @@ fn is_misleading(decision: &Decision, context: &Context) -> bool {
 fn describe_obstacle(decision: &Decision, context: &Context) -> Option<String> {
     let cluster = context.cluster;
     let obstacles = decision.blocked_by.iter().filter(|refusal| !refusal.holds_only_autoscaling());
-    let texts: Vec<String> = obstacles.map(|refusal| cluster.explain(refusal)).collect();
-    if texts.is_empty() { None } else { Some(context.complete(&texts.join("; "))) }
+    let texts: Vec<String> = obstacles.map(|it| context.advise(&cluster.explain(it))).collect();
+    if texts.is_empty() { None } else { Some(texts.join("; ")) }
 }
 
 /// Returns the end of the cooldown and the backoff, if there is one.

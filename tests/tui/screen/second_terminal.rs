@@ -199,7 +199,7 @@ async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
     overview.frames_until("health check").await;
 
     bench.world.with(|world| world.set_load_factor(10.0));
-    overview.frames_until("before judging the version").await;
+    overview.frames_until("Waiting for less load").await;
     for _ in 0..20 {
         let frame = overview.next_frame().await;
         assert!(

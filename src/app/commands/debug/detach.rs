@@ -90,7 +90,7 @@ fn offer(
 fn refuse(shortage: &Shortage, obstacle: Option<Refusal>, evaluation: &Evaluation) -> Failure {
     let observation = &evaluation.observation;
     let way_out = match obstacle {
-        None => shortage.advice(),
+        None => shortage.advice().to_string(),
         Some(Refusal::AtMaximum { .. }) => {
             // One more place is for the canary of the release that usually follows.
             let max = observation.count() + shortage.clones + 1;

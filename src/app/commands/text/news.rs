@@ -94,7 +94,7 @@ impl News<'_> {
         let mut others = Vec::new();
         for problem in self.values.problems().iter() {
             let level = problem.level;
-            let line = self.problem_line(level, &problem.text_below_decision());
+            let line = self.problem_line(level, &problem.message_below_decision().to_string());
             if continues_decision(problem) {
                 text += &line;
                 if level >= Level::Warning {

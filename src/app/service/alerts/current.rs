@@ -304,7 +304,7 @@ impl CurrentAlerts {
                 // The outage is reported when it has lasted, whether or not it holds up a removal.
                 Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => {}
                 _ if refusal.needs_attention() => {
-                    self.add(AlertEvent::CannotScale, None, cluster.explain(refusal));
+                    self.add(AlertEvent::CannotScale, None, cluster.explain(refusal).to_string());
                 }
                 _ => {}
             }
@@ -314,7 +314,7 @@ impl CurrentAlerts {
         if let Some(Next::Blocked(BlockReason::Refused(Some(_), refusal))) = cluster.outlook()
             && refusal.needs_attention()
         {
-            self.add(AlertEvent::CannotScale, None, cluster.explain(&refusal));
+            self.add(AlertEvent::CannotScale, None, cluster.explain(&refusal).to_string());
         }
     }
 }

@@ -97,7 +97,7 @@ fn describe(rollout: &Rollout<'_>, base: &Member) -> PlanText {
         describe_goal(rollout).into_iter().map(PlanLine::Plain).collect();
     lines.extend(describe_base(rollout, base).map(PlanLine::Plain));
     lines.extend(describe_effort(rollout));
-    PlanText { lines, remarks: Some(remarks(rollout)) }
+    PlanText { lines, remarks: Some(remarks(rollout).into()) }
 }
 
 /// How long DigitalOcean takes for a snapshot.

@@ -4,11 +4,11 @@ use crate::control::scaling::droplet::outside::{self, check_minimum, needs_prote
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, Plan, release_tags};
+use crate::control::scaling::{Change, Plan, PlanLine, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone, Observation,
-    PROTECT_TAG, Role, TakeOut, plural,
+    Advice, DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone,
+    Observation, PROTECT_TAG, Remedy, Role, TakeOut, plural,
 };
 use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
 use crate::model::release::Rollout;
@@ -39,14 +39,15 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     requests.push(request(balancer, id));
     requests.extend(ApiRequest::add_tag("<out>", "<base>"));
 
-    let text = describe(member, balancer, observation);
+    let text = PlanLine::Advice(describe(member, balancer, observation));
     let mut plan = context.plan_one(Change::Detach(id), member, text, requests);
     if let Some(shortage) = Shortage::without(member, observation, policy) {
         // `up` would be refused while clones are being added.
         if observation.members.iter().any(|clone| observation.is_expected(clone)) {
             plan.warnings.push(format!("{}. New clones are on their way", shortage.reason));
         } else {
-            plan.warnings.push(format!("{}. {}", shortage.reason, shortage.advice()));
+            plan.text.remarks = Some(shortage.advice().then("."));
+            plan.warnings.push(shortage.reason);
         }
     }
     Ok(plan)
@@ -88,38 +89,40 @@ impl Shortage {
         Some(Self { reason, clones: 1 })
     }
 
-    pub fn advice(&self) -> String {
+    pub fn advice(&self) -> Advice {
         advise_addition(self.clones)
     }
 }
 
 /// Says how to add this many clones before a droplet is taken out.
-pub fn advise_addition(clones: usize) -> String {
-    match clones {
-        1 => "To add a clone first, run `dropscale up`".to_owned(),
-        count => format!("To add clones first, run `dropscale scale +{count}`"),
+pub fn advise_addition(clones: usize) -> Advice {
+    if clones == 1 {
+        return Advice::new("To add a clone first, ").run(Remedy::AddDroplet);
     }
+    Advice::new("To add clones first, ").run(Remedy::Command(format!("dropscale scale +{clones}")))
 }
 
-fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation) -> String {
+fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation) -> Advice {
     let droplet = &member.droplet;
-    let mut sentences = vec![format!(
+    let mut text = Advice::new(format!(
         "Take {} (id {}) out of {}. It keeps running and is still billed.",
         droplet.name, droplet.id, balancer.name
-    )];
+    ));
     if member.role == Role::Clone {
-        sentences.push("dropscale does not remove it meanwhile.".to_owned());
+        text = text.then(" dropscale does not remove it meanwhile.");
     }
     if member.role == Role::Base {
-        sentences
-            .push(format!("After an update, `{RELEASE_AND_RETURN}` releases it and puts it back."));
+        text = text
+            .then(" After an update, ")
+            .name(Remedy::command(RELEASE_AND_RETURN))
+            .then(" releases it and puts it back.");
     }
     if !observation.may_run_rejected(member) {
-        let attach = observation.command_for("attach", droplet);
+        let attach = Remedy::Command(observation.command_for("attach", droplet));
         let how = if member.role == Role::Base { " unchanged" } else { "" };
-        sentences.push(format!("To put it back{how}, run `{attach}`."));
+        text = text.then(format!(" To put it back{how}, ")).run(attach).then(".");
     }
-    sentences.join(" ")
+    text
 }
 
 pub fn request(balancer: &LoadBalancer, id: DropletId) -> ApiRequest {

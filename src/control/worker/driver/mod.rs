@@ -470,7 +470,7 @@ impl<'a> Driver<'a> {
                 return self.wait_for_delay(&delay, situation).await;
             }
             Next::Blocked(BlockReason::Release(blockage)) => {
-                self.report_once(&blockage.way_out(), &text);
+                self.report_once(&blockage.way_out().to_string(), &text);
                 self.check_patience(blockage.to_string())?;
             }
             Next::Blocked(reason) => {

@@ -13,12 +13,10 @@ use std::collections::BTreeMap;
 
 use signs::Signs;
 
-use crate::model::cluster::{DropletId, Health};
+use crate::model::cluster::{Advice, DropletId, Health, Remedy};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 use crate::model::policy::{Decision, Harm};
 use crate::util::text::capitalize;
-
-const SUMMARY_OF_LOGS: &str = "`dropscale logs --summary`";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CauseKind {
@@ -63,7 +61,7 @@ pub(crate) struct LikelyCause {
     pub summary: String,
     /// The evidence, or what may be behind it. It can be empty, and so can the step.
     pub detail: String,
-    pub step: String,
+    pub step: Advice,
     /// Whether it makes sound droplets fail their health check.
     pub explains_checks: bool,
 }
@@ -78,9 +76,6 @@ pub(crate) struct Circumstances<'a> {
 }
 
 impl LikelyCause {
-    /// It names no number, which could lower the maximum if the advice is followed later.
-    pub const RAISE_MAXIMUM: &str = "limits --max NUMBER --until 4h";
-
     /// Returns `None` if nothing is wrong, or if another problem says what is.
     pub fn find(
         harm: Option<Harm>,
@@ -120,7 +115,7 @@ impl LikelyCause {
             return None;
         }
         let what = if signs.has_errors { "what fails" } else { "what is slow" };
-        let step = format!("see {what} with {SUMMARY_OF_LOGS}");
+        let step = see_in_logs(what);
         Some(Self::of_cluster(CauseKind::Unknown, "No cause is known", String::new(), step))
     }
 
@@ -142,7 +137,7 @@ impl LikelyCause {
         suspects::uneven_work(signs, decision)
     }
 
-    fn of_cluster(kind: CauseKind, summary: &str, detail: String, step: String) -> Self {
+    fn of_cluster(kind: CauseKind, summary: &str, detail: String, step: Advice) -> Self {
         Self {
             kind,
             suspects: Vec::new(),
@@ -171,6 +166,10 @@ impl LikelyCause {
         if self.step.is_empty() {
             return self.statement();
         }
-        format!("{}. {}", self.statement(), capitalize(&self.step))
+        format!("{}. {}", self.statement(), capitalize(&self.step.to_string()))
     }
+}
+
+fn see_in_logs(what: &str) -> Advice {
+    Advice::new(format!("see {what} with ")).name(Remedy::SummarizeLogs)
 }

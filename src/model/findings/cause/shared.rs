@@ -2,8 +2,8 @@
 //! droplets work as hard as ever, and those that wait for something work less.
 
 use super::signs::Signs;
-use super::{CauseKind, LikelyCause, SUMMARY_OF_LOGS};
-use crate::model::cluster::{Metric, plural};
+use super::{CauseKind, LikelyCause, see_in_logs};
+use crate::model::cluster::{Advice, Metric, Remedy, plural};
 use crate::model::policy::diagnosis::Evidence;
 use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
@@ -34,7 +34,7 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
     }
     if let Some(detail) = evidence_of_waiting(signs) {
         let summary = "All droplets seem to wait for something, such as a database";
-        let step = format!("see their errors with {SUMMARY_OF_LOGS}");
+        let step = see_in_logs("their errors");
         return Some(LikelyCause::of_cluster(CauseKind::Waiting, summary, detail, step));
     }
 
@@ -51,9 +51,8 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         if signs.are_added_ones_idle() {
             return None;
         }
-        let step = format!(
-            "see their errors with {SUMMARY_OF_LOGS}, and check what they share, such as a database"
-        );
+        let step =
+            see_in_logs("their errors").then(", and check what they share, such as a database");
         return Some(LikelyCause::of_cluster(
             CauseKind::Bottleneck,
             "More droplets did not help",
@@ -199,7 +198,6 @@ fn overload(signs: &Signs<'_>) -> LikelyCause {
     let summary = if is_certain { "Overloaded" } else { "Probably overloaded" };
 
     let room = policy.room_for_clones(observation, spec);
-    let raise = format!("`dropscale {}`", LikelyCause::RAISE_MAXIMUM);
 
     let coming = observation.members.iter().filter(|it| observation.is_expected(it)).count();
     if coming > 0 {
@@ -208,9 +206,10 @@ fn overload(signs: &Signs<'_>) -> LikelyCause {
         // No further notification follows if they turn out to be too few.
         let step = match room {
             (0, Refusal::AtMaximum { .. }) => {
-                format!("if that is not enough, raise the maximum with {raise}")
+                Advice::new("if that is not enough, raise the maximum with ")
+                    .name(Remedy::RaiseMaximum)
             }
-            _ => String::new(),
+            _ => Advice::default(),
         };
         return LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step);
     }
@@ -224,14 +223,12 @@ fn overload(signs: &Signs<'_>) -> LikelyCause {
             };
             let full = if is_certain { "Full" } else { "Probably full" };
             let summary = format!("{full} at the maximum of {max}");
-            let step = format!("raise it with {raise}");
+            let step = Advice::new("raise it with ").name(Remedy::RaiseMaximum);
             LikelyCause::of_cluster(CauseKind::AtLimit, &summary, detail, step)
         }
-        (0, limit) => {
-            LikelyCause::of_cluster(CauseKind::AtLimit, summary, detail, limit.to_string())
-        }
+        (0, limit) => LikelyCause::of_cluster(CauseKind::AtLimit, summary, detail, limit.message()),
         _ => {
-            let step = "unless autoscaling adds droplets, run `dropscale up`".to_owned();
+            let step = Advice::new("unless autoscaling adds droplets, ").run(Remedy::AddDroplet);
             LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step)
         }
     }

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 
 use super::signs::Signs;
-use super::{CauseKind, LikelyCause, SUMMARY_OF_LOGS};
-use crate::model::cluster::{DropletId, Member, Metric, Role, elapsed, quantile, short_list};
+use super::{CauseKind, LikelyCause, see_in_logs};
+use crate::model::cluster::{
+    Advice, DropletId, Member, Metric, Remedy, Role, elapsed, quantile, short_list,
+};
 use crate::model::findings::LoadText;
 use crate::model::policy::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
 use crate::model::policy::levels::HIGH_STEAL_PERCENT;
 use crate::model::policy::{Decision, ErrorLevel, NAME_WIDTH, ScalingAction};
-use crate::util::advice;
 use crate::util::text::fit_name;
 
 const FULL_MEMORY_PERCENT: f64 = 95.0;
@@ -47,14 +48,14 @@ impl<'a> Suspects<'a> {
         if self.0.len() == 1 { one } else { many }
     }
 
-    /// Names the first one by its ID, because a later clone can get its name.
-    fn with_command(&self, verb: &str) -> String {
-        let command = advice::command([verb, &self.0[0].droplet.id.to_string()]);
-        format!("{} `{command}`", self.number(" with", ", starting with"))
+    /// Names the remedy for the first one.
+    fn with_remedy(&self, words: &str, remedy: fn(DropletId) -> Remedy) -> Advice {
+        let with = self.number(" with ", ", starting with ");
+        Advice::new(words).then(with).name(remedy(self.0[0].droplet.id))
     }
 
-    fn see_errors(&self) -> String {
-        format!("see {} errors with {SUMMARY_OF_LOGS}", self.number("its", "their"))
+    fn see_errors(&self) -> Advice {
+        see_in_logs(self.number("its errors", "their errors"))
     }
 
     fn accuse(
@@ -62,7 +63,7 @@ impl<'a> Suspects<'a> {
         kind: CauseKind,
         summary: String,
         detail: String,
-        step: String,
+        step: Advice,
     ) -> LikelyCause {
         let suspects = self.0.iter().map(|member| member.droplet.id).collect();
         LikelyCause { kind, suspects, summary, detail, step, explains_checks: false }
@@ -87,9 +88,9 @@ pub(super) fn steal(
 
     let suspect = Suspects(vec![member]);
     let step = if member.role == Role::Clone {
-        format!("if that lasts, replace the clone{}", suspect.with_command("replace"))
+        suspect.with_remedy("if that lasts, replace the clone", Remedy::Replace)
     } else {
-        "if that lasts, ask DigitalOcean's support to move the droplet".to_owned()
+        "if that lasts, ask DigitalOcean's support to move the droplet".into()
     };
     let summary = format!("The host of {} takes CPU time", suspect.names());
     Some(suspect.accuse(CauseKind::Steal, summary, format!("{percent:.0}% steal"), step))
@@ -116,7 +117,7 @@ pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
 
     let summary = format!("{} {} out of memory", suspects.names(), suspects.number("is", "are"));
     let detail = format!("{:.0}% is in use", signs.now(suspects.0[0], Metric::Memory)?);
-    let step = "find the program with `dropscale top`".to_owned();
+    let step = Advice::new("find the program with ").name(Remedy::ShowPrograms);
     Some(suspects.accuse(CauseKind::FullMemory, summary, detail, step))
 }
 
@@ -218,12 +219,15 @@ fn blame_new_clones(
     }
 
     let which = clones.number("it", "the new clones");
-    let mut step = format!("take {which} out{}", clones.with_command("detach"));
+    let mut step = clones.with_remedy(&format!("take {which} out"), Remedy::Detach);
     if observation.pause().is_none() {
-        step += ", and run `dropscale pause 30m`, which stops growth";
+        step = step
+            .then(", and ")
+            .run(Remedy::command("dropscale pause 30m"))
+            .then(", which stops growth");
     }
     if spec.clone.check.is_empty() {
-        step += ". `clone.check` prevents this in future";
+        step = step.then(". `clone.check` prevents this in future");
     }
     Some(clones.accuse(CauseKind::NewClones, summary, detail, step))
 }

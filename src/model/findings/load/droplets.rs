@@ -2,14 +2,11 @@
 
 use super::reason::describe_recent_load;
 use super::{Description, LoadText};
-use crate::model::cluster::{Metric, Role, dollars, plural, short_list};
+use crate::model::cluster::{Advice, Metric, Remedy, Role, dollars, plural, short_list};
 use crate::model::findings::CauseKind;
 use crate::model::policy::diagnosis::{Burden, Busiest, OnlyDroplet, Spread, Uneven};
 use crate::model::policy::{NAME_WIDTH, ScalingAction};
-use crate::util::advice;
 use crate::util::text::fit_name;
-
-const FIND_PROGRAM: &str = "find the busy program with `dropscale top`";
 
 impl LoadText<'_> {
     pub(in crate::model::findings) fn describe_spread(&self) -> Option<Description> {
@@ -62,29 +59,30 @@ impl LoadText<'_> {
                 let evidence = format!(
                     "your domain may still point at {name}: it is busy ({usage}) beside idle clones"
                 );
-                Description::new(evidence, NO_CLONES).with_advice(format!(
+                let redirect = format!(
                     "point the domain at the load balancer ({}), and check for an old AAAA record. \
-                     If that is done, {FIND_PROGRAM}",
+                     If that is done, ",
                     self.diagnosis.balancer_address
-                ))
+                );
+                Description::new(evidence, NO_CLONES)
+                    .with_advice(Advice::new(redirect).then(find_program()))
             }
             // A load average also counts the programs that wait for a mount or a disk.
             Burden::Own { .. } if metric == Metric::Load => {
                 Description::new(compared("be running a backup, or waiting for a mount"), NO_CLONES)
-                    .with_advice(FIND_PROGRAM)
+                    .with_advice(find_program())
             }
             Burden::Own { .. } => {
                 Description::new(compared("be running a backup or a runaway program"), NO_CLONES)
-                    .with_advice(FIND_PROGRAM)
+                    .with_advice(find_program())
             }
             Burden::Extra if busiest.is_notable() => {
                 let cost = self.describe_cost(busiest.extra_droplets(self.decision));
-                Description::new(compared("have other work, or be slower"), cost).with_advice(
-                    format!(
-                        "{FIND_PROGRAM}, and move it off the cluster. If there is none, {}",
-                        advise_other_machine(busiest)
-                    ),
-                )
+                let advice = find_program()
+                    .then(", and move it off the cluster. If there is none, ")
+                    .then(advise_other_machine(busiest));
+                Description::new(compared("have other work, or be slower"), cost)
+                    .with_advice(advice)
             }
             // Equal machines differ a little, too, which is no reason to name one.
             Burden::Extra if self.decision.wanted == ScalingAction::NoChange => Description::new(
@@ -105,15 +103,18 @@ impl LoadText<'_> {
     }
 }
 
-fn advise_other_machine(busiest: &Busiest) -> String {
+fn find_program() -> Advice {
+    Advice::new("find the busy program with ").name(Remedy::ShowPrograms)
+}
+
+fn advise_other_machine(busiest: &Busiest) -> Advice {
     if busiest.is_base() {
-        return "resize the droplet".to_owned();
+        return "resize the droplet".into();
     }
     if busiest.role != Role::Clone {
-        return "replace the droplet".to_owned();
+        return "replace the droplet".into();
     }
-    // The next clone gets the name of one that was removed.
-    format!("run `{}`", advice::command(["replace", &busiest.id.to_string()]))
+    Advice::default().run(Remedy::Replace(busiest.id))
 }
 
 pub(super) fn compare(busiest: &Busiest) -> String {
@@ -136,7 +137,7 @@ pub(super) fn describe_only(droplet: &OnlyDroplet) -> Description {
         metric.format(*value)
     );
     Description::new(evidence, "It gets one clone, and more only if that one is busy too.")
-        .with_advice(FIND_PROGRAM)
+        .with_advice(find_program())
 }
 
 fn compare_groups(uneven: &Uneven) -> String {

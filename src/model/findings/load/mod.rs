@@ -14,7 +14,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{CauseKind, Level, Notice, NoticeKind};
-use crate::model::cluster::{Metric, elapsed, format_duration};
+use crate::model::cluster::{Advice, Metric, elapsed, format_duration};
 use crate::model::policy::diagnosis::{Basis, Concern, LostTraffic, Outage, Topic};
 use crate::model::policy::{Cause, Decision, Diagnosis};
 
@@ -32,15 +32,15 @@ pub(super) struct Description {
     pub evidence: String,
     /// What autoscaling does about it, and until when.
     pub effect: String,
-    pub advice: String,
+    pub advice: Advice,
 }
 
 impl Description {
     fn new(evidence: impl Into<String>, effect: impl Into<String>) -> Self {
-        Self { evidence: evidence.into(), effect: effect.into(), advice: String::new() }
+        Self { evidence: evidence.into(), effect: effect.into(), advice: Advice::default() }
     }
 
-    fn with_advice(self, advice: impl Into<String>) -> Self {
+    fn with_advice(self, advice: impl Into<Advice>) -> Self {
         Self { advice: advice.into(), ..self }
     }
 

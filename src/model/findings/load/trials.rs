@@ -1,7 +1,7 @@
 //! The words for a clone that is tried for a metric, or against a failing health check.
 
 use super::{Description, LoadText};
-use crate::model::cluster::Metric;
+use crate::model::cluster::{Advice, Metric, Remedy};
 use crate::model::findings::CauseKind;
 use crate::model::policy::diagnosis::{HealthTrial, MetricTrial, TrialStep};
 
@@ -20,7 +20,8 @@ impl LoadText<'_> {
             )
         };
         if trial.metric == Metric::Memory {
-            return failed("a program may be leaking").with_advice("find it with `dropscale top`");
+            return failed("a program may be leaking")
+                .with_advice(Advice::new("find it with ").name(Remedy::ShowPrograms));
         }
         failed("the cause may be elsewhere").with_advice("check what the droplets share")
     }
@@ -32,7 +33,8 @@ impl LoadText<'_> {
             return description;
         }
         description.with_advice(
-            "correct the check or the application, or try another clone with `dropscale up`",
+            Advice::new("correct the check or the application, or try another clone with ")
+                .name(Remedy::AddDroplet),
         )
     }
 

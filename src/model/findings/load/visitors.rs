@@ -2,7 +2,7 @@
 //! can check it against the charts. The cause and the advice are left to `findings::cause`.
 
 use super::{Description, LoadText};
-use crate::model::cluster::{Metric, plural};
+use crate::model::cluster::{Advice, Metric, Remedy, plural};
 use crate::model::findings::CauseKind;
 use crate::model::policy::diagnosis::{
     Backfire, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial,
@@ -159,17 +159,20 @@ impl LoadText<'_> {
     }
 
     /// One overload may have taught a false limit, which a target would keep for ever.
-    fn advise_on_limit(&self, limit: &Limit) -> String {
-        let forget = "if the limit is wrong, run `dropscale limits --forget`";
+    fn advise_on_limit(&self, limit: &Limit) -> Advice {
+        let forget = Advice::new("if the limit is wrong, ")
+            .run(Remedy::command("dropscale limits --forget"));
         if !limit.learned.is_confirmed() {
-            return forget.to_owned();
+            return forget;
         }
 
-        let target = format_load(limit.planned_load() / self.diagnosis.requests_allowance);
-        let mut advice =
-            format!("{forget}. To make it permanent, set `target.requests = {target}`");
-        if self.diagnosis.requests_allowance > 1.0 {
-            advice += " (which is lower because the forecast exceeds a target by up to half)";
+        let allowance = self.diagnosis.requests_allowance;
+        let target = format_load(limit.planned_load() / allowance);
+        let advice =
+            forget.then(format!(". To make it permanent, set `target.requests = {target}`"));
+        if allowance > 1.0 {
+            return advice
+                .then(" (which is lower because the forecast exceeds a target by up to half)");
         }
         advice
     }

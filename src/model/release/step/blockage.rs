@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::cluster::{Member, Problem};
+use crate::model::cluster::{Advice, Member, Problem, Remedy};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::Rollout;
 use crate::model::release::advice::AdvisedCommand;
@@ -21,10 +21,10 @@ pub struct Blockage {
 
 impl Blockage {
     /// Says what to do at this moment. Empty if the reason says it.
-    pub(crate) fn way_out(&self) -> String {
+    pub(crate) fn way_out(&self) -> Advice {
         match &self.command {
-            Some(command) => format!("{} `{command}`", self.advice),
-            None => self.advice.to_owned(),
+            Some(command) => Advice::new(self.advice).then(" ").name(Remedy::command(command)),
+            None => self.advice.into(),
         }
     }
 

@@ -11,7 +11,7 @@ use super::proposal::{Proposal, ProposedAction};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
 use crate::model::cluster::{
-    Cost, DropletId, Member, Metric, dollars, format_duration, plural, short_list,
+    Advice, Cost, DropletId, Member, Metric, Remedy, dollars, format_duration, plural, short_list,
 };
 use crate::model::policy::{
     CapacityEstimate, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode,
@@ -98,7 +98,7 @@ impl<'a> Text<'a> {
                 lines.push(format!("Withdraws the waiting change and keeps {droplets}.").into());
             }
             ProposedAction::Refused(refusal) => {
-                let reason = self.context.complete(&self.context.cluster.explain(refusal));
+                let reason = self.context.advise(&self.context.cluster.explain(refusal));
                 lines.push(self.context.highlight(self.context.sentence(&reason)));
             }
             ProposedAction::Nothing(reason) => lines.push(reason.clone().into()),
@@ -445,7 +445,7 @@ impl<'a> Text<'a> {
 
     fn way_to_limits(&self) -> String {
         match self.context.first_key(KeyContext::Number, KeyAction::Limits).as_str() {
-            "" => self.context.complete("cancel and run `dropscale limits`"),
+            "" => self.context.advise(&Advice::new("cancel and ").run(Remedy::ChangeLimits)),
             key => format!("press {key}"),
         }
     }

@@ -64,7 +64,7 @@ fn worst_problem(context: &Context) -> Option<ProblemLine> {
     let line = context.highlight(vec![
         Span::styled(format!("{symbol} "), style),
         Span::styled(format!("{}  ", context.cluster.spec.name), style).bold(),
-        context.complete(&text).into(),
+        text.into(),
     ]);
     Some(ProblemLine { level, line })
 }

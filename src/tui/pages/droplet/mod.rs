@@ -13,7 +13,7 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation, PageName};
 use crate::control::scaling::Change;
 use crate::io::live::{Gauge, LiveSample};
 use crate::io::logs::ParsedBatch;
-use crate::model::cluster::{DropletId, Member, Metric};
+use crate::model::cluster::{Advice, DropletId, Member, Metric};
 use crate::model::findings::{Level, Notice};
 use crate::tui::export::Records;
 use crate::tui::live::Live;
@@ -105,21 +105,21 @@ impl DropletPage {
         // Findings only describe the present.
         if context.past().is_none() {
             let findings = context.cluster.findings.iter();
-            let mut problems: Vec<(Level, String)> = findings
+            let mut problems: Vec<(Level, Advice)> = findings
                 .filter(|finding| finding.droplet == Some(self.id))
-                .map(|finding| (finding.level(), finding.text()))
+                .map(|finding| (finding.level(), finding.message()))
                 .collect();
             if let Some(observation) = &context.cluster.observation
                 && let Some(notice) = Notice::waiting_base(observation)
                 && notice.droplet == Some(self.id)
             {
-                problems.push((notice.level, notice.text()));
+                problems.push((notice.level, notice.message()));
             }
 
             for (level, text) in problems {
                 let (symbol, style) = context.theme().level(level);
                 let symbol = Span::styled(format!("{symbol} "), style);
-                lines.push(context.highlight(vec![symbol, context.complete(&text).into()]));
+                lines.push(context.highlight(vec![symbol, context.advise(&text).into()]));
             }
         }
         lines

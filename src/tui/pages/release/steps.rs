@@ -4,7 +4,9 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::Comparison;
-use crate::model::cluster::{Caveats, Member, ReleaseKind, ReleaseState, Verdict, plural};
+use crate::model::cluster::{
+    Advice, Caveats, Member, ReleaseKind, ReleaseState, Remedy, Verdict, plural,
+};
 use crate::model::release::{
     NextStep, ReleaseProgress, StepAction, StepKind, StepStatus, Waiting, command_to_retire_base,
 };
@@ -114,11 +116,8 @@ impl Comparison<'_> {
             return None;
         }
         let command = command_to_retire_base(self.observation, &self.context.cluster.spec)?;
-        Some(
-            self.context.complete(&format!(
-                ". To let a clone take its place, run `{command} --retire-base`"
-            )),
-        )
+        let retire = Remedy::Command(format!("{command} --retire-base"));
+        Some(self.context.advise(&Advice::new(". To let a clone take its place, ").run(retire)))
     }
 
     fn describe_serving(&self, progress: &ReleaseProgress) -> String {

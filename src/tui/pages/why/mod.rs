@@ -121,7 +121,7 @@ fn problem_list(context: &Context) -> Panel {
     let problem = |(level, text): (_, String)| {
         let (symbol, style) = context.theme().level(level);
         let symbol = Span::styled(format!("{symbol} "), style);
-        context.highlight(vec![symbol, context.complete(&text).into()])
+        context.highlight(vec![symbol, text.into()])
     };
     Panel::new("Problems", problems.map(problem).collect())
 }

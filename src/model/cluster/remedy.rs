@@ -1,0 +1,177 @@
+//! What a person can do about a problem, as a value. The interface shows a [`Remedy`] as a key, and
+//! every other output as a command. An [`Advice`] is a sentence that names some of them.
+
+use std::fmt;
+
+use super::DropletId;
+use crate::util::text::capitalize;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Remedy {
+    SummarizeLogs,
+    ShowPrograms,
+    AddDroplet,
+    ChangeLimits,
+    RaiseMaximum,
+    /// These name a clone by its ID, because a later clone can get its name.
+    Detach(DropletId),
+    Replace(DropletId),
+    /// Any other command line, such as one that a released type carries as text.
+    Command(String),
+}
+
+impl Remedy {
+    pub fn command(line: impl Into<String>) -> Self {
+        Self::Command(line.into())
+    }
+}
+
+impl fmt::Display for Remedy {
+    /// Writes the command for a shell.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SummarizeLogs => f.write_str("dropscale logs --summary"),
+            Self::ShowPrograms => f.write_str("dropscale top"),
+            Self::AddDroplet => f.write_str("dropscale up"),
+            Self::ChangeLimits => f.write_str("dropscale limits"),
+            // A number could lower the maximum if the advice is followed later.
+            Self::RaiseMaximum => f.write_str("dropscale limits --max NUMBER --until 4h"),
+            Self::Detach(id) => write!(f, "dropscale detach {id}"),
+            Self::Replace(id) => write!(f, "dropscale replace {id}"),
+            Self::Command(line) => f.write_str(line),
+        }
+    }
+}
+
+/// Words with remedies between them. It is only turned into text by the output that shows it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Advice(Vec<Part>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Part {
+    Words(String),
+    Name(Remedy),
+    /// A remedy after the verb that fits it.
+    Run(Remedy),
+}
+
+/// How an output lets a person carry out a remedy: "press" and "u", or "run" and "dropscale up".
+pub struct Instruction {
+    pub verb: &'static str,
+    pub input: String,
+    /// What follows the input, such as the droplet that has to be selected.
+    pub remark: String,
+}
+
+impl Instruction {
+    pub fn in_shell(remedy: &Remedy) -> Self {
+        Self { verb: "run", input: remedy.to_string(), remark: String::new() }
+    }
+}
+
+impl Advice {
+    pub fn new(words: impl Into<String>) -> Self {
+        Self::from(words.into())
+    }
+
+    /// Appends words, or another advice.
+    #[must_use]
+    pub fn then(mut self, rest: impl Into<Self>) -> Self {
+        self.0.extend(rest.into().0);
+        self
+    }
+
+    /// Appends a remedy: "`dropscale up`".
+    #[must_use]
+    pub fn name(mut self, remedy: Remedy) -> Self {
+        self.0.push(Part::Name(remedy));
+        self
+    }
+
+    /// Appends a remedy with its verb: "run `dropscale up`".
+    #[must_use]
+    pub fn run(mut self, remedy: Remedy) -> Self {
+        self.0.push(Part::Run(remedy));
+        self
+    }
+
+    /// Lets it start a sentence. It must not start with a remedy, whose verb is not known yet.
+    #[must_use]
+    pub fn capitalized(mut self) -> Self {
+        if let Some(Part::Words(words)) = self.0.first_mut() {
+            *words = capitalize(words);
+        }
+        self
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Turns the remedies into commands, for an output that only handles text.
+    pub fn as_text_mut(&mut self) -> Option<&mut String> {
+        self.0 = vec![Part::Words(self.to_string())];
+        match self.0.first_mut() {
+            Some(Part::Words(words)) => Some(words),
+            _ => None,
+        }
+    }
+
+    /// Writes the sentence, with each instruction in backticks.
+    pub fn render(&self, instruct: impl Fn(&Remedy) -> Instruction) -> String {
+        let mut text = String::new();
+        for part in &self.0 {
+            match part {
+                Part::Words(words) => text.push_str(words),
+                Part::Name(remedy) | Part::Run(remedy) => {
+                    let Instruction { verb, input, remark } = instruct(remedy);
+                    if matches!(part, Part::Run(_)) {
+                        text.extend([verb, " "]);
+                    }
+                    text.extend(["`", &input, "`", &remark]);
+                }
+            }
+        }
+        text
+    }
+}
+
+impl From<String> for Advice {
+    fn from(words: String) -> Self {
+        if words.is_empty() { Self::default() } else { Self(vec![Part::Words(words)]) }
+    }
+}
+
+impl From<&str> for Advice {
+    fn from(words: &str) -> Self {
+        Self::new(words)
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.render(Instruction::in_shell))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_output_names_a_remedy_in_its_own_way() {
+        let advice = Advice::new("take it out with ")
+            .name(Remedy::Detach(DropletId(7)))
+            .then(", and ")
+            .run(Remedy::AddDroplet)
+            .capitalized();
+        assert_eq!(
+            advice.to_string(),
+            "Take it out with `dropscale detach 7`, and run `dropscale up`"
+        );
+
+        let key = |_: &Remedy| Instruction { verb: "press", input: "K".into(), remark: "!".into() };
+        assert_eq!(advice.render(key), "Take it out with `K`!, and press `K`!");
+        assert!(Advice::new("").then("").is_empty());
+    }
+}

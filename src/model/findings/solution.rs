@@ -1,0 +1,175 @@
+//! What to do about each kind of finding.
+
+use super::{FindingGroup, FindingKind};
+use crate::model::cluster::{Advice, DropletId, LoadBalancer, Remedy, StuckDrain};
+use crate::util::advice;
+
+impl FindingGroup<'_> {
+    /// Describes what to do, with all commands. Empty if there is nothing to do.
+    pub fn solution(&self) -> String {
+        self.full_solution().to_string()
+    }
+
+    pub(super) fn full_solution(&self) -> Advice {
+        let finding = self.first();
+        let solution = self.short_solution();
+        match (&finding.kind, &finding.command) {
+            (FindingKind::NoMetrics { .. }, _) => self.with_command(solution),
+            (FindingKind::Unhealthy | FindingKind::MassFailure(_), Some(check)) => {
+                solution.then(format!(
+                    ". `{check}` must succeed, for HTTP with a 2xx status. {}",
+                    LoadBalancer::FIREWALL_ADVICE
+                ))
+            }
+            _ => solution,
+        }
+    }
+
+    /// Describes what to do, without the commands to run on the droplet itself. They do not fit a
+    /// line.
+    pub(super) fn short_solution(&self) -> Advice {
+        let command = self.first().command.as_deref();
+        match &self.first().kind {
+            FindingKind::Problem(problem) => problem.advice(),
+            FindingKind::Release(found) => found.solution(command),
+            FindingKind::TooManyDroplets { count, .. } => {
+                format!("to keep them, set `max = {count}` in the configuration").into()
+            }
+            FindingKind::MassFailure(_) if command.is_none() => Advice::new(
+                "correct `clone.check`, or the droplets. If all fail, a new clone included, only a \
+                 metric adds more",
+            ),
+            FindingKind::MassFailure(_) => {
+                "correct the load balancer's settings, or the servers".into()
+            }
+            FindingKind::DuplicateName { .. } => Advice::new(
+                "rename all but one with `doctl compute droplet-action rename ID --droplet-name \
+                 NAME`",
+            ),
+            FindingKind::DropletsOutsideCluster { .. } => {
+                self.with_command("detach them, or tag them")
+            }
+            FindingKind::FirewallGap { .. } => self.with_command("attach it to their tag"),
+            FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => Advice::new(
+                "run `sudo timedatectl set-ntp true` on the machine that wrote it, then `dropscale \
+                 doctor --fix`",
+            ),
+            FindingKind::NobodyScales { has_stopped: true, .. } => {
+                "to scale automatically, run `dropscale auto --watch`".into()
+            }
+            FindingKind::NobodyScales { host, .. } => {
+                format!("check `dropscale auto --watch` on {host}").into()
+            }
+            FindingKind::ServerErrors { released: Some(_), .. } => Advice::new("to roll back, ")
+                .run(Remedy::command(command.unwrap_or("dropscale rollback"))),
+            FindingKind::ServerErrors { .. } => {
+                Advice::new("find the cause with ").name(Remedy::SummarizeLogs)
+            }
+            FindingKind::OtherLimits { .. } => {
+                "use the same `min` and `max` on both machines".into()
+            }
+            FindingKind::Paused { .. } => run("dropscale resume").then(" to end the pause"),
+            FindingKind::TemporaryLimits { .. } => {
+                run("dropscale limits --end").then(" to end them now")
+            }
+            FindingKind::NoLiveSamples { .. } => {
+                Advice::new("check that ").name(Remedy::ShowPrograms).then(" works for this user")
+            }
+            _ => self.solution_for_droplets(),
+        }
+    }
+
+    fn solution_for_droplets(&self) -> Advice {
+        let them = self.number("it", "them");
+        let command = self.first().command.as_deref();
+
+        match &self.first().kind {
+            // A droplet that may run a rejected version gets no command that puts it back.
+            kind if kind.is_out_of_service() && command.is_none() => {
+                let runs = self.number("it runs", "they run");
+                self.or_remove(format!(
+                    "leave {them} out of service while {runs} a version that is not in use"
+                ))
+            }
+            FindingKind::DetachedTogether => {
+                Advice::new("put them back with ").name(Remedy::command("dropscale attach --all"))
+            }
+            FindingKind::NotDrained(StuckDrain::Kept) => {
+                self.with_command("start the workers again, and end the removal")
+            }
+            FindingKind::NotDrained(_) => self.with_command(format!(
+                "check the command and the jobs, or give the jobs up by powering {them} off"
+            )),
+            FindingKind::DiskFull { .. } => self.with_command("free some space"),
+            FindingKind::LeftOut => {
+                format!("run `dropscale doctor --fix` to put {them} back").into()
+            }
+            FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
+                format!("run `dropscale doctor --fix` to finish or remove {them}").into()
+            }
+            FindingKind::ForeignOperationTag { .. } => self.with_command("delete the tag"),
+            FindingKind::Off => self.or_remove(self.with_command(format!("power {them} on"))),
+            FindingKind::NeverActive => {
+                self.or_replace(format!("check {them} at https://cloud.digitalocean.com/droplets"))
+            }
+            // It may be the base droplet, whose update nothing shows until its release starts.
+            FindingKind::Detached if !self.first().is_removable => {
+                let holds = self.number("it holds", "they hold");
+                self.with_command(format!("unless {holds} an untried update, put {them} back"))
+            }
+            FindingKind::Detached => self.or_remove(self.with_command(format!("put {them} back"))),
+            FindingKind::Outdated => {
+                run(command.unwrap_or("dropscale deploy")).then(format!(" to replace {them}"))
+            }
+            FindingKind::TakenOut => self.or_replace(self.with_command(format!("put {them} back"))),
+            FindingKind::BaseNotReplaced if command.is_none() => "update it by hand".into(),
+            FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
+            FindingKind::Untagged { .. } => self.with_command("add the tag"),
+            FindingKind::FailsCheck => self.or_replace(
+                Advice::new(format!("check {them} with ")).name(Remedy::command("dropscale ssh")),
+            ),
+            FindingKind::Unhealthy => {
+                self.or_replace(self.number("check its server", "check their servers"))
+            }
+            FindingKind::NoMetrics { silent_for: Some(_) } => {
+                format!("restart the metrics agent on {them}").into()
+            }
+            FindingKind::NoMetrics { silent_for: None } => {
+                format!("install the metrics agent on {them}").into()
+            }
+            FindingKind::Guest => self.with_command(format!("let dropscale manage {them}")),
+            _ => Advice::default(),
+        }
+    }
+
+    /// Adds the command for the first droplet.
+    fn with_command(&self, solution: impl Into<Advice>) -> Advice {
+        let solution = solution.into();
+        let Some(command) = &self.first().command else { return solution };
+        solution.then(self.number(" with ", ", starting with ")).name(Remedy::command(command))
+    }
+
+    fn or_remove(&self, solution: impl Into<Advice>) -> Advice {
+        let remove = |id: DropletId| Remedy::Command(advice::command(["down", &id.to_string()]));
+        self.or_else(solution.into(), "remove", remove)
+    }
+
+    /// For sick clones, whose place the cluster may still need.
+    fn or_replace(&self, solution: impl Into<Advice>) -> Advice {
+        self.or_else(solution.into(), "replace", Remedy::Replace)
+    }
+
+    fn or_else(&self, solution: Advice, verb: &str, remedy: fn(DropletId) -> Remedy) -> Advice {
+        if !self.first().is_removable {
+            return solution;
+        }
+        match self.only_droplet() {
+            Some(id) => solution.then(format!(", or {verb} it with ")).name(remedy(id)),
+            None => solution.then(format!(", or {verb} them")),
+        }
+    }
+}
+
+fn run(command: &str) -> Advice {
+    Advice::default().run(Remedy::command(command))
+}
