@@ -20,7 +20,8 @@ use crate::control::worker::{
 };
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, plural};
-use crate::model::findings::{CauseKind, Level};
+use crate::model::findings::Level;
+use crate::model::findings::Place;
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
@@ -621,9 +622,7 @@ fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
 pub(super) fn opposite_advice(context: &Context, kind: &OperationKind) -> Option<String> {
     let decision = context.cluster.decision.as_ref()?;
     // A failing droplet makes autoscaling try more, but taking it out is the cure.
-    let has_suspect = context
-        .cause()
-        .is_some_and(|it| matches!(it.kind, CauseKind::FailingDroplet | CauseKind::NewClones));
+    let has_suspect = context.cause().is_some_and(|it| it.kind.place() == Some(Place::Application));
     if has_suspect || !are_opposite(decision.wanted, kind.direction) {
         return None;
     }

@@ -9,7 +9,6 @@ use ratatui::style::Style;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
 use crate::model::cluster::{elapsed, format_duration, format_time_left, plural};
-use crate::model::findings::CauseKind;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
 use crate::tui::status::autoscaling::Autoscaling;
 use crate::tui::status::health::is_need_met_by_release;
@@ -116,13 +115,11 @@ impl Outlook {
 /// Returns true if the likely cause says that another number of droplets would not help.
 fn is_misleading(decision: &Decision, context: &Context) -> bool {
     let Some(cause) = context.cause() else { return false };
-    match cause.kind {
-        CauseKind::NewClones | CauseKind::FailingDroplet | CauseKind::FullMemory => {
-            decision.wanted == ScalingAction::Up
-                && !matches!(decision.reason, Reason::BelowMinimum { .. })
-        }
-        kind => kind.is_beyond_scaling(),
+    if cause.kind.is_of_broken_droplets() {
+        return decision.wanted == ScalingAction::Up
+            && !matches!(decision.reason, Reason::BelowMinimum { .. });
     }
+    cause.kind.is_beyond_scaling()
 }
 
 /// Returns what prevents the change, unless the header or a countdown says that.

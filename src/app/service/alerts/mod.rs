@@ -491,16 +491,10 @@ impl Alert {
 
     /// Returns true if the cause points to another place than those that were named.
     fn has_new_cause(&self) -> bool {
-        let place = |kind| match kind {
-            // The limit has an event of its own.
-            CauseKind::AtLimit => CauseKind::Overload,
-            CauseKind::Bottleneck => CauseKind::Waiting,
-            CauseKind::NewClones => CauseKind::FailingDroplet,
-            other => other,
+        let Some(place) = self.cause.as_ref().and_then(|cause| cause.kind.place()) else {
+            return false;
         };
-        let Some(cause) = &self.cause else { return false };
-        cause.kind != CauseKind::Unknown
-            && self.named_causes.iter().all(|named| place(*named) != place(cause.kind))
+        self.named_causes.iter().all(|named| named.place() != Some(place))
     }
 
     fn is_over(&self, now: Timestamp) -> bool {

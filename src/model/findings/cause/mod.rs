@@ -3,55 +3,22 @@
 //! evidence of its own, and the rest is [`CauseKind::Unknown`]. No decision reads the result.
 //!
 //! `signs` compares the cluster with the time before the trouble. `suspects` looks for single
-//! droplets, and `shared` for what affects all of them.
+//! droplets, and `shared` for what affects all of them. `kind` says how the outputs treat each cause.
 
+mod kind;
 mod shared;
 mod signs;
 mod suspects;
 
 use std::collections::BTreeMap;
 
+pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
 use crate::model::cluster::{Advice, DropletId, Health, Remedy};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 use crate::model::policy::{Decision, Harm};
 use crate::util::text::capitalize;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CauseKind {
-    Overload,
-    /// An overload, and a limit allows no further droplet.
-    AtLimit,
-    /// Some droplets are overloaded, while others have room.
-    UnevenWork,
-    /// All droplets wait for something.
-    Waiting,
-    /// More droplets did not help.
-    Bottleneck,
-    FailingDroplet,
-    NewClones,
-    FullMemory,
-    Steal,
-    Unknown,
-}
-
-impl CauseKind {
-    /// Returns true if a person should not be asked for more droplets.
-    pub fn is_beyond_scaling(self) -> bool {
-        matches!(self, Self::Waiting | Self::Bottleneck | Self::NewClones)
-    }
-
-    /// Returns the words that mark a suspect in its row.
-    pub fn mark(self) -> Option<&'static str> {
-        match self {
-            Self::FailingDroplet | Self::NewClones => Some("may be failing"),
-            Self::FullMemory => Some("out of memory"),
-            Self::Steal => Some("host takes CPU"),
-            _ => None,
-        }
-    }
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LikelyCause {

@@ -1,0 +1,65 @@
+//! The kinds of causes, and all that the outputs need to know about each of them.
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CauseKind {
+    Overload,
+    /// An overload, and a limit allows no further droplet.
+    AtLimit,
+    /// Some droplets are overloaded, while others have room.
+    UnevenWork,
+    /// All droplets wait for something.
+    Waiting,
+    /// More droplets did not help.
+    Bottleneck,
+    FailingDroplet,
+    NewClones,
+    FullMemory,
+    Steal,
+    Unknown,
+}
+
+/// Where a cause tells a person to look. Another cause in the same place is no news.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    Capacity,
+    LoadBalancer,
+    SharedService,
+    Application,
+    Memory,
+    Host,
+}
+
+impl CauseKind {
+    /// Returns `None` for an unknown cause.
+    pub fn place(self) -> Option<Place> {
+        Some(match self {
+            Self::Overload | Self::AtLimit => Place::Capacity,
+            Self::UnevenWork => Place::LoadBalancer,
+            Self::Waiting | Self::Bottleneck => Place::SharedService,
+            Self::FailingDroplet | Self::NewClones => Place::Application,
+            Self::FullMemory => Place::Memory,
+            Self::Steal => Place::Host,
+            Self::Unknown => return None,
+        })
+    }
+
+    /// Returns true if more droplets would not even dilute the harm.
+    pub fn is_beyond_scaling(self) -> bool {
+        self.place() == Some(Place::SharedService) || self == Self::NewClones
+    }
+
+    /// Returns true if some droplets are broken, so that a person should mend those and add none.
+    pub fn is_of_broken_droplets(self) -> bool {
+        matches!(self.place(), Some(Place::Application | Place::Memory))
+    }
+
+    /// Returns the words that mark a suspect in its row.
+    pub fn mark(self) -> Option<&'static str> {
+        match self {
+            Self::FailingDroplet | Self::NewClones => Some("may be failing"),
+            Self::FullMemory => Some("out of memory"),
+            Self::Steal => Some("host takes CPU"),
+            _ => None,
+        }
+    }
+}
