@@ -276,3 +276,21 @@ fn status_keeps_the_last_cpu_usage_during_a_scaling() {
     let row = status.lines().find(|row| row.starts_with("web001 ")).unwrap();
     assert!(row.contains("% (") && row.contains(" ago)"), "{status}");
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_crash_of_the_only_droplet_is_no_wait_for_a_database() {
+    for from in [2, 3] {
+        let outcome = notified(&Day::new(1, 45.0, 25).with(Trouble::since(Kind::Exit, from)));
+        assert!(outcome.says("health check") && !outcome.says("seem to wait"));
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_surge_in_which_nothing_succeeds_proves_no_bottleneck() {
+    let workers = Workers { count: 1, ..Workers::full_at(0.3) };
+    let day = Day::new(1, 20.0, 45).with(Trouble::always(Kind::Workers(workers)));
+    let outcome = notified(&day.with(Trouble::always(Kind::Collapse)).with_step(2, 300.0));
+    assert!(outcome.says("verloaded") && !outcome.says("such as a database"));
+}

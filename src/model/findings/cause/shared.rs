@@ -125,11 +125,8 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
     }
 
     let is_nearly_idle = work_share(signs).is_some_and(|share| share < HARDLY_ANY_WORK);
-    // A bug or a full disk saves the work of the requests that fail, but not that of the others.
-    let is_each_cheaper = work_share(signs)
-        .zip(served_share(signs))
-        .is_some_and(|(work, served)| work < served * LESS_WORK);
-    let is_waiting = (is_nearly_idle && (signs.was_slow() || is_each_cheaper))
+    // Quick errors leave a droplet as idle as waiting does, so only slow responses count.
+    let is_waiting = (is_nearly_idle && signs.was_slow())
         || (signs.diagnosis.is_stall() && has_work_fallen(signs));
     if is_waiting && do_most_work_less(signs) {
         return Some(format!("CPU fell from {:.0}% to {percent:.0}%", signs.cpu_percent_before()?));
@@ -166,8 +163,11 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
             plateau.fewer_droplets, plateau.droplets
         ));
     }
-    // Retries can make the load look too high for droplets that have hardly anything to do.
-    let are_enough = signs.are_settled_ones_enough() || is_each_nearly_idle(signs);
+    // Retries can make the load look too high for droplets that have hardly anything to do. But in a
+    // surge that times everything out, they are as idle.
+    let has_successes = signs.error_share <= ALL_FAIL;
+    let are_enough =
+        signs.are_settled_ones_enough() || (is_each_nearly_idle(signs) && has_successes);
     if signs.count_settled() >= before * 2 && is_each_idler && are_enough {
         return Some(format!("requests still fail after the growth from {before} to {now}"));
     }

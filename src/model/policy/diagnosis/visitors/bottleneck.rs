@@ -20,6 +20,10 @@ pub struct Plateau {
 impl Plateau {
     pub(super) fn find(trouble: &Trouble, timeline: &Timeline<'_>) -> Option<Self> {
         let newest = timeline.newest().filter(|step| step.is_failing())?;
+        // If everything times out, nothing succeeds with any number that is still too few.
+        if newest.served_share() <= HARMLESS_ERROR_SHARE {
+            return None;
+        }
         let droplets = timeline.present_droplets();
         let first = Addition::find_all(trouble, timeline).into_iter().find(|it| {
             it.effect() == Effect::None
