@@ -81,6 +81,15 @@ fn is_true(cause: &str, minute: u32, day: &Day, outcome: &Outcome) -> bool {
         "web001 may be failing" => has(|it| matches!(it, Kind::Broken | Kind::FullMemory(_))),
         "web001 is out of memory" => has(|it| matches!(it, Kind::FullMemory(_))),
         "The host of web001 takes CPU time" => has(|it| matches!(it, Kind::Steal(_))),
+        _ if cause.starts_with("Traffic rose") => {
+            let has_risen = day.steps.iter().any(|step| step.add > 0.0 && step.at <= minute);
+            let is_slow_anyway = has(|it| {
+                matches!(it, Kind::SlowDatabase | Kind::LockedDatabase | Kind::ThirdParty(_))
+            });
+            let is_full =
+                truths.any(|it| it.total > 0.85 * it.droplets as f64 || it.drops_requests);
+            is_full || (has_risen && !is_slow_anyway)
+        }
         "The work is uneven" => {
             has(|it| matches!(it, Kind::Sticky | Kind::Job(_) | Kind::Slow(_)))
                 && truths.any(|it| it.busiest > 0.9)

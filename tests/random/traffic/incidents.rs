@@ -294,3 +294,21 @@ fn a_surge_in_which_nothing_succeeds_proves_no_bottleneck() {
     let outcome = notified(&day.with(Trouble::always(Kind::Collapse)).with_step(2, 300.0));
     assert!(outcome.says("verloaded") && !outcome.says("such as a database"));
 }
+
+#[test]
+fn traffic_that_slows_responses_down_is_named_before_the_processors_are_full() {
+    let workers = Trouble::always(Kind::Workers(Workers::full_at(0.7)));
+    let rush = Day { max: 3, ..site(12) }.with(workers).with_step(2, 58.0);
+    let cause = causes(&rush).0.pop().unwrap().unwrap();
+    assert!(cause.starts_with("Traffic rose from 14"), "{cause}");
+
+    let slow_service = Day { max: 3, ..site(12) }.with(soon(Kind::ThirdParty(2000)));
+    assert!(causes(&slow_service).0.iter().flatten().all(|cause| !cause.contains("Traffic")));
+}
+
+#[test]
+fn a_rush_on_full_processors_comes_before_the_memory_that_it_takes() {
+    let memory = soon(Kind::FullMemory(0.0)).on("web-base");
+    let day = Day { max: 3, ..site(12) }.with_step(2, 250.0).with(memory);
+    assert_eq!(causes(&day).0.pop().unwrap().unwrap(), "Full at the maximum of 3");
+}

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::control::worker::event::NewEvent;
 use crate::control::worker::{Evaluation, EventKind};
 use crate::model::cluster::{DropletId, elapsed};
-use crate::model::findings::{CauseKind, Level, Notice, NoticeKind};
+use crate::model::findings::{Level, Notice, NoticeKind};
 use crate::model::policy::{Cause, Harm};
 
 /// A notice ends after this many steps of the metrics without it, so that a value near a limit is
@@ -39,7 +39,7 @@ impl ReportedNotices {
         let mut notices: Vec<Notice> =
             evaluation.problems.iter().filter(is_reported).cloned().collect();
         if let Some(cause) = evaluation.cause()
-            && cause.kind != CauseKind::Unknown
+            && cause.kind.is_worth_an_event()
         {
             // The log leaves notes out, but it has to say why requests fail.
             let is_serious = evaluation.assessment.harm.is_none_or(Harm::is_severe);

@@ -2,6 +2,8 @@
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CauseKind {
+    /// More requests make the responses slow, but none fail.
+    Traffic,
     Overload,
     /// An overload, and a limit allows no further droplet.
     AtLimit,
@@ -33,7 +35,7 @@ impl CauseKind {
     /// Returns `None` for an unknown cause.
     pub fn place(self) -> Option<Place> {
         Some(match self {
-            Self::Overload | Self::AtLimit => Place::Capacity,
+            Self::Traffic | Self::Overload | Self::AtLimit => Place::Capacity,
             Self::UnevenWork => Place::LoadBalancer,
             Self::Waiting | Self::Bottleneck => Place::SharedService,
             Self::FailingDroplet | Self::NewClones => Place::Application,
@@ -51,6 +53,11 @@ impl CauseKind {
     /// Returns true if some droplets are broken, so that a person should mend those and add none.
     pub fn is_of_broken_droplets(self) -> bool {
         matches!(self.place(), Some(Place::Application | Place::Memory))
+    }
+
+    /// Returns false if an event would say nothing, or only repeat the reason for an addition.
+    pub fn is_worth_an_event(self) -> bool {
+        !matches!(self, Self::Unknown | Self::Traffic)
     }
 
     /// Returns the words that mark a suspect in its row.

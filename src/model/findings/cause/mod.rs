@@ -87,7 +87,9 @@ impl LikelyCause {
     }
 
     fn of_droplets(signs: &Signs<'_>, steal: Option<Self>, decision: &Decision) -> Option<Self> {
-        if let Some(cause) = suspects::full_memory(signs) {
+        // Requests that pile up take memory, too.
+        let is_rush = signs.are_processors_full() && signs.is_busier_with_traffic();
+        if !is_rush && let Some(cause) = suspects::full_memory(signs) {
             return Some(cause);
         }
         if let Some(cause) = suspects::failing(signs, decision) {

@@ -1,12 +1,13 @@
 //! Causes that affect all droplets. What they do with their processors tells them apart: overloaded
 //! droplets work as hard as ever, and those that wait for something work less.
 
-use super::signs::Signs;
+use super::signs::{Rise, Signs};
 use super::{CauseKind, LikelyCause, see_in_logs};
 use crate::model::cluster::{Advice, Metric, Remedy, plural};
 use crate::model::policy::diagnosis::Evidence;
 use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
+use crate::util::text::capitalize;
 
 /// Shares of the work that the whole cluster did before. Overloaded droplets that rest between their
 /// health checks, or visitors who give up, can explain the first, but not the second.
@@ -19,10 +20,14 @@ const ALL_FAIL: f64 = 0.99;
 pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause> {
     let do_requests_queue = signs.is_slow || signs.do_checks_fail();
     if matches!(harm, Some(Harm::Overloaded { .. })) && !signs.has_errors {
-        // This harm says all that there is to say, unless nothing can be added.
-        let is_traffic = signs.are_processors_full() && !signs.diagnosis.suspects_backup();
+        if signs.diagnosis.suspects_backup() {
+            return None;
+        }
         let cause = overload(signs);
-        return (is_traffic && cause.kind == CauseKind::AtLimit).then_some(cause);
+        if signs.are_processors_full() && cause.kind == CauseKind::AtLimit {
+            return Some(cause);
+        }
+        return traffic(signs);
     }
     // A backup can fill the only droplet, and slow it down.
     let may_be_backup = signs.count_before() == 1 && !signs.diagnosis.visitors.has_load_risen;
@@ -38,9 +43,13 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         return Some(LikelyCause::of_cluster(CauseKind::Waiting, summary, detail, step));
     }
 
+    if !signs.has_errors {
+        return traffic(signs);
+    }
+
     // Quick errors are those of bots, of a bug or of a crash just as well.
     let are_working = work_share(signs).is_some_and(|share| share >= HARDLY_ANY_WORK);
-    if !signs.has_errors || !do_requests_queue || !(signs.was_slow() || are_working) {
+    if !do_requests_queue || !(signs.was_slow() || are_working) {
         return None;
     }
     if has_application_stopped(signs) {
@@ -192,29 +201,35 @@ fn is_overloaded(signs: &Signs<'_>) -> bool {
         && (is_each_as_busy || signs.do_checks_fail())
 }
 
-fn overload(signs: &Signs<'_>) -> LikelyCause {
+/// Responses get slow long before the processors are full.
+fn traffic(signs: &Signs<'_>) -> Option<LikelyCause> {
+    if !signs.is_busier_with_traffic() {
+        return None;
+    }
+    let summary = capitalize(&describe_rise(signs.rise()?));
+    Some(LikelyCause::of_cluster(CauseKind::Traffic, &summary, String::new(), Advice::default()))
+}
+
+pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
     let Evidence { observation, spec, policy, .. } = signs.evidence;
     let is_certain = signs.are_processors_full();
     let summary = if is_certain { "Overloaded" } else { "Probably overloaded" };
-
+    let detail = describe_load(signs);
     let room = policy.room_for_clones(observation, spec);
 
     let coming = observation.members.iter().filter(|it| observation.is_expected(it)).count();
     if coming > 0 {
         let are = if coming == 1 { "is on its" } else { "are on their" };
-        let detail = format!("{} {are} way", plural(coming, "droplet"));
+        let mut step = Advice::new(format!("{} {are} way", plural(coming, "droplet")));
         // No further notification follows if they turn out to be too few.
-        let step = match room {
-            (0, Refusal::AtMaximum { .. }) => {
-                Advice::new("if that is not enough, raise the maximum with ")
-                    .name(Remedy::RaiseMaximum)
-            }
-            _ => Advice::default(),
-        };
+        if matches!(room, (0, Refusal::AtMaximum { .. })) {
+            step = step
+                .then(". If that is not enough, raise the maximum with ")
+                .name(Remedy::RaiseMaximum);
+        }
         return LikelyCause::of_cluster(CauseKind::Overload, summary, detail, step);
     }
 
-    let detail = describe_load(signs);
     match room {
         (0, limit @ Refusal::AtMaximum { max, .. }) => {
             let detail = match limit.describe_leavers(observation) {
@@ -236,10 +251,11 @@ fn overload(signs: &Signs<'_>) -> LikelyCause {
 
 fn describe_load(signs: &Signs<'_>) -> String {
     let visitors = &signs.diagnosis.visitors;
-    if signs.are_processors_full()
-        && let Some(percent) = signs.cpu_percent()
-    {
-        return format!("CPU {percent:.0}%");
+    if let Some(rise) = signs.rise() {
+        return describe_rise(rise);
+    }
+    if signs.are_processors_full() {
+        return "the processors have no time left".to_owned();
     }
     match (&visitors.harm, visitors.known_good_load) {
         (Some(harm), Some(good)) if visitors.has_load_risen => {
@@ -251,4 +267,9 @@ fn describe_load(signs: &Signs<'_>) -> String {
         }
         _ => "requests wait and fail".to_owned(),
     }
+}
+
+fn describe_rise(Rise { from, to }: Rise) -> String {
+    let decimals = usize::from(from < 10.0);
+    format!("traffic rose from {from:.decimals$} to {to:.decimals$} requests a second")
 }

@@ -15,8 +15,25 @@ const SAMPLES_BEFORE: usize = 5;
 /// The samples of this many steps after a boot can include a time without requests.
 const JOINING_STEPS: u32 = 2;
 
+/// A rise of the traffic is measured against the quieter ones of this many samples before the trouble,
+/// because responses only get slow near its end.
+const SAMPLES_BEFORE_RISE: usize = 10;
+const QUIET_PERCENTILE: usize = 20;
+
+/// A rise has to be this many times what the count of a sample varies by chance.
+const MIN_RISE_BY_CHANCE: f64 = 4.0;
+
 /// A droplet is idle below this share of the CPU usage of those that serve.
 const IDLE_SHARE: f64 = 0.2;
+
+/// The requests per second of the whole cluster, before the trouble and now.
+#[derive(Clone, Copy)]
+pub(super) struct Rise {
+    pub from: f64,
+    pub to: f64,
+    /// Whether it had begun with the first bad sample.
+    pub came_first: bool,
+}
 
 pub(super) struct Signs<'a> {
     pub diagnosis: &'a Diagnosis,
@@ -102,6 +119,36 @@ impl<'a> Signs<'a> {
         Some(count(newest) / count(self.responses_before(self.started_at)?))
     }
 
+    /// Returns how the traffic has risen, if it clearly has.
+    pub fn rise(&self) -> Option<Rise> {
+        let Evidence { observation, spec, .. } = self.evidence;
+        let all = observation.responses.as_deref()?;
+        let now = observation.recent_responses(&spec.timing)?.last()?.all;
+        let earlier = &all[..all.partition_point(|step| step.at < self.started_at)];
+        let counts = last(earlier, SAMPLES_BEFORE_RISE).iter().map(|step| step.all);
+        let before = quantile(counts, QUIET_PERCENTILE)?;
+
+        if now < before * CLEARLY_MORE || now - before < before.sqrt() * MIN_RISE_BY_CHANCE {
+            return None;
+        }
+        let step_s = spec.timing.metrics_step.as_secs_f64();
+        let first_bad = all.get(earlier.len()).map_or(now, |step| step.all);
+        Some(Rise {
+            from: before / step_s,
+            to: now / step_s,
+            came_first: first_bad >= before * CLEARLY_MORE,
+        })
+    }
+
+    /// Returns true if the traffic has risen, and each droplet has more to do than it had.
+    pub fn is_busier_with_traffic(&self) -> bool {
+        let percents = self.cpu_percent().zip(self.cpu_percent_before());
+        let works_more = percents.is_some_and(|(now, before)| now >= before * CLEARLY_MORE);
+        let is_busier =
+            works_more || self.are_processors_full() || self.diagnosis.visitors.has_load_risen;
+        is_busier && self.rise().is_some()
+    }
+
     fn running(&self) -> impl Iterator<Item = &&'a Member> {
         self.droplets.iter().filter(|member| !self.crashed.contains(&member.droplet.id))
     }
@@ -143,6 +190,10 @@ impl<'a> Signs<'a> {
 
     pub fn cpu_percent_before(&self) -> Option<f64> {
         quantile(self.droplets.iter().filter_map(|it| self.before(it, Metric::Cpu)), 50)
+    }
+
+    pub fn are_processors_busy(&self) -> bool {
+        self.cpu_percent().is_some_and(|percent| percent >= BUSY_PERCENT)
     }
 
     pub fn are_processors_full(&self) -> bool {
