@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use dropscale::CommandOutputs;
+use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;
 
@@ -60,8 +61,14 @@ fn draw_with_incident(seed: u64) -> Day {
 
 /// Returns the service's cause in each minute of a day.
 pub fn causes(day: &Day) -> (Vec<Option<String>>, Outcome) {
+    causes_after(day, |_| {})
+}
+
+/// Like [`causes`], after a change to the droplets that no trouble describes.
+pub fn causes_after(day: &Day, prepare: impl FnOnce(&mut World)) -> (Vec<Option<String>>, Outcome) {
     let mut causes = Vec::new();
     let outcome = run_with(day, async |stage| {
+        stage.cloud.world().with(prepare);
         let service = stage.start_service();
         sleep(MINUTE / 2).await;
         loop {
@@ -80,7 +87,9 @@ fn is_true(cause: &str, minute: u32, day: &Day, outcome: &Outcome) -> bool {
     match cause {
         "web001 may be failing" => has(|it| matches!(it, Kind::Broken | Kind::FullMemory(_))),
         "web001 is out of memory" => has(|it| matches!(it, Kind::FullMemory(_))),
-        "The host of web001 takes CPU time" => has(|it| matches!(it, Kind::Steal(_))),
+        "The host of web001 takes CPU time" | "The hosts take CPU time from all droplets" => {
+            has(|it| matches!(it, Kind::Steal(_)))
+        }
         _ if cause.starts_with("Traffic rose") => {
             let has_risen = day.steps.iter().any(|step| step.add > 0.0 && step.at <= minute);
             let is_slow_anyway = has(|it| {

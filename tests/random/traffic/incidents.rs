@@ -1,7 +1,7 @@
 //! Checks the headline, the commands and the notifications in each kind of incident.
 
 use super::agreement::contradiction_with;
-use super::causes::causes;
+use super::causes::{causes, causes_after};
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::outputs::{end_without_scaling, moments, visits};
 use super::run::{Outcome, run_with_notifications};
@@ -311,4 +311,41 @@ fn a_rush_on_full_processors_comes_before_the_memory_that_it_takes() {
     let memory = soon(Kind::FullMemory(0.0)).on("web-base");
     let day = Day { max: 3, ..site(12) }.with_step(2, 250.0).with(memory);
     assert_eq!(causes(&day).0.pop().unwrap().unwrap(), "Full at the maximum of 3");
+}
+
+#[test]
+fn a_full_disk_is_named_if_its_droplet_can_have_that_many_errors() {
+    let cause_with = |errors: Trouble| {
+        let (mut causes, _) = causes_after(&Day { max: 3, ..site(45) }.with(errors), |world| {
+            let id = world.droplets().find(|it| it.name == "web001").unwrap().id;
+            world.fill_disk(id, 1.0);
+        });
+        causes.pop().unwrap().unwrap()
+    };
+    assert_eq!(cause_with(soon(Kind::UsualErrors(0.5)).on("web001")), "The disk of web001 is full");
+    assert_eq!(cause_with(soon(Kind::UsualErrors(0.9))), "No cause is known");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn memory_that_was_full_before_is_only_named_if_fresh_clones_are_well() {
+    let old = ["web-base", "web001", "web002"];
+    let mut full = site(35);
+    for name in old {
+        full = full.with(Trouble::always(Kind::FullMemory(0.0)).on(name));
+    }
+    let mut leak = full.clone();
+    for name in old {
+        leak = leak.with(soon(Kind::UsualErrors(0.15)).on(name));
+    }
+    let outcome = notified(&leak);
+    assert!(outcome.says("web002 are out of memory") && !outcome.says("database"));
+    assert!(!notified(&full.with(soon(Kind::UsualErrors(0.15)))).says("memory"));
+}
+
+#[test]
+fn steal_on_all_droplets_singles_out_none() {
+    let day = Day { max: 3, ..site(6) }.with(Trouble::always(Kind::Steal(0.3)));
+    let status = expect_at_end(&day, &["The hosts take CPU time from all droplets"]);
+    assert!(!status.contains("host takes CPU") && !status.contains("replace"), "{status}");
 }

@@ -16,6 +16,7 @@ pub(crate) enum CauseKind {
     FailingDroplet,
     NewClones,
     FullMemory,
+    FullDisk,
     Steal,
     Unknown,
 }
@@ -28,6 +29,7 @@ pub(crate) enum Place {
     SharedService,
     Application,
     Memory,
+    Disk,
     Host,
 }
 
@@ -40,6 +42,7 @@ impl CauseKind {
             Self::Waiting | Self::Bottleneck => Place::SharedService,
             Self::FailingDroplet | Self::NewClones => Place::Application,
             Self::FullMemory => Place::Memory,
+            Self::FullDisk => Place::Disk,
             Self::Steal => Place::Host,
             Self::Unknown => return None,
         })
@@ -52,7 +55,7 @@ impl CauseKind {
 
     /// Returns true if some droplets are broken, so that a person should mend those and add none.
     pub fn is_of_broken_droplets(self) -> bool {
-        matches!(self.place(), Some(Place::Application | Place::Memory))
+        matches!(self.place(), Some(Place::Application | Place::Memory | Place::Disk))
     }
 
     /// Returns false if an event would say nothing, or only repeat the reason for an addition.
@@ -65,6 +68,7 @@ impl CauseKind {
         match self {
             Self::FailingDroplet | Self::NewClones => Some("may be failing"),
             Self::FullMemory => Some("out of memory"),
+            Self::FullDisk => Some("disk is full"),
             Self::Steal => Some("host takes CPU"),
             _ => None,
         }

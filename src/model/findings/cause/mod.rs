@@ -2,10 +2,12 @@
 //! tell all causes apart, and a wrong answer costs a person more time than none. So each cause needs
 //! evidence of its own, and the rest is [`CauseKind::Unknown`]. No decision reads the result.
 //!
-//! `signs` compares the cluster with the time before the trouble. `suspects` looks for single
-//! droplets, and `shared` for what affects all of them. `kind` says how the outputs treat each cause.
+//! `signs` compares the cluster with the time before the trouble. `resources` looks for full memory, full
+//! disks and busy hosts, `suspects` for droplets that fail their requests, and `shared` for what affects
+//! all of them. `kind` says how the outputs treat each cause.
 
 mod kind;
+mod resources;
 mod shared;
 mod signs;
 mod suspects;
@@ -15,6 +17,7 @@ use std::collections::BTreeMap;
 pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
+use crate::model::cluster::Member;
 use crate::model::cluster::{Advice, DropletId, Health, Remedy};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 use crate::model::policy::{Decision, Harm};
@@ -58,7 +61,7 @@ impl LikelyCause {
             return None;
         }
 
-        let steal = suspects::steal(evidence, circumstances.stolen_percents);
+        let steal = resources::steal(evidence, circumstances.stolen_percents);
         // Droplets that fail their check in turns leave good samples in between.
         let is_any_unhealthy = observation.members.iter().any(|it| it.health == Health::Unhealthy);
         let is_respite = is_any_unhealthy && diagnosis.has_harm();
@@ -75,6 +78,10 @@ impl LikelyCause {
             return Some(Self { explains_checks, ..cause });
         }
 
+        if let Some(cause) = resources::all_disks_full(&signs) {
+            return Some(cause);
+        }
+
         let is_explained = matches!(harm?, Harm::Down | Harm::Overloaded { .. })
             || observation.mass_failure().is_some()
             || !signs.crashed.is_empty();
@@ -89,7 +96,10 @@ impl LikelyCause {
     fn of_droplets(signs: &Signs<'_>, steal: Option<Self>, decision: &Decision) -> Option<Self> {
         // Requests that pile up take memory, too.
         let is_rush = signs.are_processors_full() && signs.is_busier_with_traffic();
-        if !is_rush && let Some(cause) = suspects::full_memory(signs) {
+        if !is_rush && let Some(cause) = resources::full_memory(signs) {
+            return Some(cause);
+        }
+        if !is_rush && let Some(cause) = resources::full_disks(signs) {
             return Some(cause);
         }
         if let Some(cause) = suspects::failing(signs, decision) {
@@ -99,11 +109,19 @@ impl LikelyCause {
             return None;
         }
         if let Some(steal) = steal
-            && steal.suspects.iter().any(|id| signs.is_busy(*id))
+            && steal.affected(signs).any(|member| signs.is_busy(member.droplet.id))
         {
             return Some(steal);
         }
         suspects::uneven_work(signs, decision)
+    }
+
+    /// Returns the suspects, or all droplets if the cause singles out none.
+    fn affected<'a>(&self, signs: &Signs<'a>) -> impl Iterator<Item = &'a Member> {
+        let is_affected = |member: &&Member| {
+            self.suspects.is_empty() || self.suspects.contains(&member.droplet.id)
+        };
+        signs.droplets.iter().copied().filter(is_affected)
     }
 
     fn of_cluster(kind: CauseKind, summary: &str, detail: String, step: Advice) -> Self {

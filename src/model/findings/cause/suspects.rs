@@ -1,8 +1,6 @@
 //! Finds causes on single droplets. Low CPU usage is no evidence, because a new clone, sticky
 //! sessions or a neighbour's backup look the same.
 
-use std::collections::BTreeMap;
-
 use super::signs::Signs;
 use super::{CauseKind, LikelyCause, see_in_logs};
 use crate::model::cluster::{
@@ -10,46 +8,41 @@ use crate::model::cluster::{
 };
 use crate::model::findings::LoadText;
 use crate::model::policy::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
-use crate::model::policy::levels::HIGH_STEAL_PERCENT;
 use crate::model::policy::{Decision, ErrorLevel, NAME_WIDTH, ScalingAction};
 use crate::util::text::fit_name;
 
-const FULL_MEMORY_PERCENT: f64 = 95.0;
-
-/// Some programs always take all memory. So it has to have risen by this much, or the droplet has to
-/// send less than this share of what the others send.
-const MEMORY_RISE_PERCENT: f64 = 5.0;
-const REDUCED_TRAFFIC: f64 = 0.75;
+/// A droplet that sends less than this share of what the others send serves fewer pages.
+pub(super) const REDUCED_TRAFFIC: f64 = 0.75;
 
 /// An error is far smaller than a page. A failing droplet sends less than this share, both of its own
 /// past and of what the others send.
 const SILENT_TRAFFIC: f64 = 0.25;
 
 /// The share of errors can differ by this factor from the suspects' share of the requests.
-const SHARE_TOLERANCE: f64 = 1.6;
+pub(super) const SHARE_TOLERANCE: f64 = 1.6;
 
 /// A clone is new if it was created at most this many steps before the trouble.
 const NEW_STEPS: u32 = 10;
 
 /// At least one droplet.
-struct Suspects<'a>(Vec<&'a Member>);
+pub(super) struct Suspects<'a>(pub Vec<&'a Member>);
 
 impl<'a> Suspects<'a> {
-    fn of(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
+    pub(super) fn of(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
         let members: Vec<&Member> = members.collect();
         if members.is_empty() { None } else { Some(Self(members)) }
     }
 
-    fn names(&self) -> String {
+    pub(super) fn names(&self) -> String {
         short_list(&self.0, |member| fit_name(&member.droplet.name, NAME_WIDTH))
     }
 
-    fn number(&self, one: &'static str, many: &'static str) -> &'static str {
+    pub(super) fn number(&self, one: &'static str, many: &'static str) -> &'static str {
         if self.0.len() == 1 { one } else { many }
     }
 
     /// Names the remedy for the first one.
-    fn with_remedy(&self, words: &str, remedy: fn(DropletId) -> Remedy) -> Advice {
+    pub(super) fn with_remedy(&self, words: &str, remedy: fn(DropletId) -> Remedy) -> Advice {
         let with = self.number(" with ", ", starting with ");
         Advice::new(words).then(with).name(remedy(self.0[0].droplet.id))
     }
@@ -58,7 +51,7 @@ impl<'a> Suspects<'a> {
         see_in_logs(self.number("its errors", "their errors"))
     }
 
-    fn accuse(
+    pub(super) fn accuse(
         &self,
         kind: CauseKind,
         summary: String,
@@ -68,57 +61,6 @@ impl<'a> Suspects<'a> {
         let suspects = self.0.iter().map(|member| member.droplet.id).collect();
         LikelyCause { kind, suspects, summary, detail, step, explains_checks: false }
     }
-}
-
-/// The API measures this, so it is no guess, and worth a word before visitors suffer.
-pub(super) fn steal(
-    evidence: Evidence<'_>,
-    stolen_percents: &BTreeMap<DropletId, f64>,
-) -> Option<LikelyCause> {
-    let reporting = evidence
-        .observation
-        .serving()
-        .filter(|it| it.last_sample.is_some_and(|at| evidence.is_fresh(at)));
-    let (member, percent) = reporting
-        .filter_map(|member| Some((member, *stolen_percents.get(&member.droplet.id)?)))
-        .max_by(|(_, left), (_, right)| left.total_cmp(right))?;
-    if percent < HIGH_STEAL_PERCENT {
-        return None;
-    }
-
-    let suspect = Suspects(vec![member]);
-    let step = if member.role == Role::Clone {
-        suspect.with_remedy("if that lasts, replace the clone", Remedy::Replace)
-    } else {
-        "if that lasts, ask DigitalOcean's support to move the droplet".into()
-    };
-    let summary = format!("The host of {} takes CPU time", suspect.names());
-    Some(suspect.accuse(CauseKind::Steal, summary, format!("{percent:.0}% steal"), step))
-}
-
-pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
-    let is_full = |member: &Member| signs.now(member, Metric::Memory) >= Some(FULL_MEMORY_PERCENT);
-    let others = signs.droplets.iter().filter(|member| !is_full(member));
-    // If all are full, requests that pile up are the likelier reason.
-    others.clone().find(|member| signs.now(member, Metric::Memory).is_some())?;
-    let usual_traffic = quantile(others.filter_map(|member| traffic(signs, member)), 50);
-
-    let has_changed = |member: &Member| {
-        let percents = signs.now(member, Metric::Memory).zip(signs.before(member, Metric::Memory));
-        percents.is_some_and(|(now, before)| now >= before + MEMORY_RISE_PERCENT)
-            || is_below(traffic(signs, member), REDUCED_TRAFFIC, usual_traffic)
-    };
-    let suspects =
-        Suspects::of(signs.droplets.iter().copied().filter(|it| is_full(it) && has_changed(it)))?;
-    let share = suspects.0.len() as f64 / signs.count_before() as f64;
-    if signs.error_share > share * SHARE_TOLERANCE {
-        return None;
-    }
-
-    let summary = format!("{} {} out of memory", suspects.names(), suspects.number("is", "are"));
-    let detail = format!("{:.0}% is in use", signs.now(suspects.0[0], Metric::Memory)?);
-    let step = Advice::new("find the program with ").name(Remedy::ShowPrograms);
-    Some(suspects.accuse(CauseKind::FullMemory, summary, detail, step))
 }
 
 /// Finds droplets that pass their health check, but seem to fail their requests.
@@ -257,7 +199,7 @@ fn is_new(member: &Member, signs: &Signs<'_>) -> bool {
             <= policy.metrics_step * NEW_STEPS
 }
 
-fn traffic(signs: &Signs<'_>, member: &Member) -> Option<f64> {
+pub(super) fn traffic(signs: &Signs<'_>, member: &Member) -> Option<f64> {
     signs.now(member, Metric::OutboundBandwidth)
 }
 
@@ -266,6 +208,6 @@ fn past_traffic(signs: &Signs<'_>, member: &Member) -> Option<f64> {
 }
 
 /// Returns false if either value is unknown.
-fn is_below(value: Option<f64>, share: f64, reference: Option<f64>) -> bool {
+pub(super) fn is_below(value: Option<f64>, share: f64, reference: Option<f64>) -> bool {
     value.zip(reference).is_some_and(|(value, reference)| value < reference * share)
 }
