@@ -1,6 +1,7 @@
 //! Turns findings into notices. Those that the likely cause explains get its words, in place of advice
 //! of their own.
 
+use super::CauseKind;
 use super::text::after_release;
 use super::{Finding, FindingGroup, FindingKind, Level, LikelyCause, Notice, NoticeKind};
 
@@ -73,12 +74,14 @@ impl Insight {
     }
 
     fn describe_checks(&self, group: &FindingGroup<'_>, what: String) -> Notice {
-        if !self.cause.as_ref().is_some_and(|cause| cause.explains_checks) {
+        let Some(cause) = self.cause.as_ref().filter(|cause| cause.explains_checks) else {
             return group.plain_notice();
+        };
+        let notice = group.notice(NoticeKind::Explained, what);
+        if cause.kind == CauseKind::Stopped {
+            return notice.with_solution(group.describe_check());
         }
-        group
-            .notice(NoticeKind::Explained, what)
-            .with_consequence("The check probably waits as long as the requests do.")
+        notice.with_consequence("The check probably waits as long as the requests do.")
     }
 }
 

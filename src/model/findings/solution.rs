@@ -15,13 +15,17 @@ impl FindingGroup<'_> {
         let solution = self.short_solution();
         match (&finding.kind, &finding.command) {
             (FindingKind::NoMetrics { .. }, _) => self.with_command(solution),
-            (FindingKind::Unhealthy | FindingKind::MassFailure(_), Some(check)) => {
-                solution.then(format!(
-                    ". `{check}` must succeed, for HTTP with a 2xx status. {}",
-                    LoadBalancer::FIREWALL_ADVICE
-                ))
-            }
+            (FindingKind::Unhealthy | FindingKind::MassFailure(_), Some(_)) => solution
+                .then(format!(". {}. {}", self.describe_check(), LoadBalancer::FIREWALL_ADVICE)),
             _ => solution,
+        }
+    }
+
+    /// Says how to repeat the load balancer's health check by hand.
+    pub(super) fn describe_check(&self) -> String {
+        match &self.first().command {
+            Some(check) => format!("`{check}` must succeed, for HTTP with a 2xx status"),
+            None => String::new(),
         }
     }
 

@@ -99,6 +99,9 @@ fn is_true(cause: &str, minute: u32, day: &Day, outcome: &Outcome) -> bool {
                 truths.any(|it| it.total > 0.85 * it.droplets as f64 || it.drops_requests);
             is_full || (has_risen && !is_slow_anyway)
         }
+        "The application or its database may have stopped" => {
+            has(|it| matches!(it, Kind::Crash | Kind::Exit | Kind::Flapping))
+        }
         "The work is uneven" => {
             has(|it| matches!(it, Kind::Sticky | Kind::Job(_) | Kind::Slow(_)))
                 && truths.any(|it| it.busiest > 0.9)

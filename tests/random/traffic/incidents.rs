@@ -79,8 +79,13 @@ fn a_locked_database_asks_for_no_droplet() {
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]
-fn a_crash_still_doubts_the_health_check() {
+fn only_a_health_check_that_never_passed_is_doubted() {
     let outcome = notified(&site(12).with(soon(Kind::Crash)));
+    assert!(outcome.says("application or its database") && !outcome.says("check itself"));
+    assert_eq!(notifications(&outcome, "droplet_failing").len(), 1);
+
+    let never = Day { past_hours: 0, ..site(12) }.with(Trouble::always(Kind::Crash));
+    let outcome = notified(&never);
     assert!(outcome.says("the check itself may be wrong") && !outcome.says("database"));
 }
 

@@ -99,7 +99,7 @@ async fn keep_during_mass_failure(
     failure: &OperationError,
 ) -> DropletResult {
     finish_addition(work, clone).await;
-    let why = "most droplets are failing and the health check itself may be wrong";
+    let why = "most droplets are failing, so the clone may not be at fault";
     let kept = Done::new(&clone.name, KEPT).and(Some(format!("{}, but {why}", failure.text())));
 
     // More clones only help against overload. Otherwise a failure is reported, so that its backoff

@@ -13,6 +13,8 @@ pub(crate) enum CauseKind {
     Waiting,
     /// More droplets did not help.
     Bottleneck,
+    /// A health check that used to pass fails on all droplets.
+    Stopped,
     FailingDroplet,
     NewClones,
     FullMemory,
@@ -39,7 +41,7 @@ impl CauseKind {
         Some(match self {
             Self::Traffic | Self::Overload | Self::AtLimit => Place::Capacity,
             Self::UnevenWork => Place::LoadBalancer,
-            Self::Waiting | Self::Bottleneck => Place::SharedService,
+            Self::Waiting | Self::Bottleneck | Self::Stopped => Place::SharedService,
             Self::FailingDroplet | Self::NewClones => Place::Application,
             Self::FullMemory => Place::Memory,
             Self::FullDisk => Place::Disk,

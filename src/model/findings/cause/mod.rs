@@ -82,6 +82,10 @@ impl LikelyCause {
             return Some(cause);
         }
 
+        if let Some(cause) = shared::stopped(&signs) {
+            return Some(cause);
+        }
+
         let is_explained = matches!(harm?, Harm::Down | Harm::Overloaded { .. })
             || observation.mass_failure().is_some()
             || !signs.crashed.is_empty();

@@ -3,8 +3,10 @@
 
 use super::signs::{Rise, Signs};
 use super::{CauseKind, LikelyCause, see_in_logs};
+use crate::model::cluster::elapsed;
 use crate::model::cluster::{Advice, Metric, Remedy, plural};
 use crate::model::policy::diagnosis::Evidence;
+use crate::model::policy::is_mostly_served;
 use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
 use crate::util::text::capitalize;
@@ -13,6 +15,9 @@ use crate::util::text::capitalize;
 /// health checks, or visitors who give up, can explain the first, but not the second.
 const LESS_WORK: f64 = 0.85;
 const HARDLY_ANY_WORK: f64 = 0.35;
+
+/// A health check has passed if the load balancer has served this many samples.
+const PROVING_SAMPLES: usize = 5;
 
 const MOST_FAIL: f64 = 0.5;
 const ALL_FAIL: f64 = 0.99;
@@ -70,6 +75,34 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         ));
     }
     is_overloaded(signs).then(|| overload(signs))
+}
+
+/// Nobody changes a health check that has passed for hours, but applications and databases stop.
+pub(super) fn stopped(signs: &Signs<'_>) -> Option<LikelyCause> {
+    let Evidence { observation, spec, .. } = signs.evidence;
+    if observation.mass_failure().is_none() || observation.serving().next().is_some() {
+        return None;
+    }
+    // Overloaded droplets can all rest at the same moment.
+    if signs.was_slow() && signs.diagnosis.visitors.has_load_risen {
+        return None;
+    }
+
+    let failing_since = signs.droplets.iter().filter_map(|member| member.failing_since).min()?;
+    let may_be_reboot = signs.droplets.len() == 1
+        && elapsed(failing_since, observation.at) < spec.timing.longest_reboot_trace();
+    let earlier = observation.responses.iter().flatten().filter(|step| step.at < failing_since);
+    let served = earlier.filter(|step| step.all > 0.0 && is_mostly_served(step));
+    if may_be_reboot || served.count() < PROVING_SAMPLES {
+        return None;
+    }
+
+    let summary = "The application or its database may have stopped";
+    let detail = "the health check used to pass".to_owned();
+    let step = see_in_logs("its errors")
+        .then(". If it works, see whether the check or a firewall was changed");
+    let cause = LikelyCause::of_cluster(CauseKind::Stopped, summary, detail, step);
+    Some(LikelyCause { explains_checks: true, ..cause })
 }
 
 /// Returns the successful responses, as a share of those before the trouble.
