@@ -66,6 +66,15 @@ impl CommandOutputs {
         Some(&state.clusters.first()?.cause()?.summary)
     }
 
+    /// Returns true if that cause rests on earlier samples, which a single command does not know.
+    pub fn is_cause_kept(state: &AppState) -> bool {
+        state
+            .clusters
+            .first()
+            .and_then(|cluster| cluster.cause())
+            .is_some_and(|cause| cause.is_kept)
+    }
+
     fn describe(
         evaluation: &Evaluation,
         history: &DropletHistory,

@@ -20,6 +20,7 @@ use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, LoadBalancerId, Marker,
     Member, Membership, Metric, Observation, Problem, Reading, Responses, Role,
 };
+use crate::model::findings::CauseHistory;
 use crate::model::findings::findings;
 use crate::model::policy::{Evidence, Past, Policy, ScalingAction, decide};
 
@@ -102,7 +103,7 @@ impl Scene {
             past: Past::UNKNOWN,
             ignores_errors: false,
         };
-        let evaluation = Evaluation::new(Decided {
+        let decided = Decided {
             observation: Arc::new(self.observation.clone()),
             diagnosis: evidence.diagnose(),
             decision: Arc::new(decide(&self.observation, self.spec(), self.policy())),
@@ -112,7 +113,8 @@ impl Scene {
             past: evidence.past,
             ignores_errors: false,
             stolen_percents: &[].into(),
-        });
+        };
+        let evaluation = Evaluation::new(decided, &mut CauseHistory::default());
         let usage = Usage { hour_left: 4990, ..Usage::default() };
         show(StatusValues {
             evaluation: &evaluation,

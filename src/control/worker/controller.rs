@@ -22,6 +22,7 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
+use crate::model::findings::CauseHistory;
 use crate::model::findings::{findings, other_limits};
 use crate::model::policy::{
     Assessment, Decision, Diagnosis, ForecastMode, Past, Policy, Reason, Refusal, ScalingAction,
@@ -51,6 +52,7 @@ pub(crate) struct ClusterController {
     next_tag_search: Option<Timestamp>,
     /// When the load balancer was last seen with an error.
     errored_at: Option<Timestamp>,
+    causes: CauseHistory,
     limit_writer: LimitWriter,
     save_cache: Option<SaveCache>,
     /// Whether there may be clones of version `2f7c62e` that this controller has to adopt.
@@ -96,6 +98,7 @@ impl ClusterController {
             observed: watch::Sender::new(None),
             next_tag_search: None,
             errored_at: None,
+            causes: CauseHistory::default(),
             limit_writer: LimitWriter::default(),
             save_cache: None,
             must_upgrade: false,
@@ -180,7 +183,8 @@ impl ClusterController {
             let mut findings = findings(&observation, &self.spec, &policy);
             findings.extend(other_limits(&observation, &self.policy));
 
-            Ok(Evaluation::new(Decided {
+            let mut causes = std::mem::take(&mut self.causes);
+            let decided = Decided {
                 observation: Arc::new(observation),
                 diagnosis,
                 decision: Arc::new(decision),
@@ -190,7 +194,10 @@ impl ClusterController {
                 past: self.past(),
                 ignores_errors: self.ignores_errors(),
                 stolen_percents: &self.observer.samples().stolen_percents,
-            }))
+            };
+            let evaluation = Evaluation::new(decided, &mut causes);
+            self.causes = causes;
+            Ok(evaluation)
         })
     }
 

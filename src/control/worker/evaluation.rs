@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use super::overdue;
 use crate::control::next::{Goal, Situation};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Series};
+use crate::model::findings::CauseHistory;
 use crate::model::findings::{
     Circumstances, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList, ProblemSources,
 };
@@ -48,7 +49,7 @@ pub(crate) struct Decided<'a> {
 
 impl Evaluation {
     /// Assesses the cluster, finds the likely cause, and lists the problems.
-    pub(crate) fn new(decided: Decided<'_>) -> Self {
+    pub(crate) fn new(decided: Decided<'_>, causes: &mut CauseHistory) -> Self {
         let Decided {
             observation,
             diagnosis,
@@ -69,7 +70,7 @@ impl Evaluation {
             stolen_percents,
             is_release_suspect: findings.iter().any(Finding::suspects_release),
         };
-        let cause = LikelyCause::find(assessment.harm, &diagnosis, evidence, circumstances);
+        let cause = LikelyCause::find(assessment.harm, &diagnosis, evidence, circumstances, causes);
 
         let situation = Situation { observation: &observation, spec, policy: &policy };
         let problems = ProblemList::new(ProblemSources {

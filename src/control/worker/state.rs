@@ -17,6 +17,7 @@ use crate::model::cluster::{
     Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
     ScalingRecord, Series, Unit,
 };
+use crate::model::findings::CauseHistory;
 use crate::model::findings::{Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList};
 use crate::model::policy::{
     Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
@@ -264,7 +265,7 @@ impl ClusterState {
         if let (Some(observation), Some(decision), None) =
             (&self.observation, &self.decision, &self.group)
         {
-            let evaluation = Evaluation::new(Decided {
+            let decided = Decided {
                 observation: Arc::clone(observation),
                 diagnosis,
                 decision: Arc::clone(decision),
@@ -274,7 +275,8 @@ impl ClusterState {
                 past: evidence.past,
                 ignores_errors: evidence.ignores_errors,
                 stolen_percents,
-            });
+            };
+            let evaluation = Evaluation::new(decided, &mut CauseHistory::default());
             self.assessment = Some(Arc::clone(&evaluation.assessment));
             self.evaluation = Some(evaluation);
         } else {

@@ -28,7 +28,7 @@ mod setup;
 mod solution;
 mod text;
 
-pub(crate) use cause::{CauseKind, Circumstances, LikelyCause, Place};
+pub(crate) use cause::{CauseHistory, CauseKind, Circumstances, LikelyCause, Place};
 pub use check::{findings, other_limits};
 pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};

@@ -54,10 +54,11 @@ pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<S
     let dialog_overloads = dialog.contains(", overloaded") || dialog.contains("→ overloaded");
 
     let cause = CommandOutputs::cause_in(&moment.0).unwrap_or_default();
+    let is_kept = CommandOutputs::is_cause_kept(&moment.0);
     let checks = [
         ("cause in the headline", !has_harm || overview.contains(cause)),
-        ("cause in status", status.contains(cause)),
-        ("cause in doctor", doctor.contains(cause)),
+        ("cause in status", is_kept || status.contains(cause)),
+        ("cause in doctor", is_kept || doctor.contains(cause)),
         ("healthy during harm", !(has_harm && header.contains('●'))),
         ("harm only in the diagnosis", has_harm || !is_diagnosed || status.contains(" recently")),
         ("slow in status", is_slow == status.contains("Slow responses:")),

@@ -354,3 +354,13 @@ fn steal_on_all_droplets_singles_out_none() {
     let status = expect_at_end(&day, &["The hosts take CPU time from all droplets"]);
     assert!(!status.contains("host takes CPU") && !status.contains("replace"), "{status}");
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_cause_stays_while_clones_are_tried_and_ends_with_its_problem() {
+    let (causes, _) = causes(&site(60).with(Trouble::between(Kind::SlowDatabase, 2, 45)));
+    let first = causes.iter().position(|it| it.as_ref().is_some_and(|it| it.contains("wait")));
+    let during = &causes[first.unwrap()..45];
+    assert!(during.iter().all(|it| it.as_ref().unwrap().contains("wait")), "{causes:?}");
+    assert_eq!(causes.last(), Some(&None));
+}

@@ -352,7 +352,8 @@ impl<'a> ClusterTask<'a> {
             metrics.extend(Assessment::METRICS.iter().filter(|it| !Metric::WATCHED.contains(it)));
         }
         // Reads that fail are repeated, which must not delay the droplets for an overload.
-        let is_overloaded = self.state.cause().is_some_and(|it| it.kind == CauseKind::Overload);
+        let is_overloaded =
+            self.state.cause().is_some_and(|it| it.kind == CauseKind::Overload && !it.is_kept);
         if !is_overloaded && self.state.assessment.as_ref().is_some_and(|it| it.needs_suspects()) {
             metrics.extend(Assessment::METRICS_OF_SUSPECTS);
         }

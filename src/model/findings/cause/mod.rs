@@ -4,8 +4,9 @@
 //!
 //! `signs` compares the cluster with the time before the trouble. `resources` looks for full memory, full
 //! disks and busy hosts, `suspects` for droplets that fail their requests, and `shared` for what affects
-//! all of them. `kind` says how the outputs treat each cause.
+//! all of them. `history` keeps a cause steady, and `kind` says how the outputs treat each cause.
 
+mod history;
 mod kind;
 mod resources;
 mod shared;
@@ -14,6 +15,7 @@ mod suspects;
 
 use std::collections::BTreeMap;
 
+pub(crate) use history::CauseHistory;
 pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
@@ -34,6 +36,8 @@ pub(crate) struct LikelyCause {
     pub step: Advice,
     /// Whether it makes sound droplets fail their health check.
     pub explains_checks: bool,
+    /// Whether only earlier samples have shown it.
+    pub is_kept: bool,
 }
 
 /// What the search for a cause reads besides the evidence of the diagnosis.
@@ -52,12 +56,13 @@ impl LikelyCause {
         diagnosis: &Diagnosis,
         evidence: Evidence<'_>,
         circumstances: Circumstances<'_>,
+        history: &mut CauseHistory,
     ) -> Option<Self> {
         let observation = evidence.observation;
-        let decision = circumstances.decision;
         observation.load_balancer.as_ref()?;
         let is_of_release = circumstances.is_release_suspect || observation.releasing.is_some();
         if is_of_release || observation.errored_balancer().is_some() {
+            *history = CauseHistory::default();
             return None;
         }
 
@@ -66,34 +71,49 @@ impl LikelyCause {
         let is_any_unhealthy = observation.members.iter().any(|it| it.health == Health::Unhealthy);
         let is_respite = is_any_unhealthy && diagnosis.has_harm();
         if harm.is_none() && !is_respite {
+            if !diagnosis.has_harm() {
+                *history = CauseHistory::default();
+            }
             return steal;
         }
 
         let signs = Signs::read(diagnosis, evidence);
-        if let Some(cause) = Self::of_droplets(&signs, steal, decision) {
+        let found = Self::search(&signs, harm, steal, circumstances.decision);
+        if let Some(cause) = history.choose(found, &signs) {
             return Some(cause);
         }
-        if let Some(cause) = shared::find(&signs, harm) {
+        Self::unknown(&signs, harm?)
+    }
+
+    /// Returns the first cause that the newest samples show.
+    fn search(
+        signs: &Signs<'_>,
+        harm: Option<Harm>,
+        steal: Option<Self>,
+        decision: &Decision,
+    ) -> Option<Self> {
+        if let Some(cause) = Self::of_droplets(signs, steal, decision) {
+            return Some(cause);
+        }
+        if let Some(cause) = shared::find(signs, harm) {
             let explains_checks = signs.do_checks_fail() && signs.crashed.is_empty();
             return Some(Self { explains_checks, ..cause });
         }
-
-        if let Some(cause) = resources::all_disks_full(&signs) {
+        if let Some(cause) = resources::all_disks_full(signs) {
             return Some(cause);
         }
+        shared::stopped(signs)
+    }
 
-        if let Some(cause) = shared::stopped(&signs) {
-            return Some(cause);
-        }
-
-        let is_explained = matches!(harm?, Harm::Down | Harm::Overloaded { .. })
-            || observation.mass_failure().is_some()
+    /// Returns `None` if the harm or a failing health check says enough.
+    fn unknown(signs: &Signs<'_>, harm: Harm) -> Option<Self> {
+        let is_explained = matches!(harm, Harm::Down | Harm::Overloaded { .. })
+            || signs.evidence.observation.mass_failure().is_some()
             || !signs.crashed.is_empty();
         if is_explained {
             return None;
         }
-        let what = if signs.has_errors { "what fails" } else { "what is slow" };
-        let step = see_in_logs(what);
+        let step = see_in_logs(if signs.has_errors { "what fails" } else { "what is slow" });
         Some(Self::of_cluster(CauseKind::Unknown, "No cause is known", String::new(), step))
     }
 
@@ -136,6 +156,7 @@ impl LikelyCause {
             detail,
             step,
             explains_checks: false,
+            is_kept: false,
         }
     }
 

@@ -55,7 +55,7 @@ pub(super) fn steal(
         "if that lasts, ask DigitalOcean's support to move the droplet".into()
     };
     let summary = format!("The host of {} takes CPU time", suspect.names());
-    Some(suspect.accuse(CauseKind::Steal, summary, detail, step))
+    Some(suspect.accuse(CauseKind::Steal, &summary, detail, step))
 }
 
 pub(super) fn is_memory_full(signs: &Signs<'_>, member: &Member) -> bool {
@@ -84,7 +84,7 @@ pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
     let summary = format!("{} {} out of memory", suspects.names(), suspects.number("is", "are"));
     let detail = format!("{:.0}% is in use", signs.now(suspects.0[0], Metric::Memory)?);
     let step = Advice::new("find the program with ").name(Remedy::ShowPrograms);
-    Some(suspects.accuse(CauseKind::FullMemory, summary, detail, step))
+    Some(suspects.accuse(CauseKind::FullMemory, &summary, detail, step))
 }
 
 /// A leak creeps up on all old droplets alike. It shows once fresh clones serve their share without
@@ -144,7 +144,7 @@ fn blame_disks(signs: &Signs<'_>, suspects: &Suspects<'_>) -> LikelyCause {
     let step = Advice::new("free some space")
         .then(suspects.number(" with ", ", starting with "))
         .name(Remedy::Command(login));
-    suspects.accuse(CauseKind::FullDisk, summary, String::new(), step)
+    suspects.accuse(CauseKind::FullDisk, &summary, String::new(), step)
 }
 
 /// Returns false if more requests fail than these droplets get.

@@ -19,7 +19,7 @@ const HARDLY_ANY_WORK: f64 = 0.35;
 /// A health check has passed if the load balancer has served this many samples.
 const PROVING_SAMPLES: usize = 5;
 
-const MOST_FAIL: f64 = 0.5;
+pub(super) const MOST_FAIL: f64 = 0.5;
 const ALL_FAIL: f64 = 0.99;
 
 pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause> {
@@ -133,7 +133,7 @@ fn is_each_nearly_idle(signs: &Signs<'_>) -> bool {
 }
 
 /// Returns true if every request fails at once, whatever the trouble was when it began.
-fn has_application_stopped(signs: &Signs<'_>) -> bool {
+pub(super) fn has_application_stopped(signs: &Signs<'_>) -> bool {
     let Evidence { observation, spec, .. } = signs.evidence;
     let recent = observation.recent_responses(&spec.timing).unwrap_or_default();
     let do_all_fail_quickly = recent

@@ -54,12 +54,12 @@ impl<'a> Suspects<'a> {
     pub(super) fn accuse(
         &self,
         kind: CauseKind,
-        summary: String,
+        summary: &str,
         detail: String,
         step: Advice,
     ) -> LikelyCause {
         let suspects = self.0.iter().map(|member| member.droplet.id).collect();
-        LikelyCause { kind, suspects, summary, detail, step, explains_checks: false }
+        LikelyCause { suspects, ..LikelyCause::of_cluster(kind, summary, detail, step) }
     }
 }
 
@@ -79,7 +79,7 @@ pub(super) fn failing(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCa
 
     let summary = format!("{} may be failing", suspects.names());
     let detail = format!("{} almost nothing", suspects.number("it sends", "they send"));
-    Some(suspects.accuse(CauseKind::FailingDroplet, summary, detail, suspects.see_errors()))
+    Some(suspects.accuse(CauseKind::FailingDroplet, &summary, detail, suspects.see_errors()))
 }
 
 fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
@@ -157,7 +157,7 @@ fn blame_new_clones(
         matches!(ErrorLevel::of(observation, &spec.timing, policy), ErrorLevel::Lasting { .. });
     let is_taken_back = decision.wanted == ScalingAction::Down;
     if !has_lasted || is_taken_back {
-        return Some(clones.accuse(CauseKind::NewClones, summary, detail, clones.see_errors()));
+        return Some(clones.accuse(CauseKind::NewClones, &summary, detail, clones.see_errors()));
     }
 
     let which = clones.number("it", "the new clones");
@@ -171,7 +171,7 @@ fn blame_new_clones(
     if spec.clone.check.is_empty() {
         step = step.then(". `clone.check` prevents this in future");
     }
-    Some(clones.accuse(CauseKind::NewClones, summary, detail, step))
+    Some(clones.accuse(CauseKind::NewClones, &summary, detail, step))
 }
 
 /// Takes over what the diagnosis says about overloaded droplets beside others with room.
