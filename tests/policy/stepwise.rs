@@ -56,3 +56,13 @@ fn memory_never_prevents_scaling_down() {
     }
     assert_eq!(decide(&observation, &spec(), &policy).desired, 2);
 }
+
+#[test]
+fn a_reason_does_not_compare_a_number_with_itself() {
+    let policy = Policy { targets: BTreeMap::from([(Metric::ResponseTime, 250.0)]), ..policy() };
+    for ms in [124.8, 125.2] {
+        let observation = with_history(history(Metric::ResponseTime, &[(5.0, 150.0), (5.0, ms)]));
+        let why = decide(&observation, &spec(), &policy).why();
+        assert_eq!(why.matches("125 ms").count(), 1, "{why}");
+    }
+}

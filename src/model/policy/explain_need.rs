@@ -152,6 +152,13 @@ impl Need {
     }
 
     fn explain_change(&self, decision: &Decision, observation: Option<&Observation>) -> String {
+        // Only the diagnosis, which a decision does not carry, knows why it asks for more.
+        if decision.wanted == ScalingAction::Up
+            && self.droplets <= decision.current
+            && self.looks_low(decision)
+        {
+            return "the cluster needs more droplets than its targets ask for".to_owned();
+        }
         if decision.wanted != ScalingAction::Up || !self.is_shared() {
             return self.explain_load(decision, observation);
         }
@@ -359,6 +366,10 @@ impl Need {
         }
 
         let limit = self.metric.format(calm_below);
+        // Both numbers can be rounded to the same one.
+        if self.metric.format(self.value) == limit {
+            return first_fitting([format!("{measured} is too close to its limit to scale down")]);
+        }
         if self.value < calm_below {
             return first_fitting([
                 format!("{measured}, scaling down if it stays below {limit}"),

@@ -404,3 +404,19 @@ fn unanswered_requests_get_droplets_beside_any_other_sign_of_overload() {
     let collapsed = calm.unanswered(1.0).with_samples(10, 100.0, 0.8, 100.0);
     assert_eq!([slow, with_errors, collapsed].map(|story| story.desired()), [5; 3]);
 }
+
+#[test]
+fn only_a_clone_that_was_added_for_this_trouble_did_not_help() {
+    let tried = Story::new(6).fine(30, 330.0).with_samples(4, 330.0, 0.0, 3000.0).scales_to(7);
+    let useless = tried.with_samples(6, 330.0, 0.0, 3000.0);
+    assert!(useless.says("another droplet did not help"));
+
+    let next = useless.fine(8, 330.0).with_samples(6, 330.0, 0.0, 3000.0);
+    assert!(next.says("a clone was useless for an earlier problem") && !next.says("did not help"));
+}
+
+#[test]
+fn an_addition_for_visitors_quotes_no_metric_that_is_within_its_target() {
+    let story = known_good().overloaded(1, 186.0, 36.0 / 186.0);
+    assert_eq!(story.decision().why(), "the cluster needs more droplets than its targets ask for");
+}

@@ -626,7 +626,7 @@ pub(super) fn opposite_advice(context: &Context, kind: &OperationKind) -> Option
     if has_suspect || !are_opposite(decision.wanted, kind.direction) {
         return None;
     }
-    Some(format!("the metrics recommend the opposite: {}", decision.why()))
+    Some(format!("the metrics recommend the opposite: {}", context.cluster.why(decision)))
 }
 
 /// Returns the warnings of a plan as sentences, and one more if the API is failing.

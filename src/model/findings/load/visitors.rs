@@ -4,6 +4,7 @@
 use super::{Description, LoadText};
 use crate::model::cluster::{Advice, Metric, Remedy, plural};
 use crate::model::findings::CauseKind;
+use crate::model::policy::diagnosis::Halt;
 use crate::model::policy::diagnosis::{
     Backfire, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial,
 };
@@ -103,7 +104,16 @@ impl LoadText<'_> {
                 "and droplets fail their check in turns",
                 "That looks like overload, so autoscaling adds more.",
             ),
-            VisitorTrial::Useless { .. } => ("and another droplet did not help", NEXT_TRIAL),
+            VisitorTrial::Halted { why: Halt::DidNotHelp, .. } => {
+                ("and another droplet did not help", NEXT_TRIAL)
+            }
+            VisitorTrial::Halted { why: Halt::TriedEarlier, .. } => {
+                ("but a clone was useless for an earlier problem", NEXT_TRIAL)
+            }
+            VisitorTrial::Halted { why: Halt::AtCeiling, .. } => (
+                "but the cluster has grown several times over",
+                "Autoscaling adds more once more requests succeed.",
+            ),
         };
 
         Some(Description::new(format!("{symptom}, {outcome}"), effect))

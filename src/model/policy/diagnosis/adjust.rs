@@ -89,7 +89,7 @@ impl Diagnosis {
         if !is_missed || !self.visitors.are_known {
             return None;
         }
-        if self.visitors.trial == Some(VisitorTrial::Useless { has_any_helped: false }) {
+        if matches!(self.visitors.trial, Some(VisitorTrial::Halted { has_any_helped: false, .. })) {
             return Some(NO_SAY);
         }
         Some(self.ask(Basis::VisitorTrial, &[], current).unwrap_or(0).max(current))

@@ -74,7 +74,7 @@ impl Diagnosis {
         }
         if self.has_bottleneck() {
             bases.push(Basis::Bottleneck);
-        } else if matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. })) {
+        } else if matches!(self.visitors.trial, Some(VisitorTrial::Halted { .. })) {
             bases.push(Basis::VisitorTrial);
         }
         if self.binding_limit().is_some_and(|limit| !self.is_permanent(limit, decision)) {
@@ -96,7 +96,7 @@ impl Diagnosis {
             Basis::Limit => note(Topic::Limit, Cause::Traffic),
             Basis::Bottleneck | Basis::HealthTrial => warning(Topic::Trial, Cause::Shared),
             Basis::VisitorTrial => match self.visitors.trial? {
-                VisitorTrial::Useless { .. } => Concern {
+                VisitorTrial::Halted { .. } => Concern {
                     needs_attention: self.visitors.harm.as_ref()?.is_serious(),
                     ..note(Topic::Trial, Cause::Shared)
                 },

@@ -55,9 +55,9 @@ pub(crate) use spread::{Burden, Busiest, Spread, Uneven, cap_load_averages};
 use steady::Steady;
 use visitors::Visitors;
 pub(crate) use visitors::{
-    Backfire, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Limit, Plateau, RESPONSE_STEPS, RecentTrouble,
-    Symptom, VisitorTrial, fails_more_than_on_good_days, is_far_slower, is_mostly_served,
-    known_good_load,
+    Backfire, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Halt, Limit, Plateau, RESPONSE_STEPS,
+    RecentTrouble, Symptom, VisitorTrial, fails_more_than_on_good_days, is_far_slower,
+    is_mostly_served, known_good_load,
 };
 
 use super::{Decision, Policy, ScalingAction};
@@ -284,9 +284,9 @@ impl Diagnosis {
     /// Returns true if requests keep failing or a target stays missed, and the last clone did not help.
     pub fn has_failed_trial(&self) -> bool {
         let is_serious = self.visitors.harm.as_ref().is_some_and(RecentTrouble::is_serious);
-        let is_useless = matches!(self.visitors.trial, Some(VisitorTrial::Useless { .. }));
+        let is_halted = matches!(self.visitors.trial, Some(VisitorTrial::Halted { .. }));
         let has_failed = |trial: &MetricTrial| !matches!(trial.step, TrialStep::Running { .. });
-        (is_serious && is_useless)
+        (is_serious && is_halted)
             || self.has_bottleneck()
             || self.metric_trials.iter().any(has_failed)
     }

@@ -34,7 +34,7 @@ pub(crate) use limit::Limit;
 pub(super) use overload::Overload;
 use step::TrafficStep;
 pub(crate) use step::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served, known_good_load};
-pub(crate) use trial::VisitorTrial;
+pub(crate) use trial::{Halt, VisitorTrial};
 pub(crate) use trouble::Symptom;
 pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_far_slower};
 use trouble::{MAX_GAP_STEPS, Trouble};

@@ -31,8 +31,19 @@ pub enum VisitorTrial {
     Helped { droplets: usize },
     /// Droplets fail their check in turns, so that a few more cannot show an effect.
     Overrun { droplets: usize },
-    /// The last clone did not help, but an earlier one of this trouble may have.
-    Useless { has_any_helped: bool },
+    /// No further clone is tried for now. An earlier one of this trouble may have helped.
+    Halted { why: Halt, has_any_helped: bool },
+}
+
+/// Why no further clone is tried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Halt {
+    /// The last clone that was added for this trouble did not end it.
+    DidNotHelp,
+    /// None was added for this trouble, because one was useless shortly before.
+    TriedEarlier,
+    /// The cluster has grown as far as it may without more successful requests.
+    AtCeiling,
 }
 
 impl VisitorTrial {
@@ -51,7 +62,7 @@ impl VisitorTrial {
         | Self::Overrun { droplets } = &mut trial
         {
             if most <= present {
-                return Some(Self::Useless { has_any_helped: false });
+                return Some(Self::Halted { why: Halt::AtCeiling, has_any_helped: false });
             }
             *droplets = most.min(*droplets);
         }
@@ -65,7 +76,7 @@ impl VisitorTrial {
             | Self::Unclear { droplets }
             | Self::Helped { droplets }
             | Self::Overrun { droplets } => Some(droplets),
-            Self::Running | Self::Useless { .. } => None,
+            Self::Running | Self::Halted { .. } => None,
         }
     }
 
@@ -99,7 +110,8 @@ impl VisitorTrial {
         if may_try(trouble, newest, timeline) {
             return Self::Due { droplets: present + 1 };
         }
-        Self::Useless { has_any_helped: additions.iter().any(Addition::has_eased_trouble) }
+        let why = if additions.is_empty() { Halt::TriedEarlier } else { Halt::DidNotHelp };
+        Self::Halted { why, has_any_helped: additions.iter().any(Addition::has_eased_trouble) }
     }
 }
 
