@@ -11,6 +11,8 @@ pub(super) struct Insight {
     pub cause: Option<LikelyCause>,
     /// Whether most of the present errors are requests that got no response.
     pub are_errors_unanswered: bool,
+    /// Whether added droplets only hide errors that go on.
+    pub are_errors_diluted: bool,
 }
 
 impl Finding {

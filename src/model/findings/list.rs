@@ -46,8 +46,12 @@ impl ProblemList {
             notices.push(Notice { is_reason, ..notice });
         }
 
-        let are_errors_unanswered = sources.assessment.are_errors_unanswered;
-        Self::assemble(sources.findings, notices, Insight { cause, are_errors_unanswered })
+        let Assessment { are_errors_unanswered, are_errors_diluted, .. } = *sources.assessment;
+        Self::assemble(
+            sources.findings,
+            notices,
+            Insight { cause, are_errors_unanswered, are_errors_diluted },
+        )
     }
 
     /// Returns the list for droplets that are not evaluated, such as a group that is only watched.
@@ -104,6 +108,10 @@ impl ProblemList {
 
     pub fn are_errors_unanswered(&self) -> bool {
         self.insight.are_errors_unanswered
+    }
+
+    pub fn are_errors_diluted(&self) -> bool {
+        self.insight.are_errors_diluted
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Notice> + Clone {

@@ -364,3 +364,36 @@ fn a_cause_stays_while_clones_are_tried_and_ends_with_its_problem() {
     assert!(during.iter().all(|it| it.as_ref().unwrap().contains("wait")), "{causes:?}");
     assert_eq!(causes.last(), Some(&None));
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn errors_that_return_are_sent_at_once_and_then_need_half_an_hour_to_end() {
+    let errors = |from, until| Trouble::between(Kind::UsualErrors(0.6), from, until);
+    let day =
+        Day { max: 3, ..site(110) }.with(errors(2, 16)).with(errors(30, 44)).with(errors(58, 64));
+    let outcome = notified(&day);
+
+    let minutes = |start: &str| -> Vec<u32> {
+        let sent = outcome.statements.iter().filter(|it| it.text.starts_with(start));
+        sent.filter(|it| it.text.contains("% of all")).map(|it| it.minute).collect()
+    };
+    let [_, again] = minutes("server_errors")[..] else { panic!("not two alerts") };
+    let [first_end, last_end] = minutes("recovered")[..] else { panic!("not two ends") };
+    assert!(first_end < 30 && again <= 37 && last_end >= 94, "{first_end} {again} {last_end}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn clones_that_dilute_the_errors_of_one_droplet_resolve_nothing() {
+    let day = |until| {
+        let errors = Trouble::between(Kind::UsualErrors(0.2), 2, until).on("web-base");
+        Day { max: 6, ..site(70) }.with(errors).with_step(14, 250.0)
+    };
+    let is_resolved = |day: &Day| {
+        let outcome = notified(day);
+        assert!(!notifications(&outcome, "server_errors").is_empty());
+        let has_end = notifications(&outcome, "recovered").iter().any(|it| it.contains("% of all"));
+        has_end || outcome.says("rare again")
+    };
+    assert!(!is_resolved(&day(99)) && is_resolved(&day(45)));
+}

@@ -14,6 +14,7 @@ use crate::model::findings::{
     Finding, FindingKey, FindingKind, Level, LikelyCause, Notice, NoticeKind, ProblemList,
     ReleaseFinding, STATUS_PAGE,
 };
+use crate::model::policy::ErrorLevel;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
 use crate::model::release::{remark_on_share, remark_on_times};
 
@@ -38,6 +39,8 @@ pub(super) struct Known<'a> {
     pub release: Option<u32>,
     pub metrics_outage: Option<&'a Problem>,
     pub has_unread_lasted: bool,
+    /// Whether server errors were reported in the last hour.
+    pub had_errors: bool,
 }
 
 #[derive(Default)]
@@ -121,6 +124,9 @@ impl CurrentAlerts {
                 self.add_finding(finding);
             }
         }
+        if known.had_errors {
+            self.add_returning_errors(cluster, problems);
+        }
         if let Some(observation) = &cluster.observation {
             self.add_verdict(observation, known.release);
         }
@@ -136,6 +142,20 @@ impl CurrentAlerts {
         {
             let alert = self.alerts.entry(MISSING_METRICS);
             alert.or_insert(CurrentAlert { text, cause: None, has_lasted: true });
+        }
+    }
+
+    /// Errors that return need not last for three samples again.
+    fn add_returning_errors(&mut self, cluster: &ClusterState, problems: &ProblemList) {
+        let Some(observation) = &cluster.observation else { return };
+        let level = ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy);
+        let ErrorLevel::High { percent } = level else { return };
+
+        let finding = Finding::for_cluster(FindingKind::ServerErrors { percent, released: None });
+        for problem in problems.describe([&finding]) {
+            let text =
+                if problem.kind == NoticeKind::Explained { problem.what } else { problem.text() };
+            self.add_with_cause(SERVER_ERRORS, text, problems.cause());
         }
     }
 

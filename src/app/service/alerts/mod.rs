@@ -1,7 +1,8 @@
 //! Finds out what users are notified of. Each event is reported once, and a state that comes and
-//! goes at most once an hour.
+//! goes at most once an hour. Only errors that return are reported at once.
 
 mod current;
+mod ending;
 mod outage;
 
 use std::collections::{BTreeMap, HashSet};
@@ -11,18 +12,20 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
+use self::ending::{EndedProblems, is_droplet_gone, may_continue};
 use self::outage::{Fall, Suffering};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{DropletId, Health, Member, Problem, Work, elapsed, short_list};
-use crate::model::findings::{
-    CauseKind, FindingKey, GONE, Level, LikelyCause, Notice, NoticeKind, RESOLVED,
-};
-use crate::model::policy::ErrorLevel;
+use crate::model::cluster::{DropletId, Health, Member, Problem, elapsed, short_list};
+use crate::model::findings::{CauseKind, FindingKey, Level, LikelyCause, Notice, NoticeKind};
 use crate::util::text::clean;
 
 /// An event is over if it has not occurred for this long.
 const CALM: Duration = Duration::from_secs(300);
+
+/// Errors that have returned once are over after this time, so that nobody gets a message every few
+/// minutes.
+const CALM_AFTER_RELAPSE: Duration = Duration::from_secs(1800);
 
 /// Longer than [`CALM`], because the end of an outage only shows at the next attempt.
 const UNREAD_DELAY: Duration = Duration::from_secs(600);
@@ -135,6 +138,16 @@ struct Alert {
     is_open: bool,
     /// Whether its end has to be reported. That can wait for the end of other alerts.
     owes_recovery: bool,
+    course: Course,
+}
+
+/// What has been said about the end of an alert.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Course {
+    First,
+    Resolved,
+    /// Server errors have returned after they were called resolved.
+    Relapsed,
 }
 
 /// The events of a cluster that are going on or were reported recently.
@@ -256,6 +269,10 @@ impl Alerts {
             release: self.known_release,
             metrics_outage: self.metrics_outage.as_ref(),
             has_unread_lasted,
+            had_errors: self
+                .known
+                .get(&SERVER_ERRORS)
+                .is_some_and(|it| it.is_open || it.course != Course::First),
         };
         let problems = cluster.problems(&self.certificates);
         let mut current = CurrentAlerts::find(cluster, &problems, known);
@@ -370,6 +387,9 @@ impl Alerts {
                 alert.is_open = true;
                 alert.owes_recovery = key.event.is_lasting();
                 alert.notified_at = Some(now);
+                if *key == SERVER_ERRORS && alert.course == Course::Resolved {
+                    alert.course = Course::Relapsed;
+                }
                 alert.named_causes.extend(alert.cause.as_ref().map(|cause| cause.kind));
                 started.entry(key.event).or_default().push(alert.message());
             }
@@ -399,6 +419,11 @@ impl Alerts {
                 continue;
             }
             alert.owes_recovery = false;
+            alert.course = Course::Resolved;
+            if *key == SERVER_ERRORS {
+                // "Resolved" must not stay the last word if they return.
+                alert.notified_at = None;
+            }
 
             let problems = ended.entry(key.event).or_default();
             if is_droplet_gone(*key, cluster) {
@@ -446,26 +471,6 @@ fn is_of_incident(event: AlertEvent) -> bool {
     matches!(event, AlertEvent::ServerErrors | AlertEvent::DropletFailing | AlertEvent::AtMaximum)
 }
 
-/// The texts of the problems that have ended.
-#[derive(Default)]
-struct EndedProblems {
-    resolved: Vec<String>,
-    /// Those whose droplet no longer exists.
-    gone: Vec<String>,
-}
-
-impl EndedProblems {
-    fn describe(&self) -> String {
-        let mut sentences = Vec::new();
-        for (how, texts) in [(RESOLVED, &self.resolved), (GONE, &self.gone)] {
-            if !texts.is_empty() {
-                sentences.push(format!("{how}: {}", short_list(texts, String::clone)));
-            }
-        }
-        sentences.join(". ")
-    }
-}
-
 impl Alert {
     fn new(now: Timestamp) -> Self {
         Self {
@@ -479,6 +484,7 @@ impl Alert {
             notified_at: None,
             is_open: false,
             owes_recovery: false,
+            course: Course::First,
         }
     }
 
@@ -498,7 +504,8 @@ impl Alert {
     }
 
     fn is_over(&self, now: Timestamp) -> bool {
-        elapsed(self.last_seen, now) >= CALM
+        let calm = if self.course == Course::Relapsed { CALM_AFTER_RELAPSE } else { CALM };
+        elapsed(self.last_seen, now) >= calm
     }
 
     fn is_due(&self, event: AlertEvent, now: Timestamp) -> bool {
@@ -516,51 +523,6 @@ impl Alert {
             }
             _ => true,
         }
-    }
-}
-
-fn is_droplet_gone(key: AlertKey, cluster: &ClusterState) -> bool {
-    let Some(id) = key.subject else { return false };
-    let Some(observation) = &cluster.observation else { return false };
-    observation.member(DropletId(id)).is_none()
-}
-
-/// Returns true if it is not known yet whether an event is over.
-fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
-    if cluster.connection != ConnectionState::Live || cluster.is_operating() {
-        return true;
-    }
-
-    let observation = cluster.observation.as_deref();
-    match key.event {
-        // A droplet that leaves is no longer checked, and a likely cause takes over failing checks.
-        AlertEvent::DiskFull | AlertEvent::DropletFailing => {
-            let Some(observation) = observation else { return false };
-            let Some(id) = key.subject else { return false };
-            let Some(member) = observation.member(DropletId(id)) else { return false };
-            let still_fails = key.event == AlertEvent::DropletFailing
-                && member.is_in_rotation()
-                && member.health == Health::Unhealthy;
-            member.is_draining() || still_fails
-        }
-        // Only the outcome of the next clone shows that additions work again.
-        AlertEvent::CannotScale if key.notice == Some(NoticeKind::Failure(Work::Addition)) => {
-            let Some(observation) = observation else { return false };
-            !observation.backoffs.is_empty() && observation.is_trying_clone()
-        }
-        // Trying a clone changes the reason, but resolves nothing.
-        AlertEvent::CannotScale => {
-            observation.is_some_and(|seen| {
-                seen.mass_failure().is_some() && seen.serving().next().is_none()
-            }) && [CANNOT_SCALE, NO_HELP].contains(&key)
-        }
-        // Only a reading within the limit shows that the errors are over.
-        AlertEvent::ServerErrors => {
-            let Some(observation) = observation else { return true };
-            ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy)
-                != ErrorLevel::Tolerated
-        }
-        _ => false,
     }
 }
 

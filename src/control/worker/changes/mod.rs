@@ -263,7 +263,7 @@ impl Changes {
     ) -> Vec<NewEvent> {
         let previous = mem::replace(&mut self.findings, findings.to_vec());
         let mut events = self.find_new_problems(&previous, findings, problems);
-        events.extend(self.find_ended_problems(&previous, findings, situation));
+        events.extend(self.find_ended_problems(&previous, findings, problems, situation));
         events
     }
 
@@ -301,6 +301,7 @@ impl Changes {
         &mut self,
         previous: &[Finding],
         current: &[Finding],
+        problems: &ProblemList,
         situation: Situation<'_>,
     ) -> Vec<NewEvent> {
         let Situation { observation, spec, policy } = situation;
@@ -314,9 +315,11 @@ impl Changes {
             }
             let is_droplet_gone =
                 finding.droplet.is_some_and(|id| observation.member(id).is_none());
+            let is_diluted = matches!(finding.kind, FindingKind::ServerErrors { .. })
+                && problems.are_errors_diluted();
             if is_droplet_gone {
                 gone.push(finding);
-            } else if finding.has_ended(observation, spec, policy) {
+            } else if finding.has_ended(observation, spec, policy) && !is_diluted {
                 resolved.push(finding);
             } else if !current.iter().any(|other| other.continues(finding)) {
                 // The problem is only hidden, so its end is reported later.

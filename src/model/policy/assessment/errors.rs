@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::model::cluster::{FEW_ERRORS, Observation, Responses, Timing, elapsed};
 use crate::model::policy::Policy;
+use crate::model::policy::diagnosis::{Diagnosis, Evidence, Symptom};
 
 /// Harm lasts once this many samples in a row show it.
 pub(crate) const LASTING_SAMPLES: usize = 3;
@@ -61,4 +62,19 @@ fn has_every_request_failed(observation: &Observation) -> bool {
         .collect();
     let errors: f64 = failed.iter().map(|step| step.server_errors).sum();
     failed.len() >= LASTING_SAMPLES && errors.round() >= ERRORS_IN_A_ROW
+}
+
+/// Returns true if unusual errors go on, and would exceed `warn_errors` without the droplets that were
+/// added since they began. One droplet then probably fails as before.
+pub(super) fn are_diluted(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> bool {
+    let Evidence { observation, policy, .. } = evidence;
+    let Some(limit_percent) = policy.warn_errors else { return false };
+    let Some(trouble) = &diagnosis.visitors.harm else { return false };
+    if trouble.has_ended || trouble.symptom != Symptom::Errors {
+        return false;
+    }
+
+    let older = observation.serving().filter(|it| it.droplet.created_at < trouble.started_at);
+    let growth = observation.serving().count() as f64 / older.count().max(1) as f64;
+    growth > 1.0 && trouble.error_share * growth * 100.0 > limit_percent
 }

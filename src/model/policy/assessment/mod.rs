@@ -36,6 +36,8 @@ pub(crate) struct Assessment {
     pub harm: Option<Harm>,
     /// Whether most of the present errors are requests that got no response.
     pub are_errors_unanswered: bool,
+    /// Whether the errors are only within `warn_errors` because added droplets share the requests.
+    pub are_errors_diluted: bool,
     pub outliers: Outliers,
     /// `None` without request counts, or if the droplets have been too idle to tell.
     pub capacity: Option<CapacityEstimate>,
@@ -67,7 +69,15 @@ impl Assessment {
         let capacity =
             CapacityEstimate::estimate(diagnosis, evidence, stolen_percents, harm.is_some());
         let are_errors_unanswered = evidence.are_errors_unanswered();
-        Self { harm, are_errors_unanswered, outliers, capacity, harm_of_responses, has_visitors }
+        Self {
+            harm,
+            are_errors_unanswered,
+            are_errors_diluted: errors::are_diluted(diagnosis, evidence),
+            outliers,
+            capacity,
+            harm_of_responses,
+            has_visitors,
+        }
     }
 
     /// Returns true if [`Self::METRICS_OF_SUSPECTS`] could show the cause.
