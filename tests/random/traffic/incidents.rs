@@ -397,3 +397,16 @@ fn clones_that_dilute_the_errors_of_one_droplet_resolve_nothing() {
     };
     assert!(!is_resolved(&day(99)) && is_resolved(&day(45)));
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn failing_checks_are_resolved_with_the_names_that_were_reported() {
+    let day = Day { max: 3, ..site(50) }
+        .with(Trouble::between(Kind::Crash, 2, 14))
+        .with(Trouble::between(Kind::Crash, 2, 35).on("web002"));
+    let outcome = notified(&day);
+
+    let mut ends = outcome.statements.iter().filter(|it| it.text.starts_with("recovered"));
+    let end = ends.find(|it| it.text.contains("health check")).unwrap();
+    assert!(end.minute > 35 && end.text.contains("3 droplets ("), "{}", end.text);
+}

@@ -4,7 +4,9 @@
 use super::{AlertKey, CANNOT_SCALE, NO_HELP};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
+use crate::model::cluster::Member;
 use crate::model::cluster::{DropletId, Health, Work, short_list};
+use crate::model::findings::{Finding, FindingKind};
 use crate::model::findings::{GONE, NoticeKind, RESOLVED};
 use crate::model::policy::ErrorLevel;
 
@@ -48,24 +50,73 @@ pub(super) fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
     }
 }
 
-pub(super) fn is_droplet_gone(key: AlertKey, cluster: &ClusterState) -> bool {
-    let Some(id) = key.subject else { return false };
-    let Some(observation) = &cluster.observation else { return false };
-    observation.member(DropletId(id)).is_none()
+/// What an alert about failing droplets said when it was sent. Its text changes as they fail in turns.
+pub(super) struct Opening {
+    pub text: String,
+    findings: Vec<Finding>,
+}
+
+impl Opening {
+    pub fn new(key: AlertKey, text: &str, cluster: &ClusterState) -> Self {
+        let is_named = |finding: &&Finding| {
+            let fails_check =
+                matches!(finding.kind, FindingKind::Unhealthy | FindingKind::FailsCheck);
+            let Some(id) = key.subject else { return fails_check };
+            let is_down = matches!(finding.kind, FindingKind::Off | FindingKind::NeverActive);
+            finding.droplet == Some(DropletId(id)) && (fails_check || is_down)
+        };
+        let findings = cluster.findings.iter().filter(is_named).cloned().collect();
+        Self { text: text.to_owned(), findings }
+    }
+
+    /// Returns true until each of its droplets is well, gone or taken out.
+    pub fn goes_on(&self, cluster: &ClusterState) -> bool {
+        let Some(observation) = &cluster.observation else { return false };
+        self.findings.iter().any(|finding| {
+            let member = finding.droplet.and_then(|id| observation.member(id));
+            member.is_some_and(|member| !is_taken_out(member))
+                && !finding.has_ended(observation, &cluster.spec, &cluster.policy)
+        })
+    }
+}
+
+/// A droplet can also have been detached in DigitalOcean's control panel.
+fn is_taken_out(member: &Member) -> bool {
+    member.stage().is_detached()
 }
 
 /// The texts of the problems that have ended.
 #[derive(Default)]
 pub(super) struct EndedProblems {
-    pub(super) resolved: Vec<String>,
+    resolved: Vec<String>,
     /// Those whose droplet no longer exists.
-    pub(super) gone: Vec<String>,
+    gone: Vec<String>,
+    /// Those whose droplet is no longer checked.
+    taken_out: Vec<String>,
 }
 
 impl EndedProblems {
-    pub(super) fn describe(&self) -> String {
+    pub fn add(&mut self, key: AlertKey, text: String, cluster: &ClusterState) {
+        let (Some(id), Some(observation)) = (key.subject, &cluster.observation) else {
+            return self.resolved.push(text);
+        };
+        match observation.member(DropletId(id)) {
+            None => self.gone.push(text),
+            Some(member) if key.event == AlertEvent::DropletFailing && is_taken_out(member) => {
+                self.taken_out.push(text);
+            }
+            Some(_) => self.resolved.push(text),
+        }
+    }
+
+    pub fn describe(&self) -> String {
+        let groups = [
+            (RESOLVED, &self.resolved),
+            (GONE, &self.gone),
+            ("Taken out of service", &self.taken_out),
+        ];
         let mut sentences = Vec::new();
-        for (how, texts) in [(RESOLVED, &self.resolved), (GONE, &self.gone)] {
+        for (how, texts) in groups {
             if !texts.is_empty() {
                 sentences.push(format!("{how}: {}", short_list(texts, String::clone)));
             }

@@ -12,11 +12,11 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use self::current::{CurrentAlert, CurrentAlerts, Known, mistakes};
-use self::ending::{EndedProblems, is_droplet_gone, may_continue};
+use self::ending::{EndedProblems, Opening, may_continue};
 use self::outage::{Fall, Suffering};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{DropletId, Health, Member, Problem, elapsed, short_list};
+use crate::model::cluster::{DropletId, Member, Problem, elapsed, short_list};
 use crate::model::findings::{CauseKind, FindingKey, Level, LikelyCause, Notice, NoticeKind};
 use crate::util::text::clean;
 
@@ -139,6 +139,8 @@ struct Alert {
     /// Whether its end has to be reported. That can wait for the end of other alerts.
     owes_recovery: bool,
     course: Course,
+    /// What an alert about failing droplets has said, until its end is reported.
+    opening: Option<Opening>,
 }
 
 /// What has been said about the end of an alert.
@@ -248,11 +250,20 @@ impl Alerts {
         };
         if self.suffering.is_some() {
             current.retain(|key, _| !checked(key).is_some_and(is_turn));
-            self.known.retain(|key, _| checked(key).is_none_or(|it| it.health != Health::Healthy));
+            // One that passes its check for a turn has not recovered.
+            for (key, alert) in &mut self.known {
+                if checked(key).is_some() && alert.is_open {
+                    alert.last_seen = self.updated_at;
+                    alert.is_assumed = true;
+                }
+            }
         } else if !current.contains_key(&FAILING_CHECKS)
             && current.keys().any(|key| checked(key).is_some())
+            && let Some(alert) = self.known.get_mut(&FAILING_CHECKS)
         {
-            self.known.remove(&FAILING_CHECKS);
+            // The droplets that still fail get their own alerts, so this one is free for the next time.
+            alert.is_open = false;
+            alert.notified_at = None;
         }
     }
 
@@ -352,7 +363,10 @@ impl Alerts {
             // An operation that follows a short outage must not make that look like a long one.
             let needs_proof =
                 [CANNOT_SCALE, NO_HELP, MISSING_METRICS].contains(key) && !alert.is_open;
-            if alert.last_seen == self.updated_at && !needs_proof && may_continue(*key, cluster) {
+            let is_undecided =
+                alert.last_seen == self.updated_at && !needs_proof && may_continue(*key, cluster);
+            let has_failing_droplet = alert.opening.as_ref().is_some_and(|it| it.goes_on(cluster));
+            if is_undecided || (has_failing_droplet && alert.owes_recovery) {
                 alert.last_seen = now;
                 alert.is_assumed = true;
             }
@@ -387,6 +401,9 @@ impl Alerts {
                 alert.is_open = true;
                 alert.owes_recovery = key.event.is_lasting();
                 alert.notified_at = Some(now);
+                if key.event == AlertEvent::DropletFailing {
+                    alert.opening = Some(Opening::new(*key, &alert.text, cluster));
+                }
                 if *key == SERVER_ERRORS && alert.course == Course::Resolved {
                     alert.course = Course::Relapsed;
                 }
@@ -425,12 +442,9 @@ impl Alerts {
                 alert.notified_at = None;
             }
 
-            let problems = ended.entry(key.event).or_default();
-            if is_droplet_gone(*key, cluster) {
-                problems.gone.push(alert.text.clone());
-            } else {
-                problems.resolved.push(alert.text.clone());
-            }
+            let text =
+                alert.opening.take().map_or_else(|| alert.text.clone(), |opening| opening.text);
+            ended.entry(key.event).or_default().add(*key, text, cluster);
         }
 
         ended
@@ -485,6 +499,7 @@ impl Alert {
             is_open: false,
             owes_recovery: false,
             course: Course::First,
+            opening: None,
         }
     }
 
@@ -521,6 +536,7 @@ impl Alert {
             AlertEvent::CannotScale | AlertEvent::ReleaseProblem => {
                 self.has_lasted || (elapsed(self.since, now) >= CALM && !self.is_assumed)
             }
+            AlertEvent::DropletFailing => !(self.is_assumed && self.owes_recovery),
             _ => true,
         }
     }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::*;
 use crate::io::cloud::CloudErrorKind;
+use crate::model::cluster::Health;
 use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Responses, Version};
 use crate::model::findings::{Finding, FindingKind};
 use crate::tui::fixtures::{Fixture, now};
@@ -342,4 +343,37 @@ fn a_repaired_token_ends_its_alert_although_metrics_fail_briefly() {
     let sent = sent_in_outages(13..16, &[(0..10, CloudErrorKind::InvalidToken)]);
     assert_eq!(events(&sent), [(0, "token_refused"), (14, "recovered")]);
     assert!(sent[1].1.prevents_scaling);
+}
+
+/// Returns the ends that are reported for a clone that fails its check for ten minutes, and is then
+/// changed.
+fn ends_after_failing_check(change: impl Fn(&mut Member)) -> Vec<String> {
+    let mut alerts = Alerts::default();
+    let mut ends = Vec::new();
+    for minute in 0..40 {
+        let mut state = cluster(Fixture::new(3));
+        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        let clone = &mut observation.members[1];
+        if minute < 10 {
+            clone.health = Health::Unhealthy;
+            state.findings =
+                vec![Finding::for_droplet(FindingKind::Unhealthy, &clone.droplet, false)].into();
+        } else {
+            change(clone);
+        }
+        let sent = alerts.update(&assessed(&state), now() + Duration::from_secs(minute * 60));
+        ends.extend(sent.into_iter().filter(|it| it.resolved.is_some()).map(|it| it.text));
+    }
+    ends
+}
+
+#[test]
+fn a_failing_droplet_is_only_resolved_once_it_is_well_or_taken_out() {
+    let problem = "web001 fails the load balancer's health check: check its server";
+    assert_eq!(ends_after_failing_check(|_| {}), [format!("Resolved: {problem}")]);
+    assert_eq!(
+        ends_after_failing_check(|clone| clone.attached = false),
+        [format!("Taken out of service: {problem}")]
+    );
+    assert!(ends_after_failing_check(|clone| clone.health = Health::Unknown).is_empty());
 }
