@@ -25,7 +25,7 @@ struct Minutes {
 }
 
 /// Returns a random day. Every third has an incident that the scaling's own random days lack.
-fn draw_with_incident(seed: u64) -> Day {
+pub fn draw_with_incident(seed: u64) -> Day {
     let mut day = draw(seed);
     if !seed.is_multiple_of(3) {
         day.minutes = day.last_change(u32::MAX) + 25;

@@ -6,11 +6,10 @@ use jiff::Timestamp;
 
 use super::signs::Signs;
 use super::suspects::{REDUCED_TRAFFIC, is_below, traffic};
-use super::{CauseKind, LikelyCause, resources, shared};
+use super::{CauseKind, LikelyCause, Place, resources, shared};
 use crate::model::cluster::{Member, elapsed, quantile};
 use crate::model::policy::LASTING_SAMPLES;
-use crate::model::policy::diagnosis::Spread;
-use crate::model::policy::levels::BUSY_PERCENT;
+use crate::model::policy::diagnosis::VisitorTrial;
 
 /// The causes that were named for the present problem. A single command starts without any.
 #[derive(Debug, Default)]
@@ -40,9 +39,11 @@ impl CauseHistory {
         let is_resting =
             |cause: &LikelyCause| self.dropped.iter().any(|it| it.cause.is_like(cause));
         let earlier = self.named.take();
-        let chosen = match found {
-            Some(found) if !is_resting(&found) => Some(found),
-            _ => earlier.as_ref().and_then(|earlier| keep(earlier, signs)),
+        let kept = earlier.as_ref().and_then(|earlier| keep(earlier, signs));
+        let chosen = match (found, kept) {
+            (Some(found), Some(kept)) if is_weaker(&found, &kept, signs) => Some(kept),
+            (Some(found), _) if !is_resting(&found) => Some(found),
+            (_, kept) => kept,
         };
 
         if let Some(cause) = earlier
@@ -57,14 +58,31 @@ impl CauseHistory {
 
 impl LikelyCause {
     fn is_like(&self, other: &Self) -> bool {
-        self.kind.place() == other.kind.place() && self.suspects == other.suspects
+        let has_same_suspect = self.suspects == other.suspects
+            || self.suspects.iter().any(|id| other.suspects.contains(id));
+        self.kind.place() == other.kind.place() && has_same_suspect
     }
+}
+
+/// An overload with idle processors is only a guess, which more droplets have already put to the test.
+fn is_weaker(found: &LikelyCause, kept: &LikelyCause, signs: &Signs<'_>) -> bool {
+    let is_guess = found.kind.place() == Some(Place::Capacity) && !signs.are_processors_full();
+    is_guess && kept.kind == CauseKind::Bottleneck
 }
 
 /// Returns an earlier cause, unless it no longer fits.
 fn keep(earlier: &LikelyCause, signs: &Signs<'_>) -> Option<LikelyCause> {
     let affected: Vec<&Member> = earlier.affected(signs).collect();
-    if affected.len() < earlier.suspects.len() || is_contradicted(earlier.kind, &affected, signs) {
+    let mut suspects = earlier.suspects.clone();
+    suspects.retain(|id| affected.iter().any(|member| member.droplet.id == *id));
+
+    // Of new clones, only the first is named.
+    let has_named_one_left = if earlier.kind == CauseKind::NewClones {
+        suspects.first() != earlier.suspects.first()
+    } else {
+        suspects != earlier.suspects
+    };
+    if has_named_one_left || is_contradicted(earlier.kind, &affected, signs) {
         return None;
     }
 
@@ -74,30 +92,43 @@ fn keep(earlier: &LikelyCause, signs: &Signs<'_>) -> Option<LikelyCause> {
     Some(LikelyCause {
         explains_checks: earlier.explains_checks && signs.crashed.is_empty(),
         is_kept: true,
+        suspects,
         ..cause
     })
 }
 
 fn is_contradicted(kind: CauseKind, affected: &[&Member], signs: &Signs<'_>) -> bool {
     let diagnosis = signs.diagnosis;
-    let has_stopped = shared::has_application_stopped(signs) || !signs.crashed.is_empty();
-    let is_busy = signs.cpu_percent().is_some_and(|percent| percent >= BUSY_PERCENT);
+    let has_stopped = shared::has_application_stopped(signs);
+    let is_busy = signs.are_processors_busy();
 
     match kind {
-        CauseKind::Traffic => signs.has_errors || !(is_busy || diagnosis.visitors.has_load_risen),
+        CauseKind::Traffic => {
+            signs.has_errors || (signs.count_settled() > signs.count_before() && !is_busy)
+        }
         CauseKind::Overload | CauseKind::AtLimit => {
             let is_loaded = signs.are_processors_full() || diagnosis.visitors.has_load_risen;
-            !is_loaded || diagnosis.has_failed_trial() || has_stopped
+            // Once droplets have been added in vain, a full database is as likely.
+            let has_grown = signs.droplets.len() > signs.count_before();
+            !is_loaded || (has_grown && !signs.are_processors_full()) || has_stopped
         }
-        CauseKind::UnevenWork => matches!(diagnosis.spread, Spread::Even),
-        CauseKind::Waiting => is_busy || has_stopped || signs.rise().is_some(),
-        CauseKind::Bottleneck => is_busy || has_stopped || !diagnosis.has_failed_trial(),
-        CauseKind::Stopped => {
-            signs.error_share < shared::MOST_FAIL
-                && signs.evidence.observation.mass_failure().is_none()
+        CauseKind::UnevenWork => !diagnosis.has_overloaded_droplet(),
+        CauseKind::Waiting => {
+            let do_requests_wait = signs.is_slow || signs.do_checks_fail();
+            is_busy || has_stopped || !do_requests_wait || signs.rise().is_some()
         }
+        CauseKind::Bottleneck => {
+            let have_droplets_helped =
+                matches!(diagnosis.visitors.trial, Some(VisitorTrial::Helped { .. }));
+            !shared::is_each_idler(signs)
+                || has_stopped
+                || have_droplets_helped
+                || signs.are_added_ones_idle()
+        }
+        CauseKind::Stopped => signs.evidence.observation.mass_failure().is_none(),
         CauseKind::FailingDroplet | CauseKind::NewClones => {
-            !signs.has_errors || does_any_send_its_share(affected, signs)
+            // A droplet that fails its check now and then is silent for that reason.
+            !signs.has_errors || signs.do_checks_fail() || does_any_send_its_share(affected, signs)
         }
         CauseKind::FullMemory => !affected.iter().all(|it| resources::is_memory_full(signs, it)),
         CauseKind::FullDisk => !affected.iter().all(|it| resources::is_disk_full(it)),

@@ -19,8 +19,7 @@ pub(crate) use history::CauseHistory;
 pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
-use crate::model::cluster::Member;
-use crate::model::cluster::{Advice, DropletId, Health, Remedy};
+use crate::model::cluster::{Advice, DropletId, Health, Member, Remedy};
 use crate::model::policy::diagnosis::{Diagnosis, Evidence};
 use crate::model::policy::{Decision, Harm};
 use crate::util::text::capitalize;
@@ -31,6 +30,8 @@ pub(crate) struct LikelyCause {
     pub suspects: Vec<DropletId>,
     /// A few words that start a sentence, so only a name is in lower case.
     pub summary: String,
+    /// The summary for a narrow screen, which is often the same.
+    pub brief: String,
     /// The evidence, or what may be behind it. It can be empty, and so can the step.
     pub detail: String,
     pub step: Advice,
@@ -119,7 +120,8 @@ impl LikelyCause {
 
     fn of_droplets(signs: &Signs<'_>, steal: Option<Self>, decision: &Decision) -> Option<Self> {
         // Requests that pile up take memory, too.
-        let is_rush = signs.are_processors_full() && signs.is_busier_with_traffic();
+        let is_rush =
+            signs.is_busier_with_traffic() && (signs.are_processors_busy() || !signs.has_errors);
         if !is_rush && let Some(cause) = resources::full_memory(signs) {
             return Some(cause);
         }
@@ -153,11 +155,16 @@ impl LikelyCause {
             kind,
             suspects: Vec::new(),
             summary: summary.to_owned(),
+            brief: summary.to_owned(),
             detail,
             step,
             explains_checks: false,
             is_kept: false,
         }
+    }
+
+    fn with_brief(self, brief: impl Into<String>) -> Self {
+        Self { brief: brief.into(), ..self }
     }
 
     /// Returns the words that mark a droplet, if it is a suspect.

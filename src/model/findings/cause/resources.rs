@@ -81,10 +81,11 @@ pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
         return None;
     }
 
-    let summary = format!("{} {} out of memory", suspects.names(), suspects.number("is", "are"));
+    let describe = |who: String| format!("{who} {} out of memory", suspects.number("is", "are"));
     let detail = format!("{:.0}% is in use", signs.now(suspects.0[0], Metric::Memory)?);
     let step = Advice::new("find the program with ").name(Remedy::ShowPrograms);
-    Some(suspects.accuse(CauseKind::FullMemory, &summary, detail, step))
+    let cause = suspects.accuse(CauseKind::FullMemory, &describe(suspects.names()), detail, step);
+    Some(cause.with_brief(describe(suspects.counted())))
 }
 
 /// A leak creeps up on all old droplets alike. It shows once fresh clones serve their share without
@@ -134,17 +135,20 @@ pub(super) fn all_disks_full(signs: &Signs<'_>) -> Option<LikelyCause> {
 }
 
 fn blame_disks(signs: &Signs<'_>, suspects: &Suspects<'_>) -> LikelyCause {
-    let summary = format!(
-        "The {} of {} {} full",
-        suspects.number("disk", "disks"),
-        suspects.names(),
-        suspects.number("is", "are")
-    );
+    let describe = |whose: String| {
+        format!(
+            "The {} of {whose} {} full",
+            suspects.number("disk", "disks"),
+            suspects.number("is", "are")
+        )
+    };
     let login = signs.evidence.observation.command_for("ssh", &suspects.0[0].droplet);
     let step = Advice::new("free some space")
         .then(suspects.number(" with ", ", starting with "))
         .name(Remedy::Command(login));
-    suspects.accuse(CauseKind::FullDisk, &summary, String::new(), step)
+    let cause =
+        suspects.accuse(CauseKind::FullDisk, &describe(suspects.names()), String::new(), step);
+    cause.with_brief(describe(suspects.counted()))
 }
 
 /// Returns false if more requests fail than these droplets get.

@@ -3,23 +3,23 @@
 
 use super::signs::{Rise, Signs};
 use super::{CauseKind, LikelyCause, see_in_logs};
-use crate::model::cluster::elapsed;
-use crate::model::cluster::{Advice, Metric, Remedy, plural};
+use crate::model::cluster::{Advice, Metric, Remedy, elapsed, plural};
 use crate::model::policy::diagnosis::Evidence;
-use crate::model::policy::is_mostly_served;
 use crate::model::policy::levels::BUSY_PERCENT;
-use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate};
-use crate::util::text::capitalize;
+use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate, is_mostly_served};
 
 /// Shares of the work that the whole cluster did before. Overloaded droplets that rest between their
 /// health checks, or visitors who give up, can explain the first, but not the second.
 const LESS_WORK: f64 = 0.85;
 const HARDLY_ANY_WORK: f64 = 0.35;
 
+/// A request takes at least this share of its usual CPU time while only the traffic has changed.
+const SAME_WORK: f64 = 0.9;
+
 /// A health check has passed if the load balancer has served this many samples.
 const PROVING_SAMPLES: usize = 5;
 
-pub(super) const MOST_FAIL: f64 = 0.5;
+const MOST_FAIL: f64 = 0.5;
 const ALL_FAIL: f64 = 0.99;
 
 pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause> {
@@ -45,7 +45,8 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
     if let Some(detail) = evidence_of_waiting(signs) {
         let summary = "All droplets seem to wait for something, such as a database";
         let step = see_in_logs("their errors");
-        return Some(LikelyCause::of_cluster(CauseKind::Waiting, summary, detail, step));
+        let cause = LikelyCause::of_cluster(CauseKind::Waiting, summary, detail, step);
+        return Some(cause.with_brief("All droplets seem to wait, maybe for a database"));
     }
 
     if !signs.has_errors {
@@ -84,7 +85,8 @@ pub(super) fn stopped(signs: &Signs<'_>) -> Option<LikelyCause> {
         return None;
     }
     // Overloaded droplets can all rest at the same moment.
-    if signs.was_slow() && signs.diagnosis.visitors.has_load_risen {
+    let has_load_risen = signs.diagnosis.visitors.has_load_risen || signs.rise().is_some();
+    if signs.was_slow() && (has_load_risen || !is_each_nearly_idle(signs)) {
         return None;
     }
 
@@ -125,6 +127,11 @@ fn work_share(signs: &Signs<'_>) -> Option<f64> {
 
 pub(super) fn has_work_fallen(signs: &Signs<'_>) -> bool {
     work_share(signs).is_some_and(|share| share < LESS_WORK)
+}
+
+pub(super) fn is_each_idler(signs: &Signs<'_>) -> bool {
+    let percents = signs.cpu_percent().zip(signs.cpu_percent_before());
+    percents.is_none_or(|(now, before)| now < before * LESS_WORK)
 }
 
 fn is_each_nearly_idle(signs: &Signs<'_>) -> bool {
@@ -178,7 +185,10 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
     let is_load_usual = visitors.known_good_load.is_some() && !visitors.has_load_risen;
     let is_only_slow = signs.is_slow && !signs.has_errors && percent < BUSY_PERCENT;
     // Until a clone has been tried, the workers of the application may just be full.
-    if is_only_slow && is_load_usual && signs.count_settled() > signs.count_before() {
+    let was_clone_tried = signs.count_settled() > signs.count_before();
+    // One slower droplet whose workers are full is enough to make the slowest responses slow.
+    let are_alike = signs.diagnosis.busiest().is_none_or(|busiest| !busiest.is_notable());
+    if is_only_slow && is_load_usual && was_clone_tried && are_alike {
         return Some(format!("they are slow at a usual load, with CPU {percent:.0}%"));
     }
     None
@@ -187,10 +197,7 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
 fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
     let before = signs.count_before();
     let now = signs.droplets.len();
-    let is_each_idler = signs
-        .cpu_percent()
-        .zip(signs.cpu_percent_before())
-        .is_none_or(|(now, before)| now < before * LESS_WORK);
+    let is_each_idler = is_each_idler(signs);
     let visitors = &signs.diagnosis.visitors;
 
     // If nearly everything times out, as little succeeds with any number that is still too few.
@@ -236,10 +243,21 @@ fn is_overloaded(signs: &Signs<'_>) -> bool {
 
 /// Responses get slow long before the processors are full.
 fn traffic(signs: &Signs<'_>) -> Option<LikelyCause> {
-    if !signs.is_busier_with_traffic() {
+    let rise = signs.rise()?;
+    // If each request takes less CPU than before, they wait for something else.
+    let work_per_request = work_share(signs).zip(signs.change_of(|step| step.all));
+    let does_work_follow =
+        work_per_request.is_some_and(|(work, requests)| work >= requests * SAME_WORK);
+    let has_caused_it = (rise.came_first && does_work_follow) || signs.are_processors_full();
+    let has_outlasted_clones =
+        signs.count_settled() > signs.count_before() && !signs.are_processors_busy();
+    if !has_caused_it || has_outlasted_clones || !signs.is_busier_with_traffic() {
         return None;
     }
-    let summary = capitalize(&describe_rise(signs.rise()?));
+    let Rise { from, to, .. } = rise;
+    let decimals = usize::from(from < 10.0);
+    let summary =
+        format!("Traffic rose from {from:.decimals$} to {to:.decimals$} requests a second");
     Some(LikelyCause::of_cluster(CauseKind::Traffic, &summary, String::new(), Advice::default()))
 }
 
@@ -284,8 +302,8 @@ pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
 
 fn describe_load(signs: &Signs<'_>) -> String {
     let visitors = &signs.diagnosis.visitors;
-    if let Some(rise) = signs.rise() {
-        return describe_rise(rise);
+    if let Some(Rise { from, to, .. }) = signs.rise() {
+        return format!("traffic rose from {} to {}", format_rate(from), format_rate(to));
     }
     if signs.are_processors_full() {
         return "the processors have no time left".to_owned();
@@ -300,9 +318,4 @@ fn describe_load(signs: &Signs<'_>) -> String {
         }
         _ => "requests wait and fail".to_owned(),
     }
-}
-
-fn describe_rise(Rise { from, to }: Rise) -> String {
-    let decimals = usize::from(from < 10.0);
-    format!("traffic rose from {from:.decimals$} to {to:.decimals$} requests a second")
 }

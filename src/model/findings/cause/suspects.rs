@@ -4,7 +4,7 @@
 use super::signs::Signs;
 use super::{CauseKind, LikelyCause, see_in_logs};
 use crate::model::cluster::{
-    Advice, DropletId, Member, Metric, Remedy, Role, elapsed, quantile, short_list,
+    Advice, DropletId, Member, Metric, Remedy, Role, elapsed, plural, quantile, short_list,
 };
 use crate::model::findings::LoadText;
 use crate::model::policy::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
@@ -35,6 +35,11 @@ impl<'a> Suspects<'a> {
 
     pub(super) fn names(&self) -> String {
         short_list(&self.0, |member| fit_name(&member.droplet.name, NAME_WIDTH))
+    }
+
+    /// Returns the name of the only one, or their number.
+    pub(super) fn counted(&self) -> String {
+        if self.0.len() == 1 { self.names() } else { plural(self.0.len(), "droplet") }
     }
 
     pub(super) fn number(&self, one: &'static str, many: &'static str) -> &'static str {
@@ -79,7 +84,8 @@ pub(super) fn failing(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCa
 
     let summary = format!("{} may be failing", suspects.names());
     let detail = format!("{} almost nothing", suspects.number("it sends", "they send"));
-    Some(suspects.accuse(CauseKind::FailingDroplet, &summary, detail, suspects.see_errors()))
+    let cause = suspects.accuse(CauseKind::FailingDroplet, &summary, detail, suspects.see_errors());
+    Some(cause.with_brief(format!("{} may be failing", suspects.counted())))
 }
 
 fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
