@@ -104,6 +104,13 @@ impl Advice {
         self
     }
 
+    pub fn first_remedy(&self) -> Option<&Remedy> {
+        self.0.iter().find_map(|part| match part {
+            Part::Name(remedy) | Part::Run(remedy) => Some(remedy),
+            Part::Words(_) => None,
+        })
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

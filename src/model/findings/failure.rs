@@ -46,6 +46,7 @@ impl Notice {
             what,
         )
         .on(only_droplet(&droplets))
+        .with_brief(step)
         .with_consequence(describe_consequence(record.work))
         .with_solution(advise(record))
     }
@@ -70,6 +71,7 @@ impl Notice {
                 format!("DigitalOcean is still creating {}, although {usual}", names(&overdue)),
             )
             .on(only_droplet(&overdue))
+            .with_brief(format!("DigitalOcean is still creating {}", names(&overdue)))
             .with_consequence(consequence)
             .with_solution(format!("check {STATUS_PAGE}, or ask DigitalOcean's support")),
         )

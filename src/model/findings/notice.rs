@@ -49,6 +49,8 @@ pub(crate) struct Notice {
     /// For a released kind, the finding on each of its droplets.
     pub findings: Vec<Finding>,
     pub what: String,
+    /// `what` without its evidence, if that is too long for a row.
+    pub brief: Option<String>,
     pub consequence: String,
     pub solution: Advice,
     /// Whether the reason for the decision says the same as `what`.
@@ -63,6 +65,7 @@ impl Notice {
             droplet: None,
             findings: Vec::new(),
             what: what.into(),
+            brief: None,
             consequence: String::new(),
             solution: Advice::default(),
             is_reason: false,
@@ -71,6 +74,10 @@ impl Notice {
 
     pub fn on(self, droplet: Option<DropletId>) -> Self {
         Self { droplet, ..self }
+    }
+
+    pub fn with_brief(self, brief: impl Into<String>) -> Self {
+        Self { brief: Some(brief.into()), ..self }
     }
 
     pub fn with_consequence(self, consequence: impl Into<String>) -> Self {
@@ -110,6 +117,34 @@ impl Notice {
             Rank::Harm
         } else {
             Rank::of_problem(self.level)
+        }
+    }
+
+    /// Says what is wrong in as few words as are still true.
+    pub fn brief(&self) -> String {
+        if let Some(brief) = &self.brief {
+            return brief.clone();
+        }
+        let count = self.findings.len();
+        match self.finding_kind() {
+            Some(FindingKind::MassFailure(failure)) => failure.describe_count(),
+            Some(FindingKind::Unhealthy) if count > 1 => {
+                format!("{count} droplets fail the health check")
+            }
+            Some(FindingKind::Unhealthy) => {
+                format!("{} fails the health check", self.findings[0].name)
+            }
+            Some(FindingKind::PartlyCreated) if count > 1 => {
+                format!("{count} droplets are only partly created")
+            }
+            Some(FindingKind::PartlyRemoved) if count > 1 => {
+                format!("{count} droplets are only partly removed")
+            }
+            Some(FindingKind::Off) if count > 1 => format!("{count} droplets are off"),
+            Some(FindingKind::Detached | FindingKind::DetachedTogether) if count > 1 => {
+                format!("{count} droplets are not behind the load balancer")
+            }
+            _ => self.what.clone(),
         }
     }
 

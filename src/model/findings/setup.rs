@@ -55,6 +55,7 @@ impl Notice {
                     newest.name, newest.id
                 ),
             )
+            .with_brief("new clones get a snapshot that no release has tried")
             .with_consequence("Scaling gives users that version without a canary.")
             .with_solution(
                 Advice::new("try it on a canary with ")
@@ -85,6 +86,7 @@ impl Notice {
                     short_list(&metrics, |metric| metric.key())
                 ),
             )
+            .with_brief("scaling does not count the requests over HTTPS")
             .with_consequence("The cluster may be too small for the visitors who use HTTPS.")
             .with_solution("scale by `cpu` instead, or give the load balancer a certificate"),
         )

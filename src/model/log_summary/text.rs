@@ -25,7 +25,7 @@ impl fmt::Display for Sentence {
 impl Summary {
     pub fn sentence(&self, zone: &TimeZone) -> Sentence {
         let mut sentence = match &self.suspect {
-            None => describe_counts(self.total),
+            None => self.total.sentence(),
             Some(Suspect::Droplets { names, own, others, .. }) => {
                 self.describe_droplets(names, *own, *others)
             }
@@ -75,21 +75,23 @@ impl Summary {
     }
 }
 
-fn describe_counts(total: Counts) -> Sentence {
-    let claim = match total.requests {
-        0 => return Sentence { claim: "No requests found".to_owned(), detail: String::new() },
-        1 => "1 request".to_owned(),
-        count => format!("{} requests", group_digits(count)),
-    };
-    let failed = group_digits(total.failed);
-    let detail = if total.with_status == 0 {
-        ". The log has no statuses, so failures are unknown".to_owned()
-    } else if total.unanswered > 0 {
-        format!(", {failed} failed, {} unanswered", group_digits(total.unanswered))
-    } else {
-        format!(", {failed} failed")
-    };
-    Sentence { claim, detail }
+impl Counts {
+    pub fn sentence(self) -> Sentence {
+        let claim = match self.requests {
+            0 => return Sentence { claim: "No requests found".to_owned(), detail: String::new() },
+            1 => "1 request".to_owned(),
+            count => format!("{} requests", group_digits(count)),
+        };
+        let failed = group_digits(self.failed);
+        let detail = if self.with_status == 0 {
+            ". The log has no statuses, so failures are unknown".to_owned()
+        } else if self.unanswered > 0 {
+            format!(", {failed} failed, {} unanswered", group_digits(self.unanswered))
+        } else {
+            format!(", {failed} failed")
+        };
+        Sentence { claim, detail }
+    }
 }
 
 fn share(counts: Counts, part: usize) -> String {

@@ -8,12 +8,15 @@ use crate::model::policy::diagnosis::{Burden, Busiest, OnlyDroplet, Spread, Unev
 use crate::model::policy::{NAME_WIDTH, ScalingAction};
 use crate::util::text::fit_name;
 
+const UNEVEN: &str = "some droplets get far more work than the others";
+
 impl LoadText<'_> {
     pub(in crate::model::findings) fn describe_spread(&self) -> Option<Description> {
         let description = match &self.diagnosis.spread {
             Spread::Even => return None,
             Spread::Uneven(uneven) if self.is_spread_explained() => {
                 Description::new(compare_groups(uneven), describe_uneven(uneven).effect)
+                    .with_brief(UNEVEN)
             }
             Spread::Uneven(uneven) => describe_uneven(uneven),
             Spread::Busiest(busiest) if self.only_compares(busiest) => {
@@ -65,6 +68,7 @@ impl LoadText<'_> {
                     self.diagnosis.balancer_address
                 );
                 Description::new(evidence, NO_CLONES)
+                    .with_brief(format!("your domain may still point at {name}"))
                     .with_advice(Advice::new(redirect).then(find_program()))
             }
             // A load average also counts the programs that wait for a mount or a disk.
@@ -82,6 +86,7 @@ impl LoadText<'_> {
                     .then(", and move it off the cluster. If there is none, ")
                     .then(advise_other_machine(busiest));
                 Description::new(compared("have other work, or be slower"), cost)
+                    .with_brief(format!("{name} is busier than the others"))
                     .with_advice(advice)
             }
             // Equal machines differ a little, too, which is no reason to name one.
@@ -158,7 +163,9 @@ fn describe_uneven(uneven: &Uneven) -> Description {
         "connections may stay on some droplets, or bypass the load balancer: {}",
         compare_groups(uneven)
     );
-    Description::new(evidence, "New clones may get none of that work.").with_advice(
-        "check for sticky sessions, long connections, and DNS records of single droplets",
-    )
+    Description::new(evidence, "New clones may get none of that work.")
+        .with_brief(UNEVEN)
+        .with_advice(
+            "check for sticky sessions, long connections, and DNS records of single droplets",
+        )
 }

@@ -30,6 +30,8 @@ pub(crate) struct LoadText<'a> {
 pub(super) struct Description {
     /// The measurements, and what may have caused them.
     pub evidence: String,
+    /// The guess or the result alone.
+    brief: Option<String>,
     /// What autoscaling does about it, and until when.
     pub effect: String,
     pub advice: Advice,
@@ -37,7 +39,16 @@ pub(super) struct Description {
 
 impl Description {
     fn new(evidence: impl Into<String>, effect: impl Into<String>) -> Self {
-        Self { evidence: evidence.into(), effect: effect.into(), advice: Advice::default() }
+        Self {
+            evidence: evidence.into(),
+            brief: None,
+            effect: effect.into(),
+            advice: Advice::default(),
+        }
+    }
+
+    fn with_brief(self, brief: impl Into<String>) -> Self {
+        Self { brief: Some(brief.into()), ..self }
     }
 
     fn with_advice(self, advice: impl Into<Advice>) -> Self {
@@ -45,9 +56,10 @@ impl Description {
     }
 
     fn into_notice(self, kind: NoticeKind, level: Level) -> Notice {
-        Notice::new(kind, level, self.evidence)
+        let notice = Notice::new(kind, level, self.evidence)
             .with_consequence(self.effect)
-            .with_solution(self.advice)
+            .with_solution(self.advice);
+        Notice { brief: self.brief, ..notice }
     }
 }
 

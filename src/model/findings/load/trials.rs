@@ -18,6 +18,7 @@ impl LoadText<'_> {
                 format!("{guess}: {measured}, and another droplet did not help"),
                 &effect,
             )
+            .with_brief(format!("{measured}, and another droplet did not help"))
         };
         if trial.metric == Metric::Memory {
             return failed("a program may be leaking")

@@ -4,9 +4,8 @@
 use super::{Description, LoadText};
 use crate::model::cluster::{Advice, Metric, Remedy, plural};
 use crate::model::findings::CauseKind;
-use crate::model::policy::diagnosis::Halt;
 use crate::model::policy::diagnosis::{
-    Backfire, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial,
+    Backfire, Basis, Halt, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial,
 };
 use crate::model::policy::first_fitting;
 
@@ -116,7 +115,7 @@ impl LoadText<'_> {
             ),
         };
 
-        Some(Description::new(format!("{symptom}, {outcome}"), effect))
+        Some(Description::new(format!("{symptom}, {outcome}"), effect).with_brief(symptom))
     }
 
     pub(super) fn describe_bottleneck(&self) -> Option<Description> {
@@ -136,7 +135,7 @@ impl LoadText<'_> {
             }
             _ => (describe_plateau(self.diagnosis.visitors.plateau?), NEXT_TRIAL),
         };
-        Some(Description::new(evidence, effect))
+        Some(Description::new(evidence, effect).with_brief("more droplets did not help"))
     }
 
     pub(super) fn describe_limit(&self, limit: &Limit) -> Description {
@@ -197,6 +196,34 @@ impl LoadText<'_> {
         }
         let full = format_load(limit.learned.load);
         Some(format!("a test of whether droplets are still full at {full} requests a second"))
+    }
+
+    /// Ends "Keeping 5 droplets" with why visitors who suffer get no more. It has no figures.
+    pub fn describe_patience(&self) -> Option<&'static str> {
+        let visitors = &self.diagnosis.visitors;
+        let concerns = self.diagnosis.concerns(self.decision);
+        if concerns.iter().any(|concern| concern.basis == Basis::HealthTrial) {
+            return Some(": a new one has failed the check, too");
+        }
+
+        let harm = visitors.harm.as_ref()?;
+        if visitors.awaits_sample_after_change {
+            return Some(" until a sample shows the effect of your change");
+        }
+        if visitors.backfire.is_some() {
+            return Some(": more of them made it worse");
+        }
+        let is_told = self.cause == Some(CauseKind::Bottleneck);
+        Some(match visitors.trial {
+            Some(VisitorTrial::Running) => ": the newest one is on trial",
+            _ if visitors.plateau.is_some() && !is_told => ": more did not help",
+            Some(VisitorTrial::Halted { why: Halt::DidNotHelp, .. }) if !is_told => {
+                ": one more did not help"
+            }
+            _ if harm.hold_ends_at.is_none() => return None,
+            _ if harm.symptom == Symptom::Errors => " until the errors end",
+            _ => " until responses are fast again",
+        })
     }
 
     pub(super) fn describe_small_steps(&self) -> String {

@@ -11,6 +11,7 @@ use super::processors::Processors;
 use super::traffic::{Traffic, format_estimate, format_rate};
 use crate::model::cluster::{DropletId, plural};
 use crate::model::policy::diagnosis::{CLEARLY_MORE, Diagnosis, Evidence};
+use crate::util::text::capitalize;
 
 /// From this share of the capacity on, a small rise makes requests fail.
 const TIGHT_SHARE: f64 = 0.92;
@@ -171,28 +172,37 @@ impl CapacityEstimate {
         }
     }
 
+    /// Says how much more traffic fits, and how much of that the site has shown.
     pub fn describe_room(&self) -> String {
+        let room = capitalize(&self.describe_spare_room());
+        let has_room =
+            matches!(self.fit(self.traffic.rate, self.serving), Fit::Proven | Fit::Untested);
+        if !has_room || self.is_tested(self.total(), self.serving) {
+            return room;
+        }
+        match self.tested_with(self.serving) {
+            Some(tested) => format!("{room}, untested above {}", format_rate(tested)),
+            None => format!("{room}, untested"),
+        }
+    }
+
+    /// Returns `room for about 65% more traffic`.
+    pub fn describe_spare_room(&self) -> String {
         let rate = self.traffic.rate;
         if self.do_visitors_suffer {
-            return "No room while visitors suffer".to_owned();
+            return "no room while visitors suffer".to_owned();
         }
 
         let factor = self.total() / rate;
-        let room = match self.fit(rate, self.serving) {
-            Fit::Overloaded => return "No room for more traffic".to_owned(),
-            Fit::Tight => return "Hardly any room for more traffic".to_owned(),
-            _ if factor >= 10.0 => "Room for over 10 times the traffic".to_owned(),
-            _ if factor >= 3.0 => format!("Room for about {} times the traffic", factor.floor()),
+        match self.fit(rate, self.serving) {
+            Fit::Overloaded => "no room for more traffic".to_owned(),
+            Fit::Tight => "hardly any room for more traffic".to_owned(),
+            _ if factor >= 10.0 => "room for over 10 times the traffic".to_owned(),
+            _ if factor >= 3.0 => format!("room for about {} times the traffic", factor.floor()),
             _ => {
                 let percent = ((factor - 1.0) * 20.0).round() * 5.0;
-                format!("Room for about {percent}% more traffic")
+                format!("room for about {percent}% more traffic")
             }
-        };
-
-        match self.tested_with(self.serving) {
-            _ if self.is_tested(self.total(), self.serving) => room,
-            Some(tested) => format!("{room}, untested above {}", format_rate(tested)),
-            None => format!("{room}, untested"),
         }
     }
 

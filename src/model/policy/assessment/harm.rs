@@ -109,16 +109,18 @@ impl Harm {
         }
     }
 
+    /// Formats a share of errors, which is never rounded to zero.
+    pub fn format_error_share(percent: f64) -> String {
+        if percent < 0.1 { format!("{percent:.2}%") } else { Metric::Errors.format(percent) }
+    }
+
     pub fn evidence(self) -> String {
         match self {
             Self::Down => "No droplet is serving".to_owned(),
             Self::Errors { percent, are_unanswered }
             | Self::UnusualErrors { percent, are_unanswered } => {
                 let what = if are_unanswered { "unanswered" } else { "errors" };
-                if percent < 0.1 {
-                    return format!("{percent:.2}% {what}");
-                }
-                format!("{} {what}", Metric::Errors.format(percent))
+                format!("{} {what}", Self::format_error_share(percent))
             }
             Self::Overloaded { cpu_percent, is_expected } => {
                 let remark = if is_expected { " expected" } else { "" };
