@@ -23,6 +23,7 @@ mod feeds;
 pub mod fixtures;
 mod format;
 mod frame;
+mod headline;
 #[doc(hidden)]
 pub mod keyboard;
 mod live;

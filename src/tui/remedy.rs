@@ -60,6 +60,7 @@ impl<'a> Context<'a> {
                 Request::Operate(Change::PowerOn(id)) => {
                     (KeyAction::Operate(KeyOperation::PowerOn), Some(id))
                 }
+                Request::Ssh(id) => (KeyAction::Ssh, Some(id)),
                 Request::Replace(id) => (KeyAction::Replace, Some(id)),
                 Request::Operate(Change::Detach(id)) => {
                     (KeyAction::Operate(KeyOperation::Detach), Some(id))

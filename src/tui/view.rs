@@ -14,6 +14,7 @@ use tui_input::InputRequest;
 use super::command::CommandParser;
 use super::export::Records;
 use super::feeds::replay_feed::RecordedPast;
+use super::headline::LogFinding;
 use super::live::Live;
 use super::tab::Tab;
 pub use super::task::Task;
@@ -55,7 +56,7 @@ pub trait View {
         &[]
     }
 
-    /// Returns true if it draws the headline, with the running operation, itself.
+    /// Returns true if it says itself what dropscale does, so that it gets no headline.
     fn shows_operation(&self, _context: &Context) -> bool {
         false
     }
@@ -170,6 +171,8 @@ pub struct ViewContext<'a> {
     pub(crate) expects_past: bool,
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
+    /// What the Logs tab has last found, which it notes here while it draws.
+    pub(crate) last_log_finding: &'a RefCell<Option<LogFinding>>,
     pub(crate) parse_command: CommandParser,
     pub(crate) reviews: &'a Reviews,
     /// The last scale-down that was confirmed here, by the index of the cluster.

@@ -10,8 +10,9 @@ use super::{App, Page};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::frame;
 use crate::tui::frame::header::draw_header;
+use crate::tui::headline::{self, Viewpoint};
+use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Hint, Target, View};
-use crate::tui::widgets::draw_news;
 use crate::util::sort::Sort;
 
 impl App {
@@ -57,7 +58,7 @@ impl App {
         let location = self.location();
         let mut hints = self.page_hints();
         let now = self.server_time();
-        let Page { view, filter, .. } = &mut self.pages[last];
+        let Page { tab, view, filter } = &mut self.pages[last];
         let context = self.shared.context(filter);
 
         let latest = Context {
@@ -71,7 +72,7 @@ impl App {
             // The footer has to show these keys instead.
             move_navigation_to_front(&mut hints);
         }
-        draw_page(frame, body, view.as_mut(), &context);
+        draw_page(frame, body, *tab, view.as_mut(), &context);
         let mut keys = KeyContext::Page;
         if let Some(overlay) = &mut self.overlay {
             // Only what is in front can be clicked. A click beside a list closes it.
@@ -93,9 +94,19 @@ impl App {
     }
 }
 
-fn draw_page(frame: &mut Frame, area: Rect, view: &mut dyn View, context: &Context) {
-    let page = if view.shows_operation(context) { area } else { draw_news(frame, area, context) };
+fn draw_page(frame: &mut Frame, area: Rect, tab: Tab, view: &mut dyn View, context: &Context) {
+    if view.shows_operation(context) {
+        return view.draw(frame, area, context);
+    }
+
+    // The page comes first, because the headline tells what the Logs tab finds while it draws.
+    let [top, page] = headline::split(area);
     view.draw(frame, page, context);
+    headline::draw(
+        frame,
+        top,
+        Viewpoint { context, tab, selected: view.droplet(), width: top.width },
+    );
 }
 
 /// Draws what had no room in the header at the end of the footer. Returns the room that is left.

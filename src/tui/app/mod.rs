@@ -28,6 +28,7 @@ use super::event_loop::mouse::Pointer;
 use super::feeds::live_feed::LiveRequest;
 use super::feeds::replay_feed::RecordedPast;
 use super::frame::Toast;
+use super::headline::LogFinding;
 use super::live::Live;
 use super::status::health::late_at;
 use super::tab::Tab;
@@ -51,6 +52,7 @@ struct AppShared {
     past: Option<RecordedPast>,
     expects_past: bool,
     targets: RefCell<Targets>,
+    last_log_finding: RefCell<Option<LogFinding>>,
     parse_command: CommandParser,
     reviews: Reviews,
     own_removals: BTreeMap<usize, Nonce>,
@@ -80,6 +82,7 @@ impl AppShared {
             past: None,
             expects_past: false,
             targets: RefCell::default(),
+            last_log_finding: RefCell::default(),
             parse_command,
             reviews: Reviews::default(),
             own_removals: BTreeMap::new(),
@@ -100,6 +103,7 @@ impl AppShared {
             recorded: self.past.as_ref().filter(|past| past.cluster == self.settings.cluster),
             expects_past: self.expects_past,
             targets: &self.targets,
+            last_log_finding: &self.last_log_finding,
             parse_command: self.parse_command,
             reviews: &self.reviews,
             own_removals: &self.own_removals,

@@ -148,7 +148,10 @@ struct States {
 fn fit_states(context: &Context, room: usize, is_narrow: bool) -> States {
     let theme = context.theme();
     let indented = |span: Span<'static>| Span::styled(format!(" {}", span.content), span.style);
-    let status = Status::of_cluster(context);
+    let mut status = Status::of_cluster(context);
+    if status.has_figure && !context.is_paused {
+        status = status.shortened();
+    }
     let long = indented(status.span(theme));
     let short = indented(status.shortened().span(theme));
     let symbol = indented(Span::styled(status.symbol, long.style));

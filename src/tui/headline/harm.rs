@@ -1,132 +1,180 @@
-//! The top of the headline on a bad day: what visitors suffer, its likely cause, and the next step.
+//! The first row on a bad day: what visitors suffer, why, and the key that helps.
 
-use ratatui::text::Line;
-
-use super::autoscaler::titled_line;
-use super::headline::INDENT;
-use super::release::{is_overload_to_blame, rollback_advice};
-use crate::model::findings::{CauseKind, LikelyCause};
+use super::health::start;
+use super::news::{News, Subject};
+use super::row::{Part, Priority, Row, title};
+use super::{LogFinding, Viewpoint};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::model::cluster::{Metric, Remedy};
+use crate::model::findings::{CauseKind, Finding, Level, LikelyCause};
 use crate::model::policy::Harm;
 use crate::tui::status::health::is_release_in_doubt;
 use crate::tui::view::Context;
-use crate::util::text::capitalize;
+use crate::tui::widgets::{is_overload_to_blame, is_rollback_advisable};
 
-#[derive(Clone)]
-pub(super) struct HarmNews {
-    /// The harm and its evidence.
-    start: Line<'static>,
-    /// With the keys in place of commands.
-    cause: Option<LikelyCause>,
+/// Returns `None` if visitors are not known to suffer. What the row tells is taken out of `news`.
+pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
+    let context = viewpoint.context;
+    let harm = context.harm();
+
+    // A doubt is about the same responses, and names the way back.
+    let is_mild = matches!(harm, None | Some(Harm::UnusualErrors { .. } | Harm::Slow { .. }));
+    if is_mild && is_release_in_doubt(context.cluster) && is_rollback_advisable(context) {
+        let mut row = start(Level::Warning, "Release in doubt", context);
+        row.add(Part::new(Priority::High, "Responses may be worse than before"));
+        row.add_right(rollback_key(context));
+        return Some(row);
+    }
+
+    let Some(harm) = harm else { return describe_early_sign(viewpoint) };
+    let mut row = describe_harm(harm, context);
+    if matches!(harm, Harm::Errors { .. }) && blame_release(&mut row, viewpoint, news) {
+        return Some(row);
+    }
+
+    if let Some(finding) = context.log_finding() {
+        add_log_finding(&mut row, &finding, viewpoint);
+    } else if let Some(cause) = context.cause().filter(|it| it.kind != CauseKind::Unknown) {
+        add_cause(&mut row, cause, viewpoint);
+    } else if let Some(index) = news.iter().position(|it| it.subject == Subject::Outage) {
+        add_news(&mut row, &news.remove(index), viewpoint);
+    } else if let Some(effect) = describe_search(harm) {
+        row.add_right(viewpoint.key_of_logs(effect));
+    }
+    Some(row)
 }
 
-impl HarmNews {
-    pub fn find(context: &Context) -> Option<Self> {
-        let harm = context.harm();
-        // A doubt is about the same responses, and names the way back.
-        if matches!(harm, None | Some(Harm::UnusualErrors { .. } | Harm::Slow { .. }))
-            && let Some(start) = doubt(context)
-        {
-            return Some(Self { start, cause: None });
-        }
-        if let Some(harm) = harm {
-            return Some(Self::of_harm(harm, context));
-        }
-
-        let steal = context.cause().filter(|cause| cause.kind == CauseKind::Steal)?;
-        let start = titled_line("Slow droplet".to_owned(), context.theme().warning, &[]);
-        Some(Self { start, cause: Some(with_keys(steal, context)) })
+/// The logs and the CPU time that a host takes show trouble before the load balancer does.
+fn describe_early_sign(viewpoint: Viewpoint<'_>) -> Option<Row> {
+    let context = viewpoint.context;
+    if let Some(finding) = context.log_finding() {
+        let mut row = start(Level::Error, "Requests fail", context);
+        add_log_finding(&mut row, &finding, viewpoint);
+        return Some(row);
     }
 
-    fn of_harm(harm: Harm, context: &Context) -> Self {
-        let theme = context.theme();
-        let style = if harm.is_severe() { theme.error } else { theme.warning };
-        let line = |text: &str| titled_line(harm.title().to_owned(), style, &[text]);
-        let evidence = harm.evidence();
+    let steal = context.cause().filter(|cause| cause.kind == CauseKind::Steal)?;
+    let words = if steal.suspects.is_empty() { "Slow droplets" } else { "Slow droplet" };
+    let mut row = start(Level::Warning, words, context);
+    add_cause(&mut row, steal, viewpoint);
+    Some(row)
+}
 
-        if matches!(harm, Harm::Errors { .. })
-            && let Some(remark) = remark_on_errors(context)
-        {
-            return Self { start: line(&format!("{evidence}{remark}")), cause: None };
+fn describe_harm(harm: Harm, context: &Context) -> Row {
+    let level = if harm.is_severe() { Level::Error } else { Level::Warning };
+    let (symbol, style) = context.theme().level(level);
+    let with_symbol = |words: &str| title(format!("{symbol} {words}"), style);
+    let with_figure = |word: &str, figure: String| {
+        let long = with_symbol(&format!("{word}, {figure}"));
+        Row::new(Part::new(Priority::Always, with_symbol(word)).or_longer(Priority::High, long))
+    };
+
+    match harm {
+        Harm::Down => start(level, "Down", context),
+        Harm::Errors { percent, are_unanswered }
+        | Harm::UnusualErrors { percent, are_unanswered } => {
+            let outcome = if are_unanswered { "unanswered" } else { "fail" };
+            start(level, &format!("{} {outcome}", Harm::format_error_share(percent)), context)
         }
-        let mut cause = context.cause().map(|cause| with_keys(cause, context));
-        if let Some(cause) = &mut cause
-            && cause.kind == CauseKind::AtLimit
-            && matches!(harm, Harm::Overloaded { .. })
-        {
-            // The harm has the CPU usage already.
-            cause.detail.clear();
-        }
-        Self { start: line(&evidence), cause }
-    }
-
-    pub fn without_cause(self) -> Self {
-        Self { cause: None, ..self }
-    }
-
-    /// Returns one item if all fits a row, and otherwise two. The evidence gives way to the step.
-    pub fn lines(&self, width: u16) -> Vec<Line<'static>> {
-        let Some(cause) = &self.cause else { return vec![self.start.clone()] };
-        let first_row = |text: String| {
-            let mut line = self.start.clone();
-            line.push_span(format!("  {text}"));
-            line
-        };
-        let fits = |line: &Line| line.width() <= width.into();
-
-        let whole = first_row(cause.text());
-        if fits(&whole) || cause.step.is_empty() {
-            return vec![whole];
-        }
-        let step = capitalize(&cause.step.to_string());
-        let shortened_row = |text: String| {
-            let mut line = first_row(text);
-            if !fits(&line) && self.start.spans.len() > 1 {
-                // The header and the charts have the harm's number too.
-                line.spans.remove(1);
-            }
-            line
-        };
-        let with_evidence = shortened_row(cause.statement());
-        if fits(&with_evidence) {
-            return vec![with_evidence, step.into()];
-        }
-
-        let with_summary = shortened_row(cause.summary.clone());
-        let rest = Line::from(format!("{}. {step}", capitalize(&cause.detail)));
-        let has_room =
-            rest.width() + usize::from(INDENT) <= width.into() && !cause.detail.is_empty();
-        vec![with_summary, if has_room { rest } else { step.into() }]
+        Harm::Overloaded { .. } => with_figure("Overloaded", harm.evidence()),
+        Harm::Slow { response_ms } => with_figure("Slow", Metric::ResponseTime.format(response_ms)),
     }
 }
 
-fn with_keys(cause: &LikelyCause, context: &Context) -> LikelyCause {
-    // The next news says who adds droplets.
-    let step =
-        if cause.kind == CauseKind::Overload { String::new() } else { context.advise(&cause.step) };
-    LikelyCause { step: step.into(), ..cause.clone() }
-}
-
-/// Returns what a release says about errors, or the advice of their finding if they have no cause.
-fn remark_on_errors(context: &Context) -> Option<String> {
+/// Returns false unless a running or recent release has something to say about the errors.
+fn blame_release(row: &mut Row, viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> bool {
+    let context = viewpoint.context;
     if is_overload_to_blame(context) {
-        return Some(", because the cluster has too few droplets".to_owned());
+        row.add(Part::new(Priority::Always, "The cluster has too few droplets"));
+        row.add_right(viewpoint.key_of_remedy(&Remedy::AddDroplet).unwrap_or_else(Part::none));
+        return true;
     }
-    if let Some(advice) = rollback_advice(context) {
-        return Some(format!(": {advice}"));
+    if is_rollback_advisable(context) {
+        row.add(Part::new(Priority::Always, "The new version may be the cause"));
+        row.add_right(rollback_key(context));
+        return true;
     }
-    if context.cause().is_some() {
-        return None;
+
+    // The errors of a rejected version are reported late.
+    let rejection = news.iter().position(|it| it.subject == Subject::Rejection);
+    let is_known = context.cause().is_some_and(|cause| cause.kind != CauseKind::Unknown);
+    if let Some(index) = rejection
+        && !is_known
+        && context.log_finding().is_none()
+    {
+        add_news(row, &news.remove(index), viewpoint);
+        return true;
     }
+
     let problems = context.problems();
-    let errors = problems.iter().find(|problem| problem.is_about_errors())?;
-    Some(format!(": {}", context.advise(&errors.solution)))
+    let Some(errors) = problems.iter().find(|it| it.findings.iter().any(Finding::suspects_release))
+    else {
+        return false;
+    };
+    row.add(Part::new(Priority::Always, "The last release may be the cause"));
+    let key = viewpoint.key_of_advice(&errors.solution);
+    row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
+    true
 }
 
-/// Names the key for a rollback while responses are worse, but not bad enough to count as harm.
-fn doubt(context: &Context) -> Option<Line<'static>> {
-    if !is_release_in_doubt(context.cluster) {
-        return None;
+fn rollback_key(context: &Context) -> Part {
+    let key = context.first_key(KeyContext::Page, KeyAction::RollBack);
+    Part::of_key(&key, "rolls back", context.theme())
+}
+
+fn add_log_finding(row: &mut Row, finding: &LogFinding, viewpoint: Viewpoint<'_>) {
+    row.add(Part::new(Priority::Always, finding.claim.clone()));
+    row.continue_with(Priority::Low, finding.detail.clone());
+
+    let chosen = finding.droplets.iter().find(|id| Some(**id) == viewpoint.selected);
+    let take_out = chosen.or(finding.droplets.first()).map(|id| Remedy::Detach(*id));
+    let key = take_out.and_then(|remedy| viewpoint.key_of_remedy(&remedy));
+    row.add_right(key.unwrap_or_else(|| viewpoint.key_of_logs("shows the requests")));
+}
+
+fn add_cause(row: &mut Row, cause: &LikelyCause, viewpoint: Viewpoint<'_>) {
+    let is_overloaded = matches!(viewpoint.context.harm(), Some(Harm::Overloaded { .. }));
+    if cause.kind == CauseKind::Overload && is_overloaded {
+        // The title has said "Overloaded" already.
+        row.add(Part::new(Priority::High, viewpoint.context.sentence(&cause.detail)));
+        return;
     }
-    let advice = capitalize(&rollback_advice(context)?);
-    Some(titled_line("Release in doubt".to_owned(), context.theme().warning, &[&advice]))
+
+    let brief = Part::new(Priority::Always, cause.brief.clone());
+    row.add(brief.or_longer(Priority::High, cause.summary.clone()));
+    if !cause.detail.is_empty() {
+        row.continue_with(Priority::Low, format!(": {}", cause.detail));
+    }
+
+    // The second row says who adds droplets.
+    if cause.kind == CauseKind::Overload || cause.step.is_empty() {
+        return;
+    }
+    let key = match (cause.step.first_remedy(), cause.suspects.len()) {
+        (Some(Remedy::SummarizeLogs), 1) => Some(viewpoint.key_of_logs("shows its errors")),
+        _ => viewpoint.key_of_advice(&cause.step),
+    };
+    row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
+}
+
+fn add_news(row: &mut Row, news: &News, viewpoint: Viewpoint<'_>) {
+    let context = viewpoint.context;
+    let brief = Part::new(Priority::Always, context.sentence(&news.brief));
+    // The reason for a rejection has a share of errors of its own.
+    if news.subject == Subject::Rejection {
+        row.add(Part::new(Priority::Always, news.brief.clone()));
+    } else {
+        row.add(brief.or_longer(Priority::Medium, context.sentence(&news.what)));
+    }
+    let key = viewpoint.key_of_advice(&news.solution);
+    row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
+}
+
+/// Says what the logs would show about a harm without a known cause.
+fn describe_search(harm: Harm) -> Option<&'static str> {
+    match harm {
+        Harm::Down | Harm::Errors { .. } | Harm::UnusualErrors { .. } => Some("shows what fails"),
+        Harm::Slow { .. } => Some("shows what is slow"),
+        Harm::Overloaded { .. } => None,
+    }
 }

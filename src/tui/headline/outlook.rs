@@ -6,110 +6,305 @@ use std::time::Duration;
 use jiff::Timestamp;
 use ratatui::style::Style;
 
+use super::Viewpoint;
+use super::action::Action;
+use super::row::{Part, Priority, Row};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
-use crate::model::cluster::{elapsed, format_duration, format_time_left, plural};
-use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
+use crate::model::cluster::{Busy, elapsed, format_duration, format_time_left, plural};
+use crate::model::findings::CauseKind;
+use crate::model::policy::{Decision, Reason, Refusal, Ruler, ScalingAction};
+use crate::tui::format::clock;
+use crate::tui::live::Live;
 use crate::tui::status::autoscaling::Autoscaling;
 use crate::tui::status::health::is_need_met_by_release;
+use crate::tui::tab::Tab;
 use crate::tui::view::Context;
+use crate::tui::widgets::RunningOperation;
 
 pub struct Outlook {
-    pub title: String,
-    pub style: Style,
-    pub reason: String,
-    /// What the metrics say, if the reason is an obstacle.
-    pub cause: Option<String>,
+    title: String,
+    style: Style,
+    /// Why the cluster needs this number of droplets.
+    reason: String,
+    /// What prevents the change, unless the header or a countdown says that.
+    obstacles: Vec<Refusal>,
+    /// The key with which a person makes the change.
+    pub key: Option<Part>,
+    pub is_addition: bool,
     /// Whether the number of droplets is expected to stay.
-    pub is_steady: bool,
-    /// Whether the cluster needs another number of droplets than autoscaling may give it.
-    pub is_held: bool,
+    is_steady: bool,
+}
+
+pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, is_reason_told: bool) -> Action {
+    let context = viewpoint.context;
+    let outlook = Outlook::new(decision, context);
+    let has_harm = context.harm().is_some();
+
+    if has_harm && outlook.is_steady {
+        return Action::busy(describe_patience(decision, context));
+    }
+    if !has_harm && viewpoint.tab == Tab::Why && is_right(decision) && outlook.is_steady {
+        let verb = if decision.serving == 1 { "is" } else { "are" };
+        let verdict = format!("{} {verb} right", plural(decision.serving, "droplet"));
+        return Action::calm(Row::titled(verdict, context.theme().ok));
+    }
+    if viewpoint.tab != Tab::Why
+        && outlook.is_steady
+        && let Some(row) = describe_marks(decision, context)
+    {
+        return Action::calm(row);
+    }
+
+    // The figures of a harm are in the first row, and Why has a row for the reason.
+    let shows_reason = !has_harm && !is_reason_told && viewpoint.tab != Tab::Why;
+    let mut action = Action {
+        is_calm: outlook.is_steady,
+        ..Action::busy(Row::titled(&outlook.title, outlook.style))
+    };
+    if let Some(obstacle) = describe_new_obstacles(&outlook.obstacles, context) {
+        action.row.add(Part::new(Priority::High, context.highlight(obstacle)));
+        action.has_reason = true;
+    } else if !outlook.obstacles.is_empty()
+        && decision.wanted == ScalingAction::Up
+        && !outlook.is_steady
+    {
+        action.row.continue_with(Priority::High, ", but cannot get any");
+    } else if shows_reason {
+        action.row.add(Part::new(Priority::High, with_time(&outlook.reason, decision, context)));
+        action.has_reason = true;
+        action.quotes_load = true;
+    }
+    if let Some(key) = outlook.key {
+        action.row.add_right(key);
+        action.has_reason = false;
+    }
+    action
+}
+
+/// Returns all that explains the number of droplets, for Why.
+pub fn describe_reason(context: &Context) -> Option<String> {
+    if let Some(running) = RunningOperation::find(context) {
+        let reason = running.reason(context);
+        return if reason.is_empty() { None } else { Some(context.sentence(&reason)) };
+    }
+
+    let decision = context.cluster.decision.as_deref()?;
+    let outlook = Outlook::new(decision, context);
+    let mut sentences = vec![with_time(&outlook.reason, decision, context)];
+    if context.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_none())
+        && outlook.obstacles.is_empty()
+    {
+        sentences.extend(context.cluster.remark().map(|remark| context.complete(&remark)));
+    }
+    Some(sentences.join(". "))
 }
 
 impl Outlook {
     pub fn new(decision: &Decision, context: &Context) -> Self {
-        if decision.wanted == ScalingAction::NoChange {
-            return Self::without_change(decision, context);
-        }
-        if let Some(obstacle) = describe_obstacle(decision, context) {
-            return Self::blocked(&obstacle, decision, context);
-        }
-
         let theme = context.theme();
-        let cause = context.sentence(&context.cluster.why(decision));
-        let state = Autoscaling::of(context.cluster);
-        if !state.is_on() && is_need_met_by_release(decision, context) {
-            let reason = "The new droplets of the release carry the load for now".to_owned();
-            let steady = Self::changing("No change".to_owned(), theme.label, reason);
-            return Self { is_steady: true, ..steady };
-        }
-        if !state.is_on() && is_misleading(decision, context) {
-            let steady = Self::changing("No change".to_owned(), theme.label, cause);
-            return Self { is_steady: true, ..steady };
-        }
-        if !state.is_on() {
-            let style =
-                if decision.wanted == ScalingAction::Up { theme.warning } else { theme.label };
-            return Self::changing(ask_person(decision, context), style, cause);
-        }
-
-        let title = if let Some(at) = end_of_waiting(decision) {
-            announce(decision, at, context)
-        } else if let Autoscaling::Elsewhere(scaler) = state {
-            format!("{}: waiting for {}", describe_need(decision), scaler.host)
-        } else if matches!(context.cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_))) {
-            describe_need(decision)
-        } else {
-            activity(decision).to_owned()
+        let explanation = context.cluster.explanation(decision);
+        let mut obstacles = decision.blocked_by.clone();
+        obstacles.retain(|refusal| !refusal.holds_only_autoscaling());
+        let steady = Self {
+            title: "No change".to_owned(),
+            style: theme.label,
+            reason: context.sentence(&explanation.cause),
+            obstacles: Vec::new(),
+            key: None,
+            is_addition: false,
+            is_steady: true,
         };
-        Self::changing(title, theme.capacity, cause)
-    }
 
-    fn changing(title: String, style: Style, reason: String) -> Self {
-        Self { title, style, reason, cause: None, is_steady: false, is_held: false }
-    }
-
-    fn without_change(decision: &Decision, context: &Context) -> Self {
-        let cluster = context.cluster;
-        let explanation = cluster.explanation(decision);
-        let reason = context.sentence(&explanation.cause);
         if let Some(droplets) = explanation.keeps {
-            let title = format!("Keeping {droplets}");
-            return Self {
-                is_held: true,
-                ..Self::changing(title, context.theme().capacity, reason)
-            };
+            return Self { title: format!("Keeping {droplets}"), style: theme.capacity, ..steady };
         }
+        if decision.wanted == ScalingAction::NoChange {
+            return steady.with_countdown(decision, context);
+        }
+        if !obstacles.is_empty() {
+            return Self { obstacles, ..steady }.blocked(decision, context);
+        }
+        if Autoscaling::of(context.cluster).is_on() {
+            let title = announce_change(decision, context);
+            return Self { title, style: theme.capacity, is_steady: false, ..steady };
+        }
+        steady.left_to_person(decision, context)
+    }
 
+    fn with_countdown(self, decision: &Decision, context: &Context) -> Self {
+        let cluster = context.cluster;
         if Autoscaling::of(cluster).is_on()
             && context.harm().is_none()
             && let Some(observation) = &cluster.observation
             && let Some(at) = decision.removal_if_quiet(observation, &cluster.spec, &cluster.policy)
         {
             let title = format!("Scaling down {} if it stays quiet", when(at, context));
-            return Self::changing(title, context.theme().label, decision.quote_load());
+            return Self { title, reason: decision.quote_load(), is_steady: false, ..self };
         }
-
-        let steady = Self::changing("No change".to_owned(), context.theme().label, reason);
-        Self { is_steady: true, ..steady }
+        self
     }
 
-    fn blocked(obstacle: &str, decision: &Decision, context: &Context) -> Self {
-        let theme = context.theme();
+    fn blocked(self, decision: &Decision, context: &Context) -> Self {
         let is_held = match decision.wanted {
             ScalingAction::Up => !is_misleading(decision, context),
             // A quiet night at the minimum needs no attention.
             _ => decision.target().is_some(),
         };
-        let (title, style) = if is_held {
-            (describe_need(decision), theme.warning)
-        } else {
-            ("No change".to_owned(), theme.label)
-        };
-        let cause = context.sentence(&context.cluster.why(decision));
-        let outlook = Self::changing(title, style, context.sentence(obstacle));
-        Self { cause: Some(cause), is_steady: !is_held, is_held, ..outlook }
+        if !is_held {
+            return self;
+        }
+        Self {
+            title: describe_need(decision),
+            style: context.theme().warning,
+            is_steady: false,
+            ..self
+        }
     }
+
+    fn left_to_person(self, decision: &Decision, context: &Context) -> Self {
+        if is_need_met_by_release(decision, context) {
+            let reason = "The new droplets of the release carry the load for now".to_owned();
+            return Self { reason, ..self };
+        }
+        if is_misleading(decision, context) {
+            return self;
+        }
+
+        let is_addition = decision.wanted == ScalingAction::Up;
+        let mut title = describe_need(decision);
+        if let Autoscaling::Overdue(scaler) = Autoscaling::of(context.cluster) {
+            title = format!("{title}, but {} has not acted", scaler.host);
+        }
+        Self {
+            title,
+            style: if is_addition { context.theme().warning } else { self.style },
+            key: find_key(decision, context),
+            is_addition,
+            is_steady: false,
+            ..self
+        }
+    }
+}
+
+/// Says why the droplets stay although visitors suffer.
+fn describe_patience(decision: &Decision, context: &Context) -> Row {
+    let theme = context.theme();
+    let state = Autoscaling::of(context.cluster);
+    if !state.is_on() {
+        let words = match state {
+            Autoscaling::Paused { .. } => "Autoscaling is paused",
+            Autoscaling::Advising => "Autoscaling only gives advice",
+            _ => "Autoscaling is not running",
+        };
+        return Row::titled(words, theme.label);
+    }
+
+    let in_rotation = context.cluster.observation.as_ref().map_or(decision.current, |seen| {
+        seen.members.iter().filter(|member| member.is_in_rotation()).count()
+    });
+    let mut row =
+        Row::titled(format!("Keeping {}", plural(in_rotation, "droplet")), theme.capacity);
+    let evaluation = context.cluster.evaluation.as_ref();
+    if let Some(why) = evaluation.and_then(|it| it.load_text().describe_patience()) {
+        row.continue_with(Priority::High, why);
+    }
+    row
+}
+
+/// Names the loads at which the next changes happen, while the present one is between them.
+fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
+    let is_at_minimum = matches!(decision.blocked_by[..], [Refusal::AtMinimum { .. }]);
+    if !is_right(decision) && !is_at_minimum {
+        return None;
+    }
+    let ruler = context.cluster.ruler()?;
+    let Ruler { addition, removal, now, metric } = ruler;
+    let is_rising_busy = metric.is_none_or(|metric| metric.busy() == Busy::High);
+    let add_at = addition.mark.filter(|mark| is_rising_busy && mark > now)?;
+    if removal.mark.is_some_and(|mark| mark >= *now) {
+        return None;
+    }
+
+    let is_on = Autoscaling::of(context.cluster).is_on();
+    let (adds, removes) = if is_on { ("adds", "removes") } else { ("would add", "remove") };
+    let when = match metric {
+        Some(metric) => format!("if {} is above", metric.title()),
+        None => "above".to_owned(),
+    };
+    let start = format!("Autoscaling {adds} one {when} {}", ruler.format(add_at));
+
+    let mut row = Row::new(Part::new(Priority::Always, start));
+    if let Some(mark) = removal.mark
+        && removal.conditions.is_empty()
+    {
+        row.continue_with(
+            Priority::High,
+            format!(", and {removes} one below {}", ruler.format(mark)),
+        );
+    } else if decision.current <= context.cluster.policy.min {
+        row.continue_with(Priority::High, ". The minimum is reached");
+    }
+    Some(row)
+}
+
+/// Describes the obstacles that the first row does not have.
+fn describe_new_obstacles(obstacles: &[Refusal], context: &Context) -> Option<String> {
+    let is_at_limit = context.cause().is_some_and(|cause| cause.kind == CauseKind::AtLimit);
+    let mut texts = Vec::new();
+    for refusal in obstacles {
+        let is_problem = matches!(refusal, Refusal::Incomplete { .. } | Refusal::MassFailure(_));
+        let is_cause = is_at_limit && matches!(refusal, Refusal::AtMaximum { .. });
+        if !is_problem && !is_cause {
+            texts.push(context.advise(&context.cluster.explain(refusal)));
+        }
+    }
+    if texts.is_empty() { None } else { Some(context.sentence(&texts.join("; "))) }
+}
+
+/// Live values in the charts are newer than those of the decision, so its reason says when.
+fn with_time(reason: &str, decision: &Decision, context: &Context) -> String {
+    match measured_at(decision) {
+        Some(at) if context.live.is_some_and(Live::has_samples) => {
+            format!("{reason} (at {})", clock(at, &context.options.zone))
+        }
+        _ => reason.to_owned(),
+    }
+}
+
+/// Returns the time of the newest sample that a decision is based on.
+fn measured_at(decision: &Decision) -> Option<Timestamp> {
+    decision.rules.iter().filter_map(|rule| rule.need.map(|need| need.at).or(rule.at)).max()
+}
+
+/// Returns true if the droplets that serve are known to be enough.
+fn is_right(decision: &Decision) -> bool {
+    let is_known = matches!(
+        decision.reason,
+        Reason::Target { .. } | Reason::Between | Reason::NotAllCalm { .. }
+    );
+    let mut needs = decision.rules.iter().filter_map(|rule| rule.need);
+    let is_short = needs.any(|need| {
+        need.explain_patience().is_some()
+            || (need.is_shared() && need.plain_count() > decision.current)
+    });
+    is_known
+        && !is_short
+        && decision.wanted == ScalingAction::NoChange
+        && decision.serving == decision.current
+}
+
+fn announce_change(decision: &Decision, context: &Context) -> String {
+    if let Some(at) = end_of_waiting(decision) {
+        return announce(decision, at, context);
+    }
+    if let Autoscaling::Elsewhere(scaler) = Autoscaling::of(context.cluster) {
+        return format!("{}: waiting for {}", describe_need(decision), scaler.host);
+    }
+    if matches!(context.cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_))) {
+        return describe_need(decision);
+    }
+    activity(decision).to_owned()
 }
 
 /// Returns true if the likely cause says that another number of droplets would not help.
@@ -120,14 +315,6 @@ fn is_misleading(decision: &Decision, context: &Context) -> bool {
             && !matches!(decision.reason, Reason::BelowMinimum { .. });
     }
     cause.kind.is_beyond_scaling()
-}
-
-/// Returns what prevents the change, unless the header or a countdown says that.
-fn describe_obstacle(decision: &Decision, context: &Context) -> Option<String> {
-    let cluster = context.cluster;
-    let obstacles = decision.blocked_by.iter().filter(|refusal| !refusal.holds_only_autoscaling());
-    let texts: Vec<String> = obstacles.map(|it| context.advise(&cluster.explain(it))).collect();
-    if texts.is_empty() { None } else { Some(texts.join("; ")) }
 }
 
 /// Returns the end of the cooldown and the backoff, if there is one.
@@ -177,17 +364,19 @@ fn describe_need(decision: &Decision) -> String {
     }
 }
 
-/// Says what is needed, and which key does it.
-fn ask_person(decision: &Decision, context: &Context) -> String {
-    let need = describe_need(decision);
-    let is_up = decision.wanted == ScalingAction::Up;
-    let operation = if is_up { KeyOperation::Up } else { KeyOperation::Down };
+/// Returns the key that makes the change.
+fn find_key(decision: &Decision, context: &Context) -> Option<Part> {
+    let (operation, effect) = if decision.wanted == ScalingAction::Up {
+        (KeyOperation::Up, "scales up")
+    } else {
+        (KeyOperation::Down, "scales down")
+    };
     let key = context.first_key(KeyContext::Page, KeyAction::Operate(operation));
 
     // The key removes the selected clone, which need not be the failing one.
     let is_other_droplet = decision.target().is_some();
     if key.is_empty() || is_other_droplet || context.state.refusal().is_some() {
-        return need;
+        return None;
     }
-    format!("{need}: press `{key}`")
+    Some(Part::of_key(&key, effect, context.theme()))
 }

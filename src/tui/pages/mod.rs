@@ -44,7 +44,6 @@ mod tests {
     use crate::model::cluster::Problem;
     use crate::model::findings::{Finding, FindingKind};
     use crate::tui::fixtures::{self, Fixture};
-    use crate::tui::widgets::Autoscaler;
     use crate::tui::{App, Options};
 
     #[test]
@@ -66,7 +65,7 @@ mod tests {
             context.complete("run `dropscale adopt`"),
             "run `dropscale adopt --cluster web --config 'my files/web.toml'`"
         );
-        let problem = Autoscaler::new(&context).news(200).remove(0).to_string();
+        let problem = context.advise(&context.problems().iter().next().unwrap().message());
         assert!(
             problem.ends_with("`dropscale doctor --cluster web --config 'my files/web.toml'`"),
             "{problem}"

@@ -1,4 +1,4 @@
-//! The first tab: the news, traffic, droplets and metrics over time, each
+//! The first tab: traffic, droplets and metrics over time, each
 //! droplet, and the last events. In a small terminal the less important panels disappear. In a
 //! large one, each droplet has a panel.
 
@@ -10,15 +10,15 @@ use super::chart::{LargeChart, first_metric};
 use super::droplets::DropletList;
 use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyOperation, PageName};
+use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::DropletId;
+use crate::model::policy::Harm;
 use crate::tui::export::Records;
 use crate::tui::live::Live;
 use crate::tui::overlays::auto_hint;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::live::notices;
 use crate::tui::widgets::{
-    Autoscaler, DropletTable, PanelGrid, describe_limits, draw_headline, draw_program_totals,
-    draw_story, headline_rows, indented,
+    DropletTable, PanelGrid, account, describe_limits, draw_notes, draw_program_totals, draw_story,
 };
 
 /// From this size on, the events are beside the droplets.
@@ -32,10 +32,7 @@ const MIN_ROWS_BESIDE_EVENTS: u16 = 8;
 const MIN_HEIGHT_WITH_CHARTS: u16 = 10;
 
 /// A watched group has notes, and an estimate of what autoscaling would save.
-const MORE_ROWS_IF_WATCHED: u16 = 2;
-
-/// The most rows for what is odd in the live samples.
-const MAX_NOTICES: usize = 2;
+const ROWS_IF_WATCHED: u16 = 2;
 
 /// From this height below the headline on, a wide page has panels.
 const MIN_HEIGHT_WITH_PANELS: u16 = 44;
@@ -101,7 +98,7 @@ fn chart_rows(area: Rect) -> u16 {
     match area.height {
         MIN_HEIGHT_WITH_PANELS.. => area.height * 2 / 5,
         28.. => (area.height - 14).min(18),
-        15.. => (area.height / 2).max(10),
+        15.. => (area.height / 2 + 1).max(10),
         MIN_HEIGHT_WITH_CHARTS.. => 6,
         _ => 0,
     }
@@ -150,10 +147,6 @@ impl Overview {
 impl View for Overview {
     fn title(&self, context: &Context) -> Option<String> {
         Some(self.enlarged()?.title(context).unwrap_or_else(|| "Droplets".to_owned()))
-    }
-
-    fn shows_operation(&self, _context: &Context) -> bool {
-        self.enlarged.is_none()
     }
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
@@ -230,7 +223,7 @@ impl View for Overview {
             return self.focused().draw(frame, area, context);
         }
 
-        let rest = draw_news(frame, area, context);
+        let rest = draw_own_notes(frame, area, context);
         let table = DropletTable::new(context);
         let grid = panel_grid(rest, context, table.count());
         let areas = match grid {
@@ -248,29 +241,46 @@ impl View for Overview {
             }
             None => self.droplets.draw_rows(frame, areas.droplets, &table),
         }
-        // A problem that goes on stands at the top.
-        draw_last_events(frame, areas.events, context, |event| !context.cluster.is_ongoing(event));
+        draw_last_events(frame, areas.events, context, |event| is_listed(event, context));
         draw_program_totals(frame, areas.programs, context);
     }
 }
 
-/// Draws the news, with what is odd in the live samples. Returns the rest of the page.
-fn draw_news(frame: &mut Frame, page: Rect, context: &Context) -> Rect {
-    let mut rows = headline_rows(page);
-    if context.cluster.group.is_some() {
-        rows += MORE_ROWS_IF_WATCHED;
+/// Draws what only this page says, and returns the rest of it.
+fn draw_own_notes(frame: &mut Frame, page: Rect, context: &Context) -> Rect {
+    if let Some(group) = &context.cluster.group {
+        let mut notes = account::notes(context);
+        notes.extend(account::savings_line(context, group));
+        return draw_notes(frame, page, context, ROWS_IF_WATCHED, &notes);
     }
 
-    let mut autoscaler = Autoscaler::new(context);
-    autoscaler.warnings.extend(notices(context, None, MAX_NOTICES));
-    let mut news = autoscaler.news_within(indented(page).width, rows);
     // Otherwise the chart of the droplets shows the limits.
-    if page.height < rows + MIN_HEIGHT_WITH_CHARTS
+    if page.height < MIN_HEIGHT_WITH_CHARTS
         && let Some(limits) = describe_limits(context)
     {
-        rows += 1;
         let line = Line::styled(format!("Droplets: {limits}"), context.theme().label);
-        news.insert(news.len().min(1), line);
+        return draw_notes(frame, page, context, 1, &[line]);
     }
-    draw_headline(frame, page, context, rows, &news)
+    page
+}
+
+/// Returns false for an event that the headline tells, and for an end that no longer holds.
+fn is_listed(event: &Event, context: &Context) -> bool {
+    let cluster = context.cluster;
+    match event.kind {
+        // The headline has no room for its reason.
+        EventKind::OperationStarted { .. } => true,
+        EventKind::FindingResolved { droplet, .. } => {
+            let has_errors = context.harm().and_then(Harm::error_percent).is_some();
+            let is_back = |later: &Event| {
+                matches!(later.kind, EventKind::Finding { .. })
+                    && later.kind.droplet() == droplet
+                    && cluster.is_ongoing(later)
+            };
+            let mut later = cluster.events.iter().rev().take_while(|other| other.id > event.id);
+            let has_returned = (droplet.is_none() && has_errors) || later.any(is_back);
+            !has_returned
+        }
+        _ => !cluster.is_ongoing(event),
+    }
 }

@@ -31,11 +31,27 @@ impl<'a> Context<'a> {
         self.cluster.cause()
     }
 
-    /// Returns the droplet that is marked as the likely cause, unless several are.
+    /// Returns the droplets that the logs accuse, or else those that the likely cause marks.
+    fn suspects(&self) -> Option<(Vec<DropletId>, &'static str)> {
+        if let Some(finding) = self.log_finding()
+            && finding.is_failure
+        {
+            return Some((finding.droplets, "failing"));
+        }
+        let cause = self.cause()?;
+        Some((cause.suspects.clone(), cause.kind.mark()?))
+    }
+
+    /// Returns the droplet that is marked as the cause, unless several are.
     pub(crate) fn only_suspect(&self) -> Option<DropletId> {
-        let cause = self.cause().filter(|cause| cause.kind.mark().is_some())?;
-        let [id] = cause.suspects[..] else { return None };
+        let [id] = self.suspects()?.0[..] else { return None };
         Some(id)
+    }
+
+    /// Returns the words that mark a droplet, if it is a suspect.
+    pub(crate) fn mark_of(&self, id: DropletId) -> Option<&'static str> {
+        let (suspects, mark) = self.suspects()?;
+        suspects.contains(&id).then_some(mark)
     }
 
     /// Returns the worst harm that current data shows.

@@ -20,7 +20,7 @@ use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::{FindingKind, Level, Notice, Rank};
+use crate::model::findings::{FindingKind, Level, Notice, ProblemList, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
 use autoscaling::Autoscaling;
 use health::{is_backing_off, is_need_met_by_release, outdated_for, release_trouble};
@@ -32,19 +32,21 @@ pub struct Status {
     pub text: String,
     /// The same in about eight columns, if the text is longer.
     short_text: Option<String>,
+    /// Whether the text has a figure that the headline has, too.
+    pub(super) has_figure: bool,
     /// How important it is.
     pub level: Level,
 }
 
 impl Status {
-    fn new(level: Level, text: impl Into<String>) -> Self {
+    pub(super) fn new(level: Level, text: impl Into<String>) -> Self {
         let symbol = match level {
             Level::Info => "○",
             Level::Done => "●",
             Level::Warning => "!",
             Level::Error => "✗",
         };
-        Self { symbol, text: text.into(), short_text: None, level }
+        Self { symbol, text: text.into(), short_text: None, has_figure: false, level }
     }
 
     fn or_short(self, text: impl Into<String>) -> Self {
@@ -66,9 +68,9 @@ impl Status {
         let status = Self::new(Level::Warning, harm.title().to_lowercase());
         match harm {
             Harm::Down => status,
-            Harm::Errors { .. } => Self::new(Level::Error, harm.evidence()).or_short("errors"),
-            Harm::UnusualErrors { .. } => {
-                Self::new(Level::Warning, harm.evidence()).or_short("errors")
+            Harm::Errors { .. } | Harm::UnusualErrors { .. } => {
+                let level = if harm.is_severe() { Level::Error } else { Level::Warning };
+                Self { has_figure: true, ..Self::new(level, harm.evidence()).or_short("errors") }
             }
             Harm::Overloaded { .. } => status.or_short("overload"),
             Harm::Slow { .. } => status.or_short("slow"),
@@ -99,6 +101,15 @@ impl Status {
 
     /// Describes how a cluster is.
     pub fn of_cluster(context: &Context) -> Self {
+        Self::of_cluster_with(context, &context.problems())
+    }
+
+    /// Describes a cluster whose problems are told elsewhere.
+    pub(super) fn of_cluster_without_problems(context: &Context) -> Self {
+        Self::of_cluster_with(context, &ProblemList::default())
+    }
+
+    fn of_cluster_with(context: &Context, problems: &ProblemList) -> Self {
         let cluster = context.cluster;
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
             return Self::of_failure(kind);
@@ -119,12 +130,12 @@ impl Status {
                 _ => {}
             }
         }
-        Self::of_running_cluster(context, &observation.members)
+        Self::of_running_cluster(context, &observation.members, problems)
     }
 
-    fn of_running_cluster(context: &Context, members: &[Member]) -> Self {
+    fn of_running_cluster(context: &Context, members: &[Member], problems: &ProblemList) -> Self {
         // The header has room for one item, whose colour has to show any error.
-        let troubles = Self::troubles(context, members).into_iter();
+        let troubles = Self::troubles(context, members, problems).into_iter();
         let worst = troubles.min_by_key(|(rank, status)| (Reverse(status.level), *rank));
         let is_outdated = outdated_for(context.cluster, context.now).is_some();
         if let Some((_, status)) = worst
@@ -144,14 +155,19 @@ impl Status {
     }
 
     /// Returns all that is wrong. Within a rank, what says more comes first.
-    fn troubles(context: &Context, members: &[Member]) -> Vec<(Rank, Self)> {
+    fn troubles(
+        context: &Context,
+        members: &[Member],
+        problems: &ProblemList,
+    ) -> Vec<(Rank, Self)> {
         let cluster = context.cluster;
-        let problems = context.problems();
         let level = if problems.has_error() { Level::Error } else { Level::Warning };
         let mut troubles = Vec::new();
 
         if let Some(harm) = context.harm() {
             troubles.push((Rank::Harm, Self::of_harm(harm)));
+        } else if context.log_finding().is_some() {
+            troubles.push((Rank::Harm, Self::new(Level::Error, "errors")));
         }
         if let Some(trouble) = release_trouble(cluster) {
             troubles.push((Rank::Release, Self::new(Level::Warning, trouble).or_short("release")));
@@ -177,6 +193,17 @@ impl Status {
             ));
         }
         troubles
+    }
+
+    /// Like [`Self::of_droplet`], but a suspect is not called healthy.
+    pub fn of_shown_droplet(member: &Member, context: &Context) -> Self {
+        let status = Self::of_droplet(member, context.cluster);
+        match context.mark_of(member.droplet.id) {
+            Some(mark) if member.serves() && status.symbol == "●" => {
+                Self::new(Level::Warning, mark)
+            }
+            _ => status,
+        }
     }
 
     /// Describes how a droplet is.
@@ -265,7 +292,7 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
 }
 
 /// Returns true if a problem only says that stuck droplets are unfinished. Their failure says why.
-fn repeats_failure(problem: &Notice, cluster: &ClusterState) -> bool {
+pub(super) fn repeats_failure(problem: &Notice, cluster: &ClusterState) -> bool {
     let is_only_stuck = cluster.observation.as_ref().is_some_and(|seen| seen.is_only_stuck());
     let kind = problem.finding_kind();
     is_only_stuck && matches!(kind, Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved))
@@ -275,20 +302,4 @@ fn repeats_failure(problem: &Notice, cluster: &ClusterState) -> bool {
 pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
     let ConnectionState::Failing { error, .. } = &cluster.connection else { return None };
     Some((Level::Error, error.clone()))
-}
-
-/// Returns the problems of a cluster, the most important first: each with its level and text.
-pub(super) fn problems(
-    context: &Context,
-    is_shown: impl Fn(&Notice) -> bool,
-) -> Vec<(Level, String)> {
-    let cluster = context.cluster;
-    // An operation or a lost connection takes the headline from the decision.
-    let is_in_headline = cluster.connection == ConnectionState::Live && !cluster.is_operating();
-    let describe = if is_in_headline { Notice::message_below_decision } else { Notice::message };
-
-    let problems = context.problems();
-    let shown =
-        problems.iter().filter(|problem| is_shown(problem) && !repeats_failure(problem, cluster));
-    shown.map(|problem| (problem.level, context.advise(&describe(problem)))).collect()
 }

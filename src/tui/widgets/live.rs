@@ -164,6 +164,18 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
     lines
 }
 
+/// Returns what is odd about the droplets now, with their names.
+pub fn present_anomalies(context: &Context) -> Vec<(Level, String)> {
+    let Some(live) = context.live else { return Vec::new() };
+    if live.timeline.is_past() || live.is_recorded() {
+        return Vec::new();
+    }
+    let describe = |SharedMessage { level, text, names }| {
+        (level, format!("{}: {text}", short_list(&names, |name| *name)))
+    };
+    find_notices(live, context, None).into_iter().map(describe).collect()
+}
+
 /// A message, and the droplets to which it applies.
 struct SharedMessage<'a> {
     level: Level,

@@ -2,18 +2,15 @@
 
 pub mod account;
 mod advice;
-mod autoscaler;
 mod chart;
 mod charts;
 mod cursor;
 mod droplets;
 mod graph;
-mod harm;
-mod headline;
 mod lanes;
 pub mod live;
 mod moment;
-mod outlook;
+mod notes;
 mod period;
 mod programs;
 mod progress;
@@ -25,7 +22,6 @@ mod timeline;
 pub mod value;
 
 pub use advice::{command_style, highlight_commands, shorten};
-pub use autoscaler::Autoscaler;
 pub use chart::{Chart, Heading};
 pub use charts::{ChartSubject, Charts, describe_limits};
 pub use cursor::TimeCursor;
@@ -33,12 +29,12 @@ pub use droplets::{
     ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address,
 };
 pub use graph::Curve;
-pub use headline::{draw_headline, draw_news, draw_news_with, fit_news, headline_rows};
 pub use lanes::lanes_within;
 pub use moment::{draw_moment, final_log_lines, sample_near};
+pub use notes::{draw_notes, draw_notes_within};
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
-pub use progress::RunningOperation;
+pub use progress::{RunningOperation, describe_release, put_back_hint, waiting_change};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Margin, Rect};
 use ratatui::style::{Color, Modifier, Style, Stylize};
@@ -48,7 +44,8 @@ use ratatui::widgets::{
     ScrollbarState,
 };
 pub use release::{
-    PendingRelease, format_minutes, is_attaching, release_clock, release_outline, release_steps,
+    PendingRelease, format_minutes, has_just_ended, is_attaching, is_overload_to_blame,
+    is_rollback_advisable, release_clock, release_outline, release_steps,
 };
 pub use selection::{RowSelection, highlight_row};
 pub use sparkline::draw_cpu_sparkline;

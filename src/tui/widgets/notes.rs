@@ -1,5 +1,4 @@
-//! The rows below the header. Their number depends only on the terminal, so that no news moves the
-//! page below them.
+//! The sentences at the top of a page, below the headline.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -7,64 +6,43 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use super::advice::shorten_below;
-use super::{Autoscaler, indented, wrap};
+use super::{indented, rows_of, wrap};
 use crate::tui::view::Context;
 
 /// What the first row is wider than the others.
-pub(super) const INDENT: u16 = 2;
+const INDENT: u16 = 2;
 
-/// Returns the rows of the headline on a page.
-pub fn headline_rows(page: Rect) -> u16 {
-    match page.height {
-        ..14 => 2,
-        14..44 => 3,
-        _ => 4,
-    }
-}
-
-/// Draws the news of the cluster, and returns the rest of the page.
-pub fn draw_news(frame: &mut Frame, page: Rect, context: &Context) -> Rect {
-    draw_news_with(frame, page, context, headline_rows(page), Vec::new())
-}
-
-/// Like [`draw_news`], but what a page has to say replaces the news that is not urgent.
-pub fn draw_news_with(
+/// Draws as much of the notes as fits these rows, and returns the rest of the page. The rows are taken
+/// in any case, so that no note moves the page.
+pub fn draw_notes(
     frame: &mut Frame,
     page: Rect,
     context: &Context,
     rows: u16,
-    of_page: Vec<Line<'static>>,
-) -> Rect {
-    let autoscaler = Autoscaler::new(context);
-    let width = indented(page).width;
-    if of_page.is_empty() {
-        return draw_headline(frame, page, context, rows, &autoscaler.news_within(width, rows));
-    }
-
-    let mut news = autoscaler.urgent_news(width);
-    news.truncate(usize::from(rows) - 1);
-    news.extend(of_page);
-    draw_headline(frame, page, context, rows, &news)
-}
-
-/// Draws as much of the news as fits, and returns the rest of the page.
-pub fn draw_headline(
-    frame: &mut Frame,
-    page: Rect,
-    context: &Context,
-    rows: u16,
-    news: &[Line<'static>],
+    notes: &[Line<'static>],
 ) -> Rect {
     let [top, rest] = Layout::vertical([Constraint::Length(rows), Constraint::Fill(1)]).areas(page);
     let top = indented(top);
-    frame.render_widget(Paragraph::new(fit_news(news, top, context)), top);
+    frame.render_widget(Paragraph::new(fit_notes(notes, top, context)), top);
     rest
 }
 
+/// Like [`draw_notes`], for rare notes, which only take the rows that they need.
+pub fn draw_notes_within(
+    frame: &mut Frame,
+    page: Rect,
+    context: &Context,
+    most_rows: u16,
+    notes: &[Line<'static>],
+) -> Rect {
+    let rows = rows_of(&fit_notes(notes, Rect { height: most_rows, ..indented(page) }, context));
+    draw_notes(frame, page, context, rows, notes)
+}
+
 /// Gives each item a row, and the spare rows to the first ones that are too long.
-pub fn fit_news(news: &[Line<'static>], area: Rect, context: &Context) -> Vec<Line<'static>> {
-    let shown = &news[..news.len().min(area.height.into())];
-    let hidden = news.len() - shown.len();
+fn fit_notes(notes: &[Line<'static>], area: Rect, context: &Context) -> Vec<Line<'static>> {
+    let shown = &notes[..notes.len().min(area.height.into())];
+    let hidden = notes.len() - shown.len();
     let mut spare_rows = usize::from(area.height) - shown.len();
 
     let mut rows = Vec::new();

@@ -11,24 +11,30 @@ use ratatui::text::{Line, Span};
 use super::{is_attaching, release_clock};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
-    Change, DropletStep, OperationState, Selection, StepState, reconstruct,
+    Change, DropletStep, Kind, OperationState, Selection, StepState, reconstruct,
 };
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    Droplet, DropletId, Observation, ReleaseState, elapsed, format_duration, plural, short_list,
+    Droplet, DropletId, Observation, ReleaseState, elapsed, format_duration, format_time_left,
+    plural, short_list,
 };
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
-use crate::tui::format::clock;
+use crate::tui::format::{clock, fit_name};
 use crate::tui::status::removal::OwnRemoval;
 use crate::tui::status::waiting::{key_of_change, name_change};
 use crate::tui::view::Context;
+use crate::util::text::capitalize;
+
+const MAX_NAME_WIDTH: usize = 24;
 
 pub struct RunningOperation<'a> {
     pub state: Cow<'a, OperationState>,
     /// Who does what.
     pub title: String,
     pub is_release_step: bool,
+    /// The other machine that runs it.
+    machine: Option<String>,
 }
 
 impl<'a> RunningOperation<'a> {
@@ -46,7 +52,7 @@ impl<'a> RunningOperation<'a> {
         {
             title = release;
         }
-        Some(Self { state: Cow::Borrowed(operation), title, is_release_step })
+        Some(Self { state: Cow::Borrowed(operation), title, is_release_step, machine: None })
     }
 
     /// Returns the operation of another machine.
@@ -69,6 +75,7 @@ impl<'a> RunningOperation<'a> {
             state: Cow::Owned(state),
             title: format!("{machine} is {activity}"),
             is_release_step,
+            machine: Some(machine),
         })
     }
 
@@ -100,45 +107,90 @@ impl<'a> RunningOperation<'a> {
         }
     }
 
-    /// Returns a line for the droplets at each step. The last one ends with what the operation is
-    /// waiting for.
-    pub fn steps(&self, context: &Context) -> Vec<Line<'static>> {
-        let theme = context.theme();
-        let operation = &*self.state;
+    /// Says what it does to which droplets, in a short and a long form.
+    pub fn describe(&self) -> [String; 2] {
+        let names: Vec<&str> =
+            self.state.clones.iter().filter_map(|it| it.name.as_deref()).collect();
+        let count = self.state.clones.len();
+        if names.is_empty() {
+            return [self.title.clone(), self.title.clone()];
+        }
 
+        let all = short_list(&names, |name| fit_name(name, MAX_NAME_WIDTH));
+        let counted = if count == 1 { all.clone() } else { plural(count, "droplet") };
+        let with_droplets = |droplets: &str| {
+            let activity = match self.state.kind.id() {
+                _ if self.is_release_step => return format!("{}: {droplets}", self.title),
+                Kind::Up => format!("adding {droplets}"),
+                Kind::Down => format!("removing {droplets}"),
+                Kind::Detach => format!("taking {droplets} out"),
+                Kind::Attach => format!("putting {droplets} back"),
+                Kind::PowerOn => format!("powering {droplets} on"),
+                Kind::Reboot => format!("rebooting {droplets}"),
+                _ => return format!("{}: {droplets}", self.title),
+            };
+            match &self.machine {
+                Some(machine) => format!("{machine} is {activity}"),
+                None => capitalize(&activity),
+            }
+        };
+        [with_droplets(&counted), with_droplets(if names.len() == count { &all } else { &counted })]
+    }
+
+    /// Returns the current step of the droplet that is furthest behind, and all of its steps.
+    pub fn steps(&self, context: &Context) -> Option<[Line<'static>; 2]> {
+        let operation = &*self.state;
         // Another machine that moves no droplet during a release has no steps of its own to show.
         let is_releasing =
             context.cluster.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
-        if is_releasing && context.cluster.running().is_none() && operation.names().is_empty() {
-            return Vec::new();
+        if is_releasing && self.machine.is_some() && operation.names().is_empty() {
+            return None;
         }
 
-        let mut groups: Vec<SameStep> = Vec::new();
-        for clone in &operation.clones {
-            let name = clone.name.clone().unwrap_or_else(|| "Preparing".to_owned());
-            let steps: Vec<Span> =
-                operation.steps_of(clone).into_iter().map(|step| step_span(theme, step)).collect();
-            match groups.iter_mut().find(|group| group.steps == steps) {
-                Some(group) if group.names.contains(&name) => {}
-                Some(group) => group.names.push(name),
-                None => groups.push(SameStep { names: vec![name], steps }),
+        let is_done = |step: &DropletStep| step.state == StepState::Done;
+        let of_each = operation.clones.iter().map(|clone| operation.steps_of(clone));
+        let steps =
+            of_each.min_by_key(|steps| steps.iter().filter(|step| is_done(step)).count())?;
+        let current =
+            steps.iter().position(|step| !is_done(step)).unwrap_or(steps.len().checked_sub(1)?);
+
+        let spans: Vec<Span> =
+            steps.into_iter().map(|step| step_span(context.theme(), step)).collect();
+        let mut all = Line::default();
+        for span in &spans {
+            if !all.spans.is_empty() {
+                all.push_span("  ");
             }
+            all.push_span(span.clone());
         }
-        let mut lines: Vec<Line> = groups.into_iter().map(SameStep::into_line).collect();
-        if let Some(line) = lines.last_mut() {
-            line.extend(put_back_hint(context));
+        Some([spans[current].clone().into(), all])
+    }
+
+    /// Returns what it is waiting for. An outage of the API is a problem of its own.
+    pub fn note(&self, context: &Context) -> Option<String> {
+        if context.cluster.connection != ConnectionState::Live {
+            return None;
+        }
+        Some(context.sentence(self.state.current()?.note.as_deref()?))
+    }
+
+    /// Returns `about 8s left`, or how long it has taken if that is unknown.
+    pub fn time_left(&self, context: &Context) -> String {
+        let time = self.time(context);
+        if self.is_release_step || time.is_empty() {
+            return time;
         }
 
-        // An outage of the API is a problem of its own.
-        let is_live = matches!(context.cluster.connection, ConnectionState::Live);
-        let note = operation.current().and_then(|phase| phase.note.as_deref());
-        if is_live
-            && let Some(note) = note
-            && let Some(line) = lines.last_mut()
-        {
-            line.push_span(Span::styled(format!("  {}", context.sentence(note)), theme.label));
+        let passed = self.passed(context);
+        let expected = self.state.kind.expected_duration(&context.cluster.spec.timing);
+        if passed >= expected {
+            return format!("{} so far", format_duration(passed));
         }
-        lines
+        format!("about {} left", format_time_left(expected.saturating_sub(passed)))
+    }
+
+    fn passed(&self, context: &Context) -> Duration {
+        Duration::from_secs(elapsed(self.state.started_at, context.now).as_secs())
     }
 
     /// Returns how long it has taken, and how long it usually takes: `8s of about 14s`. A step of a
@@ -159,7 +211,7 @@ impl<'a> RunningOperation<'a> {
 
         let timing = &context.cluster.spec.timing;
         let expected = kind.expected_duration(timing);
-        let passed = Duration::from_secs(elapsed(self.state.started_at, context.now).as_secs());
+        let passed = self.passed(context);
         let of_expected = if expected.is_zero() {
             String::new()
         } else {
@@ -169,31 +221,19 @@ impl<'a> RunningOperation<'a> {
     }
 }
 
-fn put_back_hint(context: &Context) -> Option<Span<'static>> {
+/// Returns the key that ends a removal, and what it does.
+pub fn put_back_hint(context: &Context) -> Option<(String, String)> {
     let key = context.first_key(KeyContext::Page, KeyAction::Operate(KeyOperation::Attach));
     let count = OwnRemoval::find(context)?.count_reversible();
     if key.is_empty() || count == 0 {
         return None;
     }
     let clones = if count == 1 { "it" } else { "them" };
-    Some(Span::styled(format!("  {key} puts {clones} back"), context.theme().label))
+    Some((key, format!("puts {clones} back")))
 }
 
-/// Droplets that are equally far in an operation.
-struct SameStep {
-    names: Vec<String>,
-    steps: Vec<Span<'static>>,
-}
-
-impl SameStep {
-    fn into_line(mut self) -> Line<'static> {
-        self.steps.insert(0, short_list(&self.names, String::clone).bold());
-        Line::from(self.steps)
-    }
-}
-
-/// Describes the confirmed number of droplets that has not started, and how to change it.
-pub fn waiting_change(context: &Context) -> Option<Line<'static>> {
+/// Describes the confirmed number of droplets that has not started, without and with how to change it.
+pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
     let (text, key, effect) = if let Some(change) = &context.cluster.waiting {
         (name_change(change, context), key_of_change(change, context), "shows")
     } else {
@@ -202,11 +242,12 @@ pub fn waiting_change(context: &Context) -> Option<Line<'static>> {
     };
 
     let theme = context.theme();
-    let mut line = Line::from(vec![Span::styled("Next: ", theme.warning).bold(), text.into()]);
+    let short = Line::from(vec![Span::styled("Next: ", theme.warning).bold(), text.into()]);
+    let mut long = short.clone();
     if !key.is_empty() {
-        line.push_span(Span::styled(format!("  {key} {effect} or withdraws it"), theme.label));
+        long.push_span(Span::styled(format!("  {key} {effect} or withdraws it"), theme.label));
     }
-    Some(line)
+    Some([short, long])
 }
 
 fn name_resize(context: &Context) -> Option<(String, KeyOperation)> {
@@ -266,10 +307,10 @@ fn release_activity(
 
 fn step_span(theme: &Theme, DropletStep { state, word }: DropletStep) -> Span<'static> {
     match state {
-        StepState::Running => format!("  ● {word}").bold(),
-        StepState::Done => Span::styled(format!("  ✓ {word}"), theme.ok),
-        StepState::Unfinished => Span::styled(format!("  ! {word}"), theme.warning),
-        StepState::Failed => Span::styled(format!("  ✗ {word}"), theme.error),
-        StepState::Pending => Span::styled(format!("  ○ {word}"), theme.label),
+        StepState::Running => format!("● {word}").bold(),
+        StepState::Done => Span::styled(format!("✓ {word}"), theme.ok),
+        StepState::Unfinished => Span::styled(format!("! {word}"), theme.warning),
+        StepState::Failed => Span::styled(format!("✗ {word}"), theme.error),
+        StepState::Pending => Span::styled(format!("○ {word}"), theme.label),
     }
 }

@@ -125,10 +125,10 @@ pub fn is_overload_to_blame(context: &Context) -> bool {
     running.is_some_and(|rollout| rollout.is_overload_to_blame())
 }
 
-/// Returns `press t to roll back` if errors can be the fault of a running or recent release.
-pub fn rollback_advice(context: &Context) -> Option<String> {
-    let observation = context.cluster.observation.as_deref()?;
-    let record = observation.release_record()?;
+/// Returns true if errors can be the fault of a running or recent release, and a key rolls that back.
+pub fn is_rollback_advisable(context: &Context) -> bool {
+    let Some(observation) = context.cluster.observation.as_deref() else { return false };
+    let Some(record) = observation.release_record() else { return false };
     let is_served = record.kind == ReleaseKind::Release
         && !record.has_failed()
         && (observation.releasing.is_some() || has_just_ended(observation, context));
@@ -137,17 +137,14 @@ pub fn rollback_advice(context: &Context) -> Option<String> {
         || !Deployment::is_rollback_advisable(observation)
         || PendingRelease::find(context).is_some()
     {
-        return None;
+        return false;
     }
 
     // Without the new droplets, even more requests would fail.
     if is_overload_to_blame(context) {
-        return None;
+        return false;
     }
 
     let key = context.first_key(KeyContext::Page, KeyAction::RollBack);
-    if key.is_empty() || context.state.refusal().is_some() {
-        return None;
-    }
-    Some(format!("press {key} to roll back"))
+    !key.is_empty() && context.state.refusal().is_none()
 }

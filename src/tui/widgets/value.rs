@@ -20,7 +20,7 @@ pub struct Value {
     metric: Metric,
     number: Option<f64>,
     /// False if newer data should have arrived by now.
-    is_current: bool,
+    pub is_current: bool,
     is_live: bool,
 }
 

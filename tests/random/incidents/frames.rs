@@ -33,9 +33,11 @@ static CHART_COUNT: LazyLock<Regex> = LazyLock::new(|| pattern("╭ Droplets ~?(
 static TABLE_COUNT: LazyLock<Regex> = LazyLock::new(|| pattern("─ ([0-9]+) serving"));
 static CHANGE: LazyLock<Regex> = LazyLock::new(|| pattern("([0-9]+ → [0-9]+)"));
 static QUOTED_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("(has )?CPU ([0-9]+)%( expected)?"));
+static MEAN_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("at ([0-9]+)% CPU"));
+static OPERATION: LazyLock<Regex> = LazyLock::new(|| pattern("^[A-Z][a-z]+ing .*(left|so far)"));
 static DIALOG_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("CPU +([0-9]+)% →"));
 static HARM: LazyLock<Regex> =
-    LazyLock::new(|| pattern("^(Down|Requests fail|Overloaded|Slow responses)  "));
+    LazyLock::new(|| pattern("^[✗!] (Down|[0-9.]+% (fail|unanswered)|Overloaded|Slow,)"));
 static RELEASE: LazyLock<Regex> = LazyLock::new(|| pattern("(?i)releasing|rolling back"));
 
 /// A tab at one size, and where its parts were in the first frame.
@@ -74,7 +76,7 @@ impl Places {
 
 pub struct Frames {
     watched: Vec<Watched>,
-    /// The first row of each headline of the overview.
+    /// The rows of each headline of the overview.
     pub headlines: Vec<String>,
 }
 
@@ -96,13 +98,13 @@ impl Frames {
             let text = screen.text();
             assert_eq!(Places::of(&text), *places, "something has moved:\n{text}");
 
-            let rows = text.lines().take(places.top.unwrap()).skip(1);
+            let rows = text.lines().skip(1).take(2);
             let headline: Vec<&str> = rows.map(str::trim).collect();
-            check_order(cluster, tab, &headline, &text);
+            check_order(cluster, &headline, &text);
             check_counts(cluster, &headline, &text);
             if tab.is_empty() {
                 check_values(screen, &headline, &text);
-                self.headlines.push(headline[0].to_owned());
+                self.headlines.push(headline.join("\n"));
             }
         }
     }
@@ -112,33 +114,29 @@ fn find<'a>(pattern: &Regex, text: &'a str) -> Option<&'a str> {
     Some(pattern.captures(text)?.get(1)?.as_str())
 }
 
-fn check_order(cluster: &ClusterState, tab: &str, headline: &[&str], text: &str) {
+fn check_order(cluster: &ClusterState, headline: &[&str], text: &str) {
     let header = text.lines().next().unwrap();
     let Some(seen) = &cluster.observation else { return };
     let is_current = cluster.connection == ConnectionState::Live && !text.contains("data from");
     let is_full = find(&CHART_CPU, text).is_some_and(|cpu| cpu.parse::<u8>().unwrap() > 95);
     let is_down = seen.serving().next().is_none();
-    if is_current && (is_full || is_down || header.contains("% errors")) {
+    if is_current && (is_full || is_down || header.contains("✗ errors")) {
         assert!(HARM.is_match(headline[0]), "the visitors are not first:\n{text}");
     }
 
     let has_harm = HARM.is_match(headline[0]);
     assert!(!has_harm || !header.contains("● healthy"), "{text}");
-    let others = if has_harm { &headline[1..] } else { headline };
-    if seen.releasing.is_some() {
-        // The harm may take two rows, and the page of releases has its own words.
-        let mut first = others.iter().take(if has_harm { 2 } else { 1 });
-        assert!(tab == "R" || first.any(|row| RELEASE.is_match(row)), "no release:\n{text}");
-        assert!(headline.concat().matches(" left").count() <= 1, "two clocks:\n{text}");
-        let is_step = |row: &&str| RELEASE.is_match(row) && row.contains(" of about ");
-        assert!(!others.iter().any(is_step), "the clock of a step:\n{text}");
-    } else if let Some(operation) = cluster.running() {
-        let mut first = others.iter().take(if has_harm { 2 } else { 1 });
-        assert!(first.any(|row| row.starts_with(operation.kind.activity)), "no operation:\n{text}");
+    if seen.releasing.is_some() && is_current && cluster.running().is_none() {
+        assert!(
+            RELEASE.is_match(headline[1]) || OPERATION.is_match(headline[1]),
+            "no release:\n{text}"
+        );
+    } else if seen.releasing.is_none() && cluster.running().is_some() {
+        assert!(OPERATION.is_match(headline[1]), "no operation:\n{text}");
     }
+    assert!(text.matches("m left").count() <= 1, "two clocks:\n{text}");
+    assert!(headline.iter().all(|row| !row.ends_with('…')), "cut off:\n{text}");
 
-    let mut below_calm = headline.iter().skip_while(|row| !row.starts_with("No change"));
-    assert!(!below_calm.any(|row| row.starts_with(['✗', '!'])), "{text}");
     let mut below_headline = text.lines().skip(headline.len() + 1);
     assert!(!below_headline.any(|row| row.contains("✓ created")), "steps below:\n{text}");
 }
@@ -164,11 +162,12 @@ fn check_values(screen: &mut Screen, headline: &[&str], text: &str) {
     }
     let Some(cpu) = find(&CHART_CPU, text) else { return };
 
+    assert!(find(&MEAN_CPU, headline[0]).is_none_or(|it| it == cpu), "{text}");
+
     // An earlier value has its time, and that of a problem is about some droplets.
-    let current = headline.iter().take_while(|row| !row.starts_with(['✗', '!']));
-    let current = current.copied().collect::<Vec<_>>().join(" ");
-    if !current.contains("(at") && !current.contains('…') {
-        for quoted in QUOTED_CPU.captures_iter(&current) {
+    let current = headline[1];
+    if !current.contains("(at") {
+        for quoted in QUOTED_CPU.captures_iter(current) {
             let is_of_one_droplet = quoted.get(1).is_some();
             let is_expected = quoted.get(3).is_some();
             assert!(is_of_one_droplet || is_expected || &quoted[2] == cpu, "{text}");
@@ -225,8 +224,8 @@ async fn every_frame_of_the_demo_stands_still_and_leads_with_the_news() {
         }
     }
 
-    for news in ["Scaling up", "Releasing web-v3", "Requests fail", "No connection"] {
+    for news in ["Adding", "Releasing web-v3", "% fail", "No connection"] {
         let headlines = &frames.headlines;
-        assert!(headlines.iter().any(|row| row.starts_with(news)), "{news}: {headlines:#?}");
+        assert!(headlines.iter().any(|row| row.contains(news)), "{news}: {headlines:#?}");
     }
 }

@@ -197,7 +197,7 @@ impl Morning {
     fn headlines(&mut self) -> String {
         if self.incidents.is_empty() {
             self.screen.resize(400, 24);
-            return self.screen.text().lines().nth(1).unwrap().trim().to_owned();
+            return self.screen.text().lines().nth(3).unwrap().trim().to_owned();
         }
         self.incidents.iter().map(Incident::headline).collect::<Vec<_>>().join("\n")
     }
@@ -289,11 +289,12 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     let state = AppState::clone(&night.service.as_ref().unwrap().0.state.borrow());
     let options = Options { clock: Arc::clone(night.world.clock()), ..fixtures::options() };
     let mut screen = Screen::with(state, options, (120, 36));
+    screen.expect("Keeping 5 droplets: the newest one is on trial");
     for key in ["i", "w"] {
         screen.keys(key);
-        screen.expect("40% of the requests fail; each droplet gets 35/s (44/s was fine)");
         screen.expect("seem to wait for something");
     }
+    screen.expect("40% of the requests fail; each droplet gets 35/s (44/s was fine)");
     screen.expect("kept during trouble");
     screen.expect("not while visitors suffer, until");
 }
@@ -317,7 +318,7 @@ async fn a_slightly_busier_droplet_is_not_the_reason_for_keeping_the_others() {
     let mut headlines = Vec::new();
     for _ in 0..12 {
         night.pass(1).await;
-        headlines.push(overview(&night).1.lines().nth(1).unwrap().trim().to_owned());
+        headlines.push(overview(&night).1.lines().nth(2).unwrap().trim().to_owned());
     }
     let keeping = headlines.iter().find(|row| row.starts_with("Keeping 3  CPU "));
     let reason = "but the recent load was too high for 2 droplets";
@@ -349,7 +350,7 @@ async fn the_headline_and_the_event_of_a_scale_up_count_serving_droplets() {
     tokio::time::timeout(MINUTE * 15, state.wait_for(is_adding)).await.unwrap().unwrap();
 
     let (cluster, text) = overview(&night);
-    assert!(text.contains("Scaling up 3 → 4  web002 is off"), "{text}");
+    assert!(text.contains("web002 is off") && text.contains("Droplets 3 → 4"), "{text}");
     let texts: Vec<String> = cluster.events.iter().map(Event::text).collect();
     let start = "Scale-up started: 3 → 4: web002 is off";
     assert!(texts.iter().any(|text| text.starts_with(start)), "{texts:#?}");

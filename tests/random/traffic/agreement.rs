@@ -34,10 +34,11 @@ pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<S
     let header = overview.lines().next().unwrap();
     let headline = overview.lines().nth(1).unwrap().trim();
 
-    let is_slow = headline.starts_with("Slow responses  ");
-    let is_overloaded = headline.starts_with("Overloaded  ");
-    let has_errors = headline.starts_with("Requests fail  ");
-    let is_down = headline.starts_with("Down  ");
+    let title = headline.split("  ").next().unwrap();
+    let is_slow = title == "! Slow" || title.starts_with("! Slow, ");
+    let is_overloaded = title.starts_with("! Overloaded");
+    let has_errors = title.ends_with("% fail") || title.ends_with("% unanswered");
+    let is_down = title == "✗ Down";
     let has_harm = is_slow || is_overloaded || has_errors || is_down;
     let is_diagnosed = status.contains("responses take") || status.contains("requests fail");
     let doctor_has_errors =
@@ -56,7 +57,10 @@ pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<S
     let cause = CommandOutputs::cause_in(&moment.0).unwrap_or_default();
     let is_kept = CommandOutputs::is_cause_kept(&moment.0);
     let checks = [
-        ("cause in the headline", !has_harm || overview.contains(cause)),
+        (
+            "cause in the headline",
+            !has_harm || cause == "No cause is known" || overview.contains(cause),
+        ),
         ("cause in status", is_kept || status.contains(cause)),
         ("cause in doctor", is_kept || doctor.contains(cause)),
         ("healthy during harm", !(has_harm && header.contains('●'))),
@@ -303,7 +307,7 @@ fn what_autoscaling_would_do_is_no_event() {
 fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
     let day = Day::new(6, 72.0, 2);
     let end = end_without_scaling(&day);
-    end.screen("").expect("the forecast needs 6 droplets");
+    end.screen("w").expect("the forecast needs 6 droplets");
     end.screen("").expect_absent("too few");
     end.screen("d").expect("this load needs 6 droplets");
 

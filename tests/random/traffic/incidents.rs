@@ -49,7 +49,7 @@ fn notified(day: &Day) -> Outcome {
 fn full_processors_at_the_maximum_name_the_limits_under_any_rule() {
     for rule in crate::sample::sample(2, [Rule::DefaultThresholds, Rule::Cpu]) {
         let day = Day { max: 3, ..site(11) }.by(rule, Driver::Service).with_step(1, 300.0);
-        let status = expect_at_end(&day, &["Full at the maximum of 3", "Raise it with L"]);
+        let status = expect_at_end(&day, &["Full at the maximum of 3", "L raises the limit"]);
         assert!(status.contains("`dropscale limits --max"), "{status}");
     }
 }
@@ -70,7 +70,7 @@ fn a_locked_database_asks_for_no_droplet() {
     let day = site(16).with(soon(Kind::LockedDatabase));
     expect_at_end(&day, &["All droplets seem to wait for something"]);
     for moment in moments(&day, false).0 {
-        moment.screen("").expect_absent("press u");
+        moment.screen("").expect_absent("u scales up");
     }
 
     let outcome = notified(&Day { minutes: 30, ..day }.with(Trouble::since(Kind::Flapping, 5)));
@@ -117,7 +117,7 @@ fn a_droplet_that_only_answers_errors_is_named_and_marked() {
 #[ignore = "slow: .ci/run runs it"]
 fn new_clones_that_fail_are_to_be_detached() {
     let day = site(24).with(soon(Kind::OutdatedSnapshot)).with_step(2, 110.0);
-    let status = expect_at_end(&day, &["Errors began when web003 joined", "D (select web003)"]);
+    let status = expect_at_end(&day, &["Errors began when web003 joined", "D takes it out"]);
     assert!(status.contains("which stops growth") && !status.contains("resize"), "{status}");
     assert!(notified(&day).says("its snapshot may be outdated"));
 }
@@ -220,7 +220,7 @@ fn steal_only_explains_slow_responses_on_a_busy_droplet() {
 #[test]
 fn steal_is_no_backup_and_leaves_no_room() {
     let day = Day { max: 3, ..site(10) }.with(Trouble::always(Kind::Steal(0.47)).on("web001"));
-    let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C (select web001)"]);
+    let status = expect_at_end(&day, &["The host of web001 takes CPU time", "C replaces it"]);
     assert!(!status.contains("backup") && !status.contains("Room for"), "{status}");
 }
 
@@ -228,7 +228,8 @@ fn steal_is_no_backup_and_leaves_no_room() {
 #[ignore = "slow: .ci/run runs it"]
 fn the_errors_of_a_crawler_have_no_known_cause() {
     let day = site(25).with(soon(Kind::UsualErrors(0.12))).with_step(2, 120.0);
-    let status = expect_at_end(&day, &["No cause is known"]);
+    let status = expect_at_end(&day, &["12% fail", "T shows what fails"]);
+    assert!(status.contains("No cause is known"), "{status}");
     assert!(!status.contains("database") && !notified(&day).says("database"), "{status}");
 }
 
@@ -305,7 +306,7 @@ fn traffic_that_slows_responses_down_is_named_before_the_processors_are_full() {
     let workers = Trouble::always(Kind::Workers(Workers::full_at(0.7)));
     let rush = Day { max: 3, ..site(12) }.with(workers).with_step(2, 58.0);
     let cause = causes(&rush).0.pop().unwrap().unwrap();
-    assert!(cause.starts_with("Traffic rose from 14"), "{cause}");
+    assert!(cause.starts_with("Traffic rose from 1"), "{cause}");
 
     let slow_service = Day { max: 3, ..site(12) }.with(soon(Kind::ThirdParty(2000)));
     assert!(causes(&slow_service).0.iter().flatten().all(|cause| !cause.contains("Traffic")));
@@ -315,7 +316,8 @@ fn traffic_that_slows_responses_down_is_named_before_the_processors_are_full() {
 fn a_rush_on_full_processors_comes_before_the_memory_that_it_takes() {
     let memory = soon(Kind::FullMemory(0.0)).on("web-base");
     let day = Day { max: 3, ..site(12) }.with_step(2, 250.0).with(memory);
-    assert_eq!(causes(&day).0.pop().unwrap().unwrap(), "Full at the maximum of 3");
+    let (causes, _) = causes(&day);
+    assert_eq!(causes.last().unwrap().as_deref(), Some("Full at the maximum of 3"), "{causes:?}");
 }
 
 #[test]

@@ -137,10 +137,12 @@ fn after_samples(cpu: &[f64], change: fn(&mut Observation)) -> Screen {
 
 #[test]
 fn a_machine_that_does_not_add_what_is_due_is_not_on() {
-    let screen = after_samples(&[50.0, 100.0, 100.0, 100.0, 100.0], |_| {});
+    let mut screen = after_samples(&[50.0, 100.0, 100.0, 100.0, 100.0], |_| {});
     screen.expect("AUTO OVERDUE");
-    screen.expect("a scale-up has been due for 5m, but bastion has not acted");
+    screen.expect("Needs 6 more droplets, but bastion has not acted");
     screen.expect("! overloaded");
+    screen.keys("w");
+    screen.expect("a scale-up has been due for 5m");
 }
 
 #[test]

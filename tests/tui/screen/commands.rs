@@ -180,6 +180,7 @@ fn advice_names_what_works_here() {
             ];
             state.clusters[0].findings = Arc::new(findings.into());
         });
+        screen.keys("w");
         screen
     };
     let screen = advice(Fixture::new(3));
@@ -206,7 +207,7 @@ fn advice_names_the_key_for_a_rollback_only_while_that_concerns_the_same_version
         state.clusters[0].findings =
             vec![Finding { command, ..Finding::for_cluster(errors) }].into();
     });
-    screen.expect("to roll back, press t");
+    screen.expect("t rolls back");
 
     let next = Release { number: 4, in_use: version(903), other: version(902), ..release };
     screen.update_observation(|observation| observation.release = Some(next.clone()));

@@ -7,6 +7,7 @@ use dropscale::cluster::{Estimate, LoadSample, Marker, Metric, Responses, Sample
 use dropscale::findings::findings;
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::Outcome;
+use dropscale::worker::{Event, EventKind};
 use jiff::SignedDuration;
 
 use super::live::{batches, incident};
@@ -48,17 +49,21 @@ pub fn with_targets(fixture: Fixture, samples: &[(f64, f64)]) -> AppState {
 fn a_cluster_that_needs_a_droplet_says_when_it_comes_or_which_key_adds_it() {
     let busy = || Fixture::new(3).load(0.9);
     let cases = vec![
-        (busy().manual().cooldown(), "Needs another droplet: press u"),
+        (busy().manual().cooldown(), "Needs another droplet  "),
         (busy().read_only(), "Needs another droplet  "),
         (busy().cooldown(), "Scaling up in 2m  "),
         (busy().max(3), "Needs more droplets  The maximum of 3"),
-        (Fixture::new(3).load(0.1).manual(), "Can spare 1 droplet: press d"),
+        (Fixture::new(3).load(0.1).manual(), "Can spare 1 droplet  "),
         (Fixture::new(3).load(0.1).cooldown(), "Scaling down in 2m if it stays quiet"),
     ];
     for (fixture, start) in cases {
         let screen = Screen::with(fixture.build(), fixtures::options(), (160, 36));
-        assert!(row(&screen, 1).starts_with(start), "{start}:\n{}", screen.text());
+        assert!(row(&screen, 2).starts_with(start), "{start}:\n{}", screen.text());
     }
+
+    assert!(row(&small(busy().manual()), 2).ends_with("u scales up"));
+    assert!(row(&small(Fixture::new(3).load(0.1).manual()), 2).ends_with("d scales down"));
+    small(busy().read_only()).expect_absent("u scales up");
 }
 
 #[test]
@@ -68,7 +73,7 @@ fn a_quiet_cluster_counts_down_to_the_sample_that_allows_a_removal() {
         samples.extend(vec![(25.0, 97.0); count]);
         with_targets(fixture, &samples)
     };
-    let headline = |state| row(&Screen::with(state, fixtures::options(), SMALL), 1);
+    let headline = |state| row(&Screen::with(state, fixtures::options(), SMALL), 2);
 
     let expected = "Scaling down in 30s if it stays quiet  CPU 25%, target 60%";
     assert_eq!(headline(with_quiet(5, Fixture::new(4))), expected);
@@ -77,11 +82,11 @@ fn a_quiet_cluster_counts_down_to_the_sample_that_allows_a_removal() {
 
     // Nothing will be removed in these.
     for state in [with_quiet(0, Fixture::new(4)), with_quiet(5, Fixture::new(4).manual())] {
-        assert!(headline(state).starts_with("No change"));
+        assert!(!headline(state).contains("Scaling down"));
     }
     let mut at_minimum = with_quiet(5, Fixture::new(4));
     Arc::make_mut(&mut at_minimum.clusters[0].policy).min = 4;
-    assert!(headline(at_minimum).starts_with("No change"));
+    assert!(!headline(at_minimum).contains("Scaling down"));
 
     let mut cooling = with_quiet(5, Fixture::new(4));
     let seen = Arc::make_mut(cooling.clusters[0].observation.as_mut().unwrap());
@@ -98,7 +103,7 @@ fn headline_chart_and_row_show_one_cpu_value() {
     metrics.insert(Metric::Cpu, Series::new([Sample { at, value: 58.0 }]));
 
     let screen = Screen::with(state, fixtures::options(), SMALL);
-    assert!(row(&screen, 1).contains("CPU 58%"), "{}", screen.text());
+    assert!(row(&screen, 1).contains("at 58% CPU"), "{}", screen.text());
     screen.expect("╭ CPU 58%");
     screen.expect("healthy      58%");
 }
@@ -116,7 +121,9 @@ fn with_live_values_the_chart_follows_the_rows() {
         rest.split_once('%').unwrap().0.trim().to_owned()
     };
     assert_eq!(percent_after("╭ CPU"), percent_after("● healthy"), "{text}");
-    assert!(row(&screen, 1).contains("(at 11:5"), "{text}");
+    assert!(row(&screen, 1).contains(&format!("at {}% CPU", percent_after("╭ CPU"))), "{text}");
+    screen.keys("w");
+    screen.expect("(at 11:5");
 }
 
 #[test]
@@ -136,7 +143,12 @@ fn one_sample_with_errors_ends_healthy() {
             Responses { at: seen.at, all: 1000.0, server_errors: 417.0, ..Responses::default() };
         seen.responses = Some(vec![failing]);
     });
-    assert!(row(&screen, 0).contains("✗ 42% errors"), "{}", screen.text());
+    assert!(row(&screen, 0).contains("✗ errors"), "{}", screen.text());
+    let first = row(&screen, 1);
+    assert!(
+        first.starts_with("✗ 42% fail    ") && first.ends_with("T shows what fails"),
+        "{first}"
+    );
 }
 
 #[test]
@@ -165,7 +177,10 @@ fn every_tab_shows_the_steps_and_what_is_waiting() {
         let mut screen = small(Fixture::new(3).scaling_up());
         let_wait(&mut screen, removal_of(1));
         screen.keys(keys);
-        screen.expect("web003  ✓ created  ● booting");
+        screen.expect("Adding web003  ● booting");
+        screen.expect("Next: delete web001");
+        screen.resize(140, 36);
+        screen.expect("Adding web003  ✓ created  ● booting");
         screen.expect("Next: delete web001  d changes or withdraws it");
     }
 }
@@ -177,8 +192,9 @@ fn scaling_by_hand_says_from_how_many_droplets_to_how_many() {
         let operation = Arc::make_mut(state.clusters[0].operation.as_mut().unwrap());
         "requested by hand".clone_into(&mut operation.reason);
     });
-    assert!(row(&screen, 1).starts_with("Scaling up 3 → 4  Requested by"), "{}", screen.text());
     screen.expect("╭ Droplets 3 → 4");
+    screen.keys("w");
+    screen.expect("Requested by hand");
 }
 
 #[test]
@@ -202,7 +218,7 @@ fn full_cpus_come_before_what_holds_autoscaling_back() {
     let state = with_targets(Fixture::new(3).max(3), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
     assert!(row(&screen, 0).contains("! overloaded "), "{}", screen.text());
-    assert_eq!(row(&screen, 1), "Overloaded  CPU 100%");
+    assert_eq!(row(&screen, 1), "! Overloaded, CPU 100%");
     assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
 }
 
@@ -226,4 +242,23 @@ fn a_stuck_droplet_is_called_so_and_has_one_row_in_the_headline() {
     screen.expect("! stuck");
     screen.expect("cannot delete web003 (ID 1003)");
     assert_eq!(screen.text().matches("web003").count(), 2, "{}", screen.text());
+}
+
+#[test]
+fn the_end_of_errors_is_not_the_newest_event_once_they_are_back() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.update(|state| {
+        let text = "server errors are rare again".to_owned();
+        let kind = EventKind::FindingResolved { droplet: None, text };
+        state.clusters[0].events =
+            Arc::new(vec![Event { id: 0, at: fixtures::now(), kind, count: 1 }]);
+    });
+    screen.expect("rare again");
+
+    screen.update_observation(|seen| {
+        let failing =
+            Responses { at: seen.at, all: 1000.0, server_errors: 417.0, ..Responses::default() };
+        seen.responses = Some(vec![failing]);
+    });
+    screen.expect_absent("rare again");
 }

@@ -156,7 +156,7 @@ fn page(droplets: usize, change: impl Fn(&mut Story)) -> Screen {
 }
 
 fn first_line(screen: &Screen) -> String {
-    screen.text().lines().nth(1).unwrap().trim().to_owned()
+    screen.text().lines().nth(3).unwrap().trim().to_owned()
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn a_healthy_cluster_has_nothing_odd_in_any_second() {
     screen.keys("p");
     for second in 0..100 {
         play(&mut screen, second..second + 1, ordinary);
-        assert!(first_line(&screen).starts_with("No change"), "{}", screen.text());
+        assert!(first_line(&screen).is_empty(), "{}", screen.text());
         screen.expect_absent("only on");
         screen.expect_absent("not on");
     }
@@ -267,7 +267,7 @@ fn a_droplet_that_has_just_joined_makes_no_other_one_odd() {
         story.uptime_s = if is_new { 201 } else { 90_000 };
         story.run("puma", if is_new { 3.0 } else { 80.0 }, -200);
     });
-    assert!(first_line(&screen).starts_with("No change"), "{}", screen.text());
+    assert!(first_line(&screen).is_empty(), "{}", screen.text());
 }
 
 #[test]
@@ -378,7 +378,7 @@ fn the_overview_stays_live_after_the_page() {
     screen.press(KeyCode::Esc);
     for size in [(80, 24), (120, 36), (200, 60)] {
         screen.resize(size.0, size.1);
-        screen.expect("! web003  convert 56% CPU");
+        screen.expect("! web003: convert 56% CPU");
     }
     screen.expect(" live ");
     snapshot("live_overview_200x60", &screen);

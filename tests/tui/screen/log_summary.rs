@@ -69,10 +69,25 @@ fn the_suspect_needs_no_selection_and_no_key_that_deletes_falls_back_on_it() {
 }
 
 #[test]
+fn what_the_logs_have_found_is_on_every_tab_until_the_droplet_is_out() {
+    let mut screen = page();
+    for tab in ["i", "e", "w"] {
+        screen.keys(tab);
+        screen.expect("web002 fails 80% of its requests");
+        screen.expect("✗ errors");
+    }
+    screen.keys("i");
+    screen.expect("web002    ! failing");
+
+    screen.update_observation(|seen| seen.members[2].attached = false);
+    screen.expect_absent("fails 80%");
+}
+
+#[test]
 fn another_selection_comes_before_the_suspect() {
     let mut screen = page();
     screen.keys("mj");
-    screen.expect("To take it out, select it first");
+    screen.expect("select web002, then D takes it out");
     assert_ne!(screen.keys("Dy"), [run(Change::Detach(clone(2)))]);
 }
 

@@ -192,8 +192,7 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
         clone.droplet.tags.push(OperationTag { at, nonce: lock.nonce.for_clone(0) }.pending());
         (clone.droplet.status, clone.attached) = (DropletStatus::New, false);
     });
-    for text in
-        ["bastion is scaling up", "web003  ✓ created  ● booting  ○ joined", "50s of about", "3 → 4"]
+    for text in ["bastion is adding web003  ✓ created  ● booting  ○ joined", "1m 1s left", "3 → 4"]
     {
         screen.expect(text);
     }
@@ -203,7 +202,7 @@ fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
         clone.tags.push(OperationTag { at, nonce: lock.nonce.for_clone(0) }.draining());
         clone.status = DropletStatus::Active;
     });
-    screen.expect("bastion is scaling down");
+    screen.expect("bastion is removing web003");
     screen.expect("✓ detached  ● draining");
 }
 
@@ -285,6 +284,12 @@ fn a_problem_stands_once_on_the_overview() {
     let mut screen = Screen::new(Fixture::new(9).findings());
     screen.resize(200, 40);
     let count = |screen: &Screen| screen.text().matches("web001 has sent no metrics").count();
+    assert_eq!(count(&screen), 0, "a worse problem comes first");
+    screen.expect("1 more in Why");
+    screen.update(|state| {
+        let findings = Arc::make_mut(&mut state.clusters[0].findings);
+        findings.retain(|finding| finding.droplet.is_some());
+    });
     assert_eq!(count(&screen), 1);
     screen.update(|state| state.clusters[0].findings = Arc::default());
     assert_eq!(count(&screen), 1, "it is in the events");
@@ -335,7 +340,7 @@ fn a_failed_droplet_is_named_as_the_cause() {
         cluster.decision =
             Some(Arc::new(dropscale::policy::decide(seen, &cluster.spec, &cluster.policy)));
     });
-    screen.expect("Needs another droplet: press u  web002 failed, and the minimum is 3");
+    screen.expect("Needs another droplet  web002 failed, and the minimum is 3");
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn draining_after(keys: &str) -> Screen {
 
 #[test]
 fn the_step_names_the_key_which_works_on_every_page() {
-    draining_after("dy").expect("● draining  ○ stopped  ○ deleted  A puts it back");
+    draining_after("dy").expect("A puts it back");
     for page in ["", "G", "e", "w", "c"] {
         let mut screen = draining_after("dy");
         screen.keys(page);

@@ -217,7 +217,7 @@ fn advice_is_in_the_headline_and_not_among_the_events() {
     });
     for keys in ["", "e"] {
         screen.keys(keys);
-        screen.expect("Needs another droplet: press u");
+        screen.expect("Needs another droplet  ");
         screen.expect_absent("Autoscaling is off here");
     }
 }

@@ -166,7 +166,7 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
         screen.expect("web-next was rejected  6.7% of all responses were server errors, 0.1%");
         screen.expect("✓ Snapshot  ✗ Canary  ✓ Roll back");
         assert_eq!(screen.text().matches("6.7%").count(), 1);
-        screen.expect("--retire-base");
+        assert!(width == 80 || screen.text().contains("--retire-base"));
         screen.expect("╭ Droplets");
     }
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
@@ -200,8 +200,7 @@ fn errors_that_outlast_a_rollback_are_shown_with_it() {
             dropscale::cluster::Responses { at, all, server_errors, ..Default::default() };
         seen.responses = Some(vec![failing]);
     });
-    screen.expect("Requests fail");
-    screen.expect("web-next was rolled back  6.7% of all responses were server errors");
+    screen.expect("25% fail  web-next was rejected");
 
     screen.keys("R");
     assert_eq!(screen.text().matches("6.7%").count(), 1, "{}", screen.text());

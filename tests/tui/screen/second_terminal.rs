@@ -93,22 +93,18 @@ async fn the_snapshot_is_the_first_step_and_nothing_advises_against_the_release(
     detach_base(&bench).await;
     let mut overview = Watcher::open(&bench, "").await;
     let mut page = Watcher::open(&bench, "R").await;
-    overview.screen.expect("(select web-base)");
+    overview.screen.expect("A puts it back");
 
     let _deploy = snapshot_elsewhere(&bench).await;
     sleep(REFRESH).await;
     for _ in 0..3 {
         for frame in [overview.next_frame().await, page.next_frame().await] {
             assert!(frame.contains("Taking a snapshot of web-base"), "{frame}");
-            assert!(frame.contains("● Snapshot  ○ Canary  ○ Attach  ○ Replace"), "{frame}");
             let headline = frame.split('╭').next().unwrap();
-            assert!(
-                !headline.contains("(select web-base)") && !headline.contains("Press N"),
-                "{frame}"
-            );
+            assert!(!headline.contains("puts it back") && !headline.contains("Press N"), "{frame}");
         }
     }
-    page.screen.expect("3m so far");
+    page.screen.expect("● Snapshot  ○ Canary  ○ Attach  ○ Replace  3m so far");
     page.frames_until("✓ Snapshot  ● Canary").await;
 }
 
@@ -125,9 +121,9 @@ async fn a_snapshot_that_was_never_requested_stops_being_shown() {
         world.create_tag(&tag).unwrap();
         world.tag_droplet(&tag, id).unwrap();
     });
-    overview.frames_until("● Snapshot").await;
-    assert!(overview.frames_until("(select web-base)").await.len() <= 5);
-    overview.screen.expect_absent("● Snapshot");
+    overview.frames_until("Taking a snapshot").await;
+    assert!(overview.frames_until("A puts it back").await.len() <= 5);
+    overview.screen.expect_absent("Taking a snapshot");
 }
 
 #[tokio::test(start_paused = true)]
@@ -166,11 +162,11 @@ async fn nobody_is_asked_for_a_droplet_that_the_canary_provides() {
     detach_base(&bench).await;
     sleep(MINUTE * 5).await;
     let mut overview = Watcher::open(&bench, "").await;
-    overview.screen.expect("press u");
+    overview.screen.expect("u scales up");
 
     let _deploy = release_elsewhere(&bench, "a --retire-base --fresh").await;
     let frames = overview.frames_until("health check").await;
-    assert!(!frames.last().unwrap().contains("press u"), "{}", overview.screen.text());
+    assert!(!frames.last().unwrap().contains("u scales up"), "{}", overview.screen.text());
 }
 
 #[tokio::test(start_paused = true)]
@@ -180,14 +176,12 @@ async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_it
     let mut overview = Watcher::open(&bench, "").await;
     let _deploy = release_elsewhere(&bench, "bad").await;
 
-    overview.frames_until("Requests fail").await;
-    overview.screen.expect("errors: press t to roll back");
+    overview.frames_until("% fail").await;
+    overview.screen.expect("t rolls back");
 
-    for frame in overview.frames_until("bad was rejected").await {
-        let headline = frame.split('╭').next().unwrap();
-        assert!(headline.contains("33.3% of all re"), "{frame}");
-    }
-    overview.screen.expect_absent("to roll back");
+    overview.frames_until("bad was rejected").await;
+    overview.screen.expect_absent("rolls back");
+    overview.frames_until("bad was rejected: 33.3% of all responses").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -199,12 +193,11 @@ async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
     overview.frames_until("health check").await;
 
     bench.world.with(|world| world.set_load_factor(10.0));
-    overview.frames_until("Waiting for less load").await;
+    overview.frames_until("The cluster has too few droplets").await;
     for _ in 0..20 {
         let frame = overview.next_frame().await;
         assert!(
-            frame.contains("because the cluster has too few droplets")
-                && !frame.contains("to roll back"),
+            frame.contains("The cluster has too few droplets") && !frame.contains("rolls back"),
             "{frame}"
         );
     }

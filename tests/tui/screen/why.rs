@@ -48,7 +48,8 @@ fn bar(screen: &Screen, label: &str) -> (usize, usize) {
 fn one_number_leads_to_the_count_everywhere() {
     let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
     for text in [
-        "4 droplets are right  CPU 50%, target 60%, needs 4 droplets",
+        "4 droplets are right",
+        "CPU 50%, target 60%, needs 4 droplets",
         "▲ 5 above 60%",
         "below 45% for 10m ▼ 3",
     ] {

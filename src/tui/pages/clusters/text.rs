@@ -7,11 +7,13 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use crate::model::cluster::{Cost, plural};
-use crate::model::findings::Level;
+use crate::model::findings::{Level, Notice};
 use crate::tui::format::monthly;
-use crate::tui::status::{connection_problem, problems};
+use crate::tui::headline::{self, Viewpoint};
+use crate::tui::status::{connection_problem, repeats_failure};
+use crate::tui::tab::Tab;
 use crate::tui::view::Context;
-use crate::tui::widgets::{Autoscaler, fit_news, wrap};
+use crate::tui::widgets::wrap;
 use crate::util::sort::Sort;
 
 /// The most rows for each text, as a part of the page.
@@ -28,9 +30,11 @@ pub fn summary(context: &Context, clusters: &[Context], page: Rect) -> Vec<Line<
     lines
 }
 
-/// Returns what the autoscaler of a cluster is doing and why, and the cluster's problems.
+/// Returns the headline of a cluster.
 pub fn activity(cluster: &Context, area: Rect) -> Vec<Line<'static>> {
-    fit_news(&Autoscaler::new(cluster).news(area.width), area, cluster)
+    let viewpoint =
+        Viewpoint { context: cluster, tab: Tab::Clusters, selected: None, width: area.width };
+    headline::rows(viewpoint).into()
 }
 
 fn inventory(clusters: &[Context]) -> Line<'static> {
@@ -57,9 +61,16 @@ struct ProblemLine {
 }
 
 fn worst_problem(context: &Context) -> Option<ProblemLine> {
-    let mut all =
-        connection_problem(context.cluster).into_iter().chain(problems(context, |_| true));
-    let (level, text) = all.find(|(level, _)| *level > Level::Info)?;
+    let (level, text) = match connection_problem(context.cluster) {
+        Some((level, error)) => (level, context.complete(&error)),
+        None => {
+            let problems = context.problems();
+            let is_serious =
+                |it: &&Notice| it.level > Level::Info && !repeats_failure(it, context.cluster);
+            let worst = problems.iter().find(is_serious)?;
+            (worst.level, context.advise(&worst.message()))
+        }
+    };
     let (symbol, style) = context.theme().level(level);
     let line = context.highlight(vec![
         Span::styled(format!("{symbol} "), style),

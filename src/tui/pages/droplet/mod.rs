@@ -22,8 +22,8 @@ use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Settings, View};
 use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints};
 use crate::tui::widgets::{
-    Charts, draw_news_with, draw_programs, droplet_metrics, headline_rows, panel, public_address,
-    scrollbar, scrolled_text, value,
+    Charts, draw_notes_within, draw_programs, droplet_metrics, panel, public_address, scrollbar,
+    scrolled_text, value,
 };
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -50,7 +50,9 @@ const MAX_NOTICES: usize = 2;
 const GAUGES: [Gauge; 3] = [Gauge::Cpu, Gauge::Memory, Gauge::Outbound];
 
 /// From this height on, the page follows the logs while it shows live values.
-const MIN_HEIGHT_WITH_LOGS: u16 = 30;
+const MIN_HEIGHT_WITH_LOGS: u16 = 28;
+
+const MAX_NOTE_ROWS: u16 = 3;
 
 pub struct DropletPage {
     id: DropletId,
@@ -100,7 +102,7 @@ impl DropletPage {
     }
 
     /// Returns what is wrong with the droplet, for the top of the page.
-    fn headline(&self, context: &Context) -> Vec<Line<'static>> {
+    fn notes(&self, context: &Context) -> Vec<Line<'static>> {
         let mut lines = notices(context, Some(self.id), MAX_NOTICES);
         // Findings only describe the present.
         if context.past().is_none() {
@@ -155,7 +157,7 @@ impl DropletPage {
         let is_recorded = context.live.is_some_and(Live::is_recorded);
         let mut title = vec![member.droplet.name.clone().bold()];
         if !is_recorded {
-            title.extend([" ".into(), Status::of_droplet(member, context.cluster).span(theme)]);
+            title.extend([" ".into(), Status::of_shown_droplet(member, context).span(theme)]);
         }
 
         let mut block = panel(theme, title);
@@ -202,10 +204,6 @@ fn live_sample<'a>(context: &Context<'a>, member: &Member) -> Option<&'a LiveSam
 }
 
 impl View for DropletPage {
-    fn shows_operation(&self, _context: &Context) -> bool {
-        true
-    }
-
     fn title(&self, context: &Context) -> Option<String> {
         Some(self.member(context)?.droplet.name.clone())
     }
@@ -313,12 +311,12 @@ impl View for DropletPage {
         let Some(member) = self.member(context) else { return };
         let sample = if self.shows_history { None } else { live_sample(context, member) };
 
-        let below_headline =
-            draw_news_with(frame, area, context, headline_rows(area), self.headline(context));
+        let below_notes =
+            draw_notes_within(frame, area, context, MAX_NOTE_ROWS, &self.notes(context));
 
         let is_replay = context.live.is_some_and(Live::is_recorded);
         let has_logs = sample.is_some() && !is_replay && area.height >= MIN_HEIGHT_WITH_LOGS;
-        let body = self.draw_logs(frame, below_headline, context, has_logs);
+        let body = self.draw_logs(frame, below_notes, context, has_logs);
 
         let facts_area = match sample {
             Some(sample) => draw_live(frame, body, context, member, sample),

@@ -29,7 +29,7 @@ use crate::tui::export::report::markdown;
 use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{
-    RowSelection, Timeline, draw_moment, draw_news_with, note, panel, sample_near, wrap,
+    RowSelection, Timeline, draw_moment, draw_notes, note, panel, sample_near, wrap,
 };
 use crate::util::advice::add_flags;
 use crate::util::text::contains_ignoring_case;
@@ -86,11 +86,13 @@ impl CachedRows {
 
 /// From this height on, there is room for the timeline, and from this one on for a droplet below
 /// the events.
-const MIN_HEIGHT: u16 = 17;
+const MIN_HEIGHT: u16 = 15;
 const TALL: u16 = 32;
 
 const MIN_HEIGHT_WITH_BORDER: u16 = 7;
-const HEADLINE_ROWS: u16 = 4;
+
+/// On a narrower page, the story of an incident gets three rows.
+const MIN_WIDTH_WITH_TWO_ROWS: u16 = 100;
 
 /// From this width on, a droplet is shown beside the events.
 const WIDE: u16 = 110;
@@ -296,11 +298,12 @@ impl EventsPage {
     /// Draws all but the list of events, and returns its area.
     fn draw_around(&mut self, frame: &mut Frame, area: Rect, context: &Context) -> Rect {
         let text = Vec::from_iter(headline(context, self.incident(context)));
-        let rest = draw_news_with(frame, area, context, HEADLINE_ROWS, text);
+        let rows = if area.width >= MIN_WIDTH_WITH_TWO_ROWS { 2 } else { 3 };
+        let rest = draw_notes(frame, area, context, rows, &text);
 
         let cursor = self.cursor(context);
         self.timeline.show(context, cursor);
-        let max_timeline_height = Self::max_timeline_height(area.height, HEADLINE_ROWS);
+        let max_timeline_height = Self::max_timeline_height(area.height, rows);
         let heights = [
             Constraint::Length(self.timeline.height(context, max_timeline_height)),
             Constraint::Fill(1),
@@ -357,10 +360,6 @@ impl EventsPage {
 }
 
 impl View for EventsPage {
-    fn shows_operation(&self, _context: &Context) -> bool {
-        true
-    }
-
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let has_final_logs =
             self.log_scope(context).droplet.is_some_and(|id| context.final_logs(id).is_some());

@@ -15,9 +15,10 @@ use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::live::{
     describe_coverage, draw_chart, move_in_time, notices, time_hints, zoom,
 };
-use crate::tui::widgets::{
-    ColumnSet, DropletTable, PanelGrid, draw_news_with, draw_program_totals, headline_rows,
-};
+use crate::tui::widgets::{ColumnSet, DropletTable, PanelGrid, draw_notes, draw_program_totals};
+
+/// A lower page has one row for what is odd.
+const MIN_HEIGHT_WITH_TWO_NOTES: u16 = 28;
 
 /// From this width on, the programs are beside the rows.
 const WIDE: u16 = 170;
@@ -76,10 +77,6 @@ impl LivePage {
 }
 
 impl View for LivePage {
-    fn shows_operation(&self, _context: &Context) -> bool {
-        true
-    }
-
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let mut hints = self.time_hints(context);
         if context.state.demo {
@@ -136,8 +133,9 @@ impl View for LivePage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let rows = headline_rows(area);
-        let below = draw_news_with(frame, area, context, rows, notices(context, None, rows.into()));
+        let rows = if area.height >= MIN_HEIGHT_WITH_TWO_NOTES { 2 } else { 1 };
+        let notes = notices(context, None, rows.into());
+        let below = draw_notes(frame, area, context, rows, &notes);
 
         let has_charts = below.height >= 3 * MIN_CHART_ROWS;
         let chart_rows = if has_charts { (below.height / 5).clamp(MIN_CHART_ROWS, 8) } else { 0 };

@@ -29,11 +29,10 @@ use crate::model::log_summary::{RowKey, Tally};
 use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
 use crate::tui::format::{date, fit};
+use crate::tui::headline::LogFinding;
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{
-    Autoscaler, RowSelection, draw_headline, draw_news, heading, headline_rows, indented, wrap,
-};
+use crate::tui::widgets::{RowSelection, heading, indented, shorten, wrap};
 use crate::util::sort::Sort;
 
 /// How far the page goes back. The API reports a problem minutes after its cause.
@@ -163,6 +162,12 @@ impl LogsPage {
             Some(frozen) => frozen.tally.summarise(since, until, &chosen),
             None => self.digest.summarise(since, until, &chosen),
         };
+        // Logs that are still being read take nothing back.
+        let is_complete = self.pending == Some(0) && summary.total.requests > 0;
+        let finding = LogFinding::of(&summary, length, context);
+        if self.is_of_present() && !is_frozen && (is_complete || finding.is_some()) {
+            context.last_log_finding.replace(finding);
+        }
         self.panels.set_summary(summary, context.now);
     }
 
@@ -420,16 +425,20 @@ impl LogsPage {
         lines
     }
 
-    /// Draws the sentence below the urgent news, and returns the rest of the page.
+    /// Draws what the summary says, and returns the rest of the page.
     fn draw_sentence(&self, frame: &mut Frame, page: Rect, context: &Context) -> Rect {
-        let Some(sentence) = self.panels.headline(self.droplet(), context) else {
-            return draw_news(frame, page, context);
-        };
-        let rows = headline_rows(page);
-        let mut news = Autoscaler::new(context).without_cause().urgent_news(indented(page).width);
-        news.truncate(usize::from(rows) - 1);
-        news.push(sentence);
-        draw_headline(frame, page, context, rows, &news)
+        let [row, rest] =
+            Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(page);
+        if let Some(sentence) = self.panels.sentence(self.is_of_present(), context) {
+            let row = indented(row);
+            frame.render_widget(shorten(sentence, row.width.into(), context.theme()), row);
+        }
+        rest
+    }
+
+    /// Returns true if the summary describes all droplets as they are now.
+    fn is_of_present(&self) -> bool {
+        self.scope.droplet.is_none() && self.scope.moment.is_none()
     }
 
     fn draw_lines(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
@@ -466,10 +475,6 @@ impl View for LogsPage {
             hints.insert(0, (KeyAction::Back, "widen"));
         }
         hints
-    }
-
-    fn shows_operation(&self, _context: &Context) -> bool {
-        true
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {

@@ -11,7 +11,7 @@ use ratatui::text::{Line, Span};
 use serde_json::json;
 
 use super::tables::TableView;
-use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
+use crate::config::keymap::KeyAction;
 use crate::io::logs::Digest;
 use crate::model::cluster::DropletId;
 use crate::model::log_summary::{ErrorRow, Row, RowKey, Summary, Suspect, Table};
@@ -180,15 +180,15 @@ impl Panels {
         self.choices(table).iter().map(|choice| row_id(&choice.key)).collect()
     }
 
-    /// Returns the sentence with the key for the next step, if there are requests.
-    pub fn headline(
-        &self,
-        selected: Option<DropletId>,
-        context: &Context,
-    ) -> Option<Line<'static>> {
+    /// Returns the sentence of the summary, if there are requests. While the headline has it, this is
+    /// only their number.
+    pub fn sentence(&self, is_of_present: bool, context: &Context) -> Option<Line<'static>> {
         let theme = context.theme();
         if self.summary.total.requests == 0 {
             return None;
+        }
+        if is_of_present && context.log_finding().is_some() {
+            return Some(self.summary.total.sentence().to_string().into());
         }
 
         let style = match self.summary.suspect {
@@ -198,12 +198,7 @@ impl Panels {
             Some(_) => theme.error,
         };
         let sentence = self.summary.sentence(&context.options.zone);
-        let mut line = Line::from(Span::styled(sentence.claim, style).bold());
-        line.push_span(sentence.detail);
-        if let Some(step) = self.next_step(selected, context) {
-            line.push_span(format!(". {step}"));
-        }
-        Some(line)
+        Some(Line::from(vec![Span::styled(sentence.claim, style).bold(), sentence.detail.into()]))
     }
 
     /// Returns the droplets that the headline names, as long as they fail and get requests.
@@ -215,28 +210,6 @@ impl Panels {
         let is_attached =
             |id: &DropletId| context.member(*id).is_some_and(|member| member.attached);
         ids.iter().copied().filter(is_attached).collect()
-    }
-
-    fn next_step(&self, selected: Option<DropletId>, context: &Context) -> Option<String> {
-        let suspects = self.suspects(context);
-        let press = |action, effect: &str| {
-            let key = context.first_key(KeyContext::Page, action);
-            (!key.is_empty()).then(|| format!("`{key}` {effect}"))
-        };
-        let detach = KeyAction::Operate(KeyOperation::Detach);
-        let can_detach = context.cluster.group.is_none();
-
-        match (&suspects[..], selected) {
-            ([], _) => None,
-            ([_], None) if can_detach => press(detach, "takes it out"),
-            ([_], None) if !self.has_focus() => press(KeyAction::LogSummary, "selects it"),
-            (_, None) if !self.has_focus() => press(KeyAction::LogSummary, "selects one"),
-            _ if !can_detach => None,
-            ([only], Some(id)) if *only == id => press(detach, "takes it out"),
-            (_, Some(id)) if suspects.contains(&id) => press(detach, "takes this one out"),
-            ([_], Some(_)) => Some("To take it out, select it first".to_owned()),
-            _ => Some("To take one out, select it first".to_owned()),
-        }
     }
 
     /// Returns the rows of the panel that has the focus.

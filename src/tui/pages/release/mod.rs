@@ -12,6 +12,9 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
+/// The steps have a row of their own, below a sentence that may need two.
+const SENTENCE_ROWS: u16 = 3;
+
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::recording::Lane;
 use crate::control::scaling::{Deployment, Outcome};
@@ -24,8 +27,8 @@ use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{
-    Autoscaler, ChartSubject, Charts, PendingRelease, awaits_metrics, draw_headline,
-    final_log_lines, headline_rows, indented, note, panel, rows_of, value, wrap,
+    ChartSubject, Charts, PendingRelease, awaits_metrics, draw_notes, final_log_lines, indented,
+    note, panel, rows_of, value, wrap,
 };
 
 const VERSION_WIDTH: usize = 18;
@@ -422,10 +425,6 @@ fn draw_responses(
 }
 
 impl View for ReleasePage {
-    fn shows_operation(&self, _context: &Context) -> bool {
-        true
-    }
-
     fn hints(&self, context: &Context) -> Vec<Hint> {
         // Neither key would be about the release that another machine is starting.
         if context.cluster.awaited_snapshot().is_none() && PendingRelease::find(context).is_some() {
@@ -447,20 +446,9 @@ impl View for ReleasePage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let comparison = Comparison::new(*context);
         let lines = headline(comparison.as_ref(), context);
-        let autoscaler = Autoscaler::new(context);
-        let width = indented(area).width;
-
-        let is_running = comparison.as_ref().is_some_and(Comparison::is_running);
-        let news = if context.cluster.observation.is_none() {
-            // Nothing is known about releases yet.
-            autoscaler.news(width)
-        } else if is_running || PendingRelease::find(context).is_some() {
-            autoscaler.news_around(lines, width)
-        } else {
-            [autoscaler.without_release().urgent_news(width), lines].concat()
-        };
-        // The steps have a row of their own.
-        let rest = draw_headline(frame, area, context, headline_rows(area) + 1, &news);
+        // Nothing is known about releases before the first refresh.
+        let lines = if context.cluster.observation.is_some() { &lines[..] } else { &[] };
+        let rest = draw_notes(frame, area, context, SENTENCE_ROWS, lines);
 
         match comparison {
             Some(comparison) => comparison.draw(frame, rest),

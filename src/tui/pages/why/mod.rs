@@ -17,15 +17,14 @@ use serde_json::json;
 use super::events::last_event_lines;
 use crate::config::keymap::KeyAction;
 use crate::control::worker::{Event, EventKind};
-use crate::model::cluster::plural;
-use crate::model::policy::{Decision, Reason, Rule, ScalingAction};
+use crate::model::policy::{Rule, ScalingAction};
 use crate::tui::export::Records;
+use crate::tui::headline::{News, describe_reason};
 use crate::tui::overlays::auto_hint;
-use crate::tui::status::{connection_problem, problems};
+use crate::tui::status::connection_problem;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{
-    Autoscaler, ChartSubject, Charts, TimeCursor, draw_headline, headline_rows, indented, note,
-    panel, rows_of, scrollbar, wrap,
+    ChartSubject, Charts, TimeCursor, draw_notes, indented, note, panel, rows_of, scrollbar, wrap,
 };
 
 /// From these widths on, two panels are in a row: those with short lines, and all of them.
@@ -37,8 +36,8 @@ const AROUND_TEXT: u16 = 4;
 
 /// The rows of the chart at least, and those of a page that has room for it.
 const MIN_CHART: u16 = 7;
-const MIN_HEIGHT_WITH_CHART: u16 = 18;
-const MIN_HEIGHT_WITH_TALL_CHART: u16 = 30;
+const MIN_HEIGHT_WITH_CHART: u16 = 16;
+const MIN_HEIGHT_WITH_TALL_CHART: u16 = 28;
 
 #[derive(Default)]
 pub struct WhyPage {
@@ -70,60 +69,15 @@ impl Panel {
     }
 }
 
-/// Returns the verdict and its reason, and what a running operation is doing.
-fn headline(context: &Context, width: u16, rows: u16) -> Vec<Line<'static>> {
-    let mut autoscaler = Autoscaler::new(context);
-    if autoscaler.is_steady
-        && context.harm().is_none()
-        && let Some(decision) = &context.cluster.decision
-        && is_right(decision)
-    {
-        let verb = if decision.serving == 1 { "is" } else { "are" };
-        autoscaler.title = format!("{} {verb} right", plural(decision.serving, "droplet"));
-        autoscaler.style = context.theme().ok;
-    }
-
-    // The problems have their own panel.
-    autoscaler.errors.clear();
-    autoscaler.warnings.clear();
-    autoscaler.is_steady = false;
-
-    let mut news = autoscaler.news(width);
-    if let Some(capacity) = context.capacity()
-        && !capacity.do_visitors_suffer
-        && news.len() < rows.into()
-    {
-        news.push(capacity.describe_room().into());
-    }
-    news
-}
-
-/// Returns true if the droplets that serve are known to be enough.
-fn is_right(decision: &Decision) -> bool {
-    let is_known = matches!(
-        decision.reason,
-        Reason::Target { .. } | Reason::Between | Reason::NotAllCalm { .. }
-    );
-    let mut needs = decision.rules.iter().filter_map(|rule| rule.need);
-    let is_short = needs.any(|need| {
-        need.explain_patience().is_some()
-            || (need.is_shared() && need.plain_count() > decision.current)
-    });
-    is_known
-        && !is_short
-        && decision.wanted == ScalingAction::NoChange
-        && decision.serving == decision.current
-}
-
 fn problem_list(context: &Context) -> Panel {
-    let problems =
-        connection_problem(context.cluster).into_iter().chain(problems(context, |_| true));
-    let problem = |(level, text): (_, String)| {
+    let mut lines = Vec::new();
+    if let Some((level, error)) = connection_problem(context.cluster) {
         let (symbol, style) = context.theme().level(level);
         let symbol = Span::styled(format!("{symbol} "), style);
-        context.highlight(vec![symbol, text.into()])
-    };
-    Panel::new("Problems", problems.map(problem).collect())
+        lines.push(context.highlight(vec![symbol, context.complete(&error).into()]));
+    }
+    lines.extend(News::all(context).iter().map(|news| news.line(context)));
+    Panel::new("Problems", lines)
 }
 
 fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
@@ -220,10 +174,6 @@ impl WhyPage {
 }
 
 impl View for WhyPage {
-    fn shows_operation(&self, _context: &Context) -> bool {
-        true
-    }
-
     fn hints(&self, context: &Context) -> Vec<Hint> {
         vec![
             (KeyAction::Limits, "limits"),
@@ -270,9 +220,10 @@ impl View for WhyPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let headline = headline(context, indented(area).width, headline_rows(area));
+        let reason = Vec::from_iter(describe_reason(context).map(Line::from));
         let panels = arrange(context, area);
-        let below = draw_headline(frame, area, context, headline_rows(area), &headline);
+        let reason_rows = if area.width >= WIDE { 1 } else { 2 };
+        let below = draw_notes(frame, area, context, reason_rows, &reason);
 
         // The panels scroll if they need more than the chart leaves.
         let chart_rows = match area.height {

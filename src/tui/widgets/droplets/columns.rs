@@ -120,7 +120,7 @@ impl DropletTable<'_> {
     fn min_width(&self, column: Column, table_width: u16) -> u16 {
         match column {
             Column::Name => self.name_width(table_width),
-            Column::Status => 11,
+            Column::Status => self.status_width(),
             Column::Role => 5,
             Column::Price => self.price_width(),
             Column::Metric(metric) => value_width(metric),
@@ -141,6 +141,13 @@ impl DropletTable<'_> {
         let indent = if self.column_set == ColumnSet::Account { 2 } else { 0 };
         let max_width = (table_width / 4).clamp(8, 28);
         u16::try_from(longest + indent).unwrap_or(u16::MAX).clamp(8, max_width)
+    }
+
+    /// The column only grows for the mark of a suspect.
+    fn status_width(&self) -> u16 {
+        let marks = self.members.iter().filter_map(|it| self.context.mark_of(it.droplet.id));
+        let longest = marks.map(|mark| "! ".len() + mark.len()).max().unwrap_or(0);
+        u16::try_from(longest).unwrap_or(u16::MAX).max(11)
     }
 
     fn price_width(&self) -> u16 {

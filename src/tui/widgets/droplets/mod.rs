@@ -186,7 +186,8 @@ impl<'a> DropletTable<'a> {
         for (row, member) in rows {
             let stands_out =
                 self.outliers.find(member).is_some() && !self.is_busy_by_comparison(member);
-            if !stands_out && suspect_mark(member, self.context).is_none() {
+            // The status of a suspect says more.
+            if !stands_out || self.context.mark_of(member.droplet.id).is_some() {
                 continue;
             }
 
@@ -331,7 +332,7 @@ impl<'a> DropletTable<'a> {
         let theme = self.context.theme();
         match self.outdated_status(member) {
             Some(text) => Span::styled(text, theme.label),
-            None => Status::of_droplet(member, self.context.cluster).span(theme),
+            None => Status::of_shown_droplet(member, self.context).span(theme),
         }
     }
 
@@ -358,7 +359,7 @@ impl<'a> DropletTable<'a> {
             return text.unwrap_or_default().to_owned();
         }
 
-        if let Some(mark) = suspect_mark(member, self.context) {
+        if let Some(mark) = self.context.mark_of(id) {
             return mark.to_owned();
         }
         if let Some(live) = self.context.live
@@ -523,10 +524,6 @@ fn count_by_stage(observation: &Observation) -> String {
         }
     }
     parts.join(", ")
-}
-
-fn suspect_mark(member: &Member, context: &Context) -> Option<&'static str> {
-    context.cluster.cause()?.mark_of(member.droplet.id)
 }
 
 fn has_border(frame: &Frame) -> bool {

@@ -81,7 +81,7 @@ fn importance(member: &Member, context: &Context, outliers: &Outliers) -> u8 {
         Level::Error => 3,
         Level::Warning => 2,
         // The first row starts out selected, so `d` would propose a clone just for being busy.
-        _ if super::suspect_mark(member, context).is_some() => 2,
+        _ if context.mark_of(member.droplet.id).is_some() => 2,
         _ if outliers.is_extreme(member.droplet.id) => 1,
         _ => 0,
     }

@@ -138,7 +138,7 @@ impl DropletTable<'_> {
             Line::from(if is_selected { name.patch_style(theme.selected) } else { name });
 
         // The usual status needs no words.
-        let is_healthy = Status::of_droplet(member, context.cluster).level == Level::Done;
+        let is_healthy = Status::of_shown_droplet(member, context).level == Level::Done;
         let mut status = Line::default();
         if is_healthy && self.outdated_status(member).is_none() {
             title.push_span(Span::styled(" ●", theme.ok));

@@ -1,0 +1,168 @@
+//! The second row: what dropscale does at the moment, here or on another machine.
+
+use ratatui::text::Line;
+
+use super::Viewpoint;
+use super::outlook::{self, Outlook};
+use super::row::{Part, Priority, Row, title};
+use crate::control::worker::ConnectionState;
+use crate::model::release::{NextStep, ReleaseProgress, Waiting};
+use crate::tui::format::clock;
+use crate::tui::status::connecting::describe_wait;
+use crate::tui::tab::Tab;
+use crate::tui::view::Context;
+use crate::tui::widgets::{
+    PendingRelease, RunningOperation, describe_release, put_back_hint, release_clock,
+    waiting_change,
+};
+
+pub struct Action {
+    pub row: Row,
+    /// Whether nothing is about to change, so that a long error may take this row.
+    pub is_calm: bool,
+    /// Whether it has a figure of the load, which the first row then leaves out.
+    pub quotes_load: bool,
+    /// Whether it ends with a reason that Why has, too.
+    pub has_reason: bool,
+}
+
+impl Action {
+    pub fn describe(viewpoint: Viewpoint<'_>, is_reason_told: bool) -> Self {
+        let mut action = Self::of_cluster(viewpoint, is_reason_told);
+        if let Some([short, long]) = waiting_change(viewpoint.context) {
+            action
+                .row
+                .add_right(Part::new(Priority::Always, short).or_longer(Priority::Medium, long));
+            action.is_calm = false;
+            action.has_reason = false;
+        }
+        action
+    }
+
+    pub(super) fn busy(row: Row) -> Self {
+        Self { row, is_calm: false, quotes_load: false, has_reason: false }
+    }
+
+    pub(super) fn calm(row: Row) -> Self {
+        Self { is_calm: true, ..Self::busy(row) }
+    }
+
+    fn of_cluster(viewpoint: Viewpoint<'_>, is_reason_told: bool) -> Self {
+        let context = viewpoint.context;
+        let cluster = context.cluster;
+        let theme = context.theme();
+
+        // Only an operation of this process is known to go on without a connection.
+        if !cluster.is_operating()
+            && let Some(row) = describe_retry(context)
+        {
+            return Self::calm(row);
+        }
+        if let Some(running) = RunningOperation::find(context) {
+            return Self::busy(describe_operation(&running, viewpoint));
+        }
+        if let Some(row) = describe_running_release(viewpoint) {
+            return Self::busy(row);
+        }
+
+        if cluster.observation.is_some()
+            && let Some(group) = &cluster.group
+        {
+            let mut row = Row::titled("Only watching", theme.label);
+            row.add(Part::new(Priority::High, context.sentence(&group.describe())));
+            return Self::calm(row);
+        }
+        match cluster.decision.as_deref() {
+            Some(decision) => outlook::describe(decision, viewpoint, is_reason_told),
+            None => Self::calm(Row::new(Part::new(Priority::Always, describe_wait(context)))),
+        }
+    }
+}
+
+fn describe_retry(context: &Context) -> Option<Row> {
+    let ConnectionState::Failing { retry_at, .. } = &context.cluster.connection else {
+        return None;
+    };
+    let label = |text: String| Line::styled(text, context.theme().label);
+
+    let retry = format!("Next attempt at {}", clock(*retry_at, &context.options.zone));
+    let mut part = Part::new(Priority::Always, label(retry.clone()));
+    if context.cluster.group.is_none() {
+        let whole = format!("Nothing is scaled until it works again. {retry}");
+        part = part.or_longer(Priority::High, label(whole));
+    }
+    Some(Row::new(part))
+}
+
+fn describe_operation(running: &RunningOperation, viewpoint: Viewpoint<'_>) -> Row {
+    let context = viewpoint.context;
+    let theme = context.theme();
+    let [short, long] = running.describe().map(|words| title(words, theme.capacity));
+    let mut row = Row::new(Part::new(Priority::Always, short).or_longer(Priority::High, long));
+
+    if let Some([current, all]) = running.steps(context) {
+        row.add(Part::new(Priority::Key, current).or_longer(Priority::Medium, all));
+    }
+    let time = running.time_left(context);
+    let has_own_clock = running.is_release_step && viewpoint.tab == Tab::Release;
+    if !time.is_empty() && !has_own_clock {
+        row.add(Part::new(Priority::High, Line::styled(time, theme.label)));
+    }
+    if let Some(note) = running.note(context) {
+        row.add(Part::new(Priority::Low, Line::styled(note, theme.label)));
+    }
+    if let Some((key, effect)) = put_back_hint(context) {
+        row.add_right(Part::of_key(&key, &effect, theme));
+    }
+    row
+}
+
+/// Says what a release does between its operations. Why it is blocked is among the problems.
+fn describe_running_release(viewpoint: Viewpoint<'_>) -> Option<Row> {
+    let context = viewpoint.context;
+    let cluster = context.cluster;
+    let theme = context.theme();
+    let has_own_words = viewpoint.tab == Tab::Release;
+
+    if let Some(pending) = PendingRelease::find(context) {
+        let short = Part::new(Priority::Always, title("Taking a snapshot", theme.capacity));
+        let long = title(format!("{} for a release", pending.title), theme.capacity);
+        let mut row = Row::new(short.or_longer(Priority::Key, long));
+        if !has_own_words && let Some(time) = pending.clock {
+            row.add(Part::new(Priority::High, Line::styled(time, theme.label)));
+        }
+        return Some(row);
+    }
+
+    let observation = cluster.observation.as_ref()?;
+    let activity = describe_release(observation)?;
+    let ReleaseProgress { step, text, .. } =
+        ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
+    let style = match step {
+        NextStep::Blocked(_) => theme.error,
+        NextStep::Wait(Waiting::Doubt(_)) => theme.warning,
+        _ => theme.capacity,
+    };
+
+    let mut row = Row::titled(activity, style);
+    if !has_own_words {
+        let is_blocked = matches!(step, NextStep::Blocked(_));
+        let text =
+            if is_blocked { "The release is blocked".to_owned() } else { context.complete(&text) };
+        row.add(Part::new(Priority::High, context.highlight(text)));
+        if let Some(time) = release_clock(context) {
+            row.add(Part::new(Priority::Medium, Line::styled(time, theme.label)));
+        }
+    }
+
+    // A release can wait for a droplet that only a person adds.
+    let outlook = cluster.decision.as_deref().map(|decision| Outlook::new(decision, context));
+    if context.harm().is_none()
+        && let Some(key) = outlook.filter(|it| it.is_addition).and_then(|it| it.key)
+    {
+        row.add_right(key);
+    } else if !row.fits_whole(viewpoint.second_width()) {
+        row.add_right(viewpoint.way_to(Tab::Release, "says more", Priority::Low));
+    }
+    Some(row)
+}

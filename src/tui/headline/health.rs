@@ -1,0 +1,107 @@
+//! The first row: the worst news about a cluster, or else how much it has to do.
+
+use ratatui::text::Span;
+
+use super::news::News;
+use super::row::{Part, Priority, Row, title};
+use super::{Viewpoint, harm};
+use crate::control::worker::ConnectionState;
+use crate::model::cluster::{Advice, Metric, plural};
+use crate::model::findings::Level;
+use crate::tui::status::Status;
+use crate::tui::status::health::outdated_for;
+use crate::tui::view::Context;
+use crate::tui::widgets::Value;
+use crate::util::text::capitalize;
+
+/// A first row about something that is wrong.
+pub struct Lead {
+    pub row: Row,
+    /// Whether it is also the reason for the decision, which the second row then leaves out.
+    pub is_reason: bool,
+}
+
+/// Describes the worst trouble, and takes what it tells out of `news`.
+pub fn describe_trouble(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Lead> {
+    let context = viewpoint.context;
+    if let ConnectionState::Failing { error, .. } = &context.cluster.connection {
+        let mut row = start(Level::Error, "No connection", context);
+        let error = context.highlight(context.complete(&context.sentence(error)));
+        row.add(Part::new(Priority::Always, error));
+        return Some(Lead { row, is_reason: false });
+    }
+    if let Some(row) = harm::describe(viewpoint, news) {
+        return Some(Lead { row, is_reason: false });
+    }
+
+    let has_error = news.first().is_some_and(|worst| worst.level == Level::Error);
+    if !has_error && outdated_for(context.cluster, context.now).is_some() {
+        let mut row = start(Level::Warning, "Outdated", context);
+        row.add(Part::new(Priority::High, "The last refresh has not returned yet"));
+        return Some(Lead { row, is_reason: false });
+    }
+
+    if news.is_empty() {
+        return None;
+    }
+    let worst = news.remove(0);
+    Some(Lead { row: describe_news(&worst, viewpoint), is_reason: worst.is_reason })
+}
+
+/// Starts a row with a symbol and a few words.
+pub fn start(level: Level, words: &str, context: &Context) -> Row {
+    let status = Status::new(level, words);
+    Row::titled(format!("{} {words}", status.symbol), status.style(context.theme()))
+}
+
+fn describe_news(news: &News, viewpoint: Viewpoint<'_>) -> Row {
+    let context = viewpoint.context;
+    let (symbol, style) = context.theme().level(news.level);
+    let line = |text: &Advice| {
+        let mut line = news.words(text, context);
+        line.spans.splice(..0, [title(symbol.to_string(), style), Span::from(" ")]);
+        line
+    };
+
+    let whole = Row::new(Part::new(Priority::Always, line(&news.message)));
+    let key = viewpoint.key_of_advice(&news.solution);
+    if key.is_none() && whole.fits_whole(viewpoint.width.into()) {
+        return whole;
+    }
+
+    let what = Part::new(Priority::Always, line(&Advice::new(&news.brief)));
+    let mut row = Row::new(what.or_longer(Priority::High, line(&Advice::new(&news.what))));
+    row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Medium)));
+    row
+}
+
+/// Describes a cluster without news. The load is left to the second row if that quotes it.
+pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
+    let context = viewpoint.context;
+    let status = Status::of_cluster_without_problems(context);
+    let mut row = start(status.level, &capitalize(&status.text), context);
+    let Some(observation) = &context.cluster.observation else { return row };
+    let serving = observation.serving().count();
+    if serving == 0 {
+        return row;
+    }
+
+    // Some titles end with "droplets" already.
+    let mut droplets = if status.level == Level::Done {
+        plural(serving, "droplet")
+    } else {
+        format!("{serving} serving")
+    };
+    let cpu = Value::of_cluster(context, Metric::Cpu);
+    if !is_load_quoted
+        && cpu.is_current
+        && let Some(percent) = cpu.get()
+    {
+        droplets = format!("{droplets} at {} CPU", Metric::Cpu.format(percent));
+    }
+    row.add(Part::new(Priority::Key, droplets));
+    if let Some(capacity) = context.capacity() {
+        row.continue_with(Priority::High, format!(", with {}", capacity.describe_spare_room()));
+    }
+    row
+}

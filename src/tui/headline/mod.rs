@@ -1,0 +1,109 @@
+//! The two rows below the header, on every tab. The first says how the visitors are, why, and which key
+//! helps. The second says what dropscale does. Each fact stands once, and whatever else is wrong is a
+//! count that leads to Why.
+//!
+//! `health` and `harm` write the first row, and `action` and `outlook` the second. `news` lists what
+//! is wrong, `keys` names the key for a remedy, and `row` fits the parts into the width.
+
+mod action;
+mod harm;
+mod health;
+mod keys;
+mod log_finding;
+mod news;
+mod outlook;
+mod row;
+
+pub(crate) use log_finding::LogFinding;
+pub use news::News;
+pub use outlook::describe_reason;
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::text::Line;
+use ratatui::widgets::Paragraph;
+
+use self::action::Action;
+use self::row::{Part, Priority, Row};
+use super::tab::Tab;
+use super::view::Context;
+use super::widgets::indented;
+use crate::config::keymap::KeyContext;
+use crate::model::cluster::DropletId;
+
+const ROWS: u16 = 2;
+
+/// The second row starts below the first word of the first one.
+const INDENT: &str = "  ";
+
+/// Where the headline is shown.
+#[derive(Clone, Copy)]
+pub struct Viewpoint<'a> {
+    pub context: &'a Context<'a>,
+    /// What its page explains is left out.
+    pub tab: Tab,
+    /// The droplet on which keys act.
+    pub selected: Option<DropletId>,
+    pub width: u16,
+}
+
+/// Returns the area of the headline, and the rest for the page.
+pub fn split(area: Rect) -> [Rect; 2] {
+    let [top, page] = Layout::vertical([Constraint::Length(ROWS), Constraint::Fill(1)]).areas(area);
+    [indented(top), page]
+}
+
+pub fn draw(frame: &mut Frame, area: Rect, viewpoint: Viewpoint<'_>) {
+    frame.render_widget(Paragraph::new(Vec::from(rows(viewpoint))), area);
+}
+
+pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
+    let theme = viewpoint.context.theme();
+    let width = usize::from(viewpoint.width);
+    let mut news = News::beside_harm(viewpoint);
+
+    let lead = health::describe_trouble(viewpoint, &mut news);
+    let is_reason_told = lead.as_ref().is_some_and(|lead| lead.is_reason);
+    let action = Action::describe(viewpoint, is_reason_told);
+    let first = match lead {
+        Some(lead) => lead.row,
+        None => health::describe_calm(viewpoint, action.quotes_load || viewpoint.tab == Tab::Why),
+    };
+
+    let mut first = first.fit(width);
+    let mut second = action.row;
+    if action.is_calm
+        && let Some(rest) = first.split_off_overflow(viewpoint.width)
+    {
+        second = Row::new(Part::new(Priority::Always, rest));
+    }
+
+    let second_width = viewpoint.second_width();
+    if !news.is_empty() && viewpoint.tab != Tab::Why {
+        let count = Line::styled(format!("{} more in Why", news.len()), theme.warning);
+        second.add_right(Part::new(Priority::Key, count));
+    } else if action.has_reason && !second.fits_whole(second_width) {
+        second.add_right(viewpoint.way_to_why("says why", Priority::Low));
+    }
+
+    let mut second = second.fit(second_width).into_line(second_width, theme);
+    second.spans.insert(0, INDENT.into());
+    [first.into_line(width, theme), second]
+}
+
+impl Viewpoint<'_> {
+    fn second_width(&self) -> usize {
+        usize::from(self.width).saturating_sub(INDENT.len())
+    }
+
+    fn way_to_why(&self, effect: &str, priority: Priority) -> Part {
+        self.way_to(Tab::Why, effect, priority)
+    }
+
+    fn way_to(&self, tab: Tab, effect: &str, priority: Priority) -> Part {
+        let key = self.context.first_key(KeyContext::Page, tab.key_action());
+        if key.is_empty() || self.tab == tab {
+            return Part::none();
+        }
+        Part::new(priority, row::key_hint(&key, effect, self.context.theme()))
+    }
+}

@@ -1,0 +1,182 @@
+//! One row of the headline. Each of its parts has shorter and longer forms, so that a narrow screen
+//! leaves out whole parts instead of cutting a sentence.
+
+use ratatui::style::{Style, Stylize};
+use ratatui::text::{Line, Span};
+
+use crate::tui::Theme;
+use crate::tui::widgets::{command_style, shorten, wrap};
+use crate::util::sort::Sort;
+
+/// The columns between two parts.
+const GAP: usize = 2;
+
+/// The order in which forms get the room of a row.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Priority {
+    /// The form is shown even if it does not fit.
+    Always,
+    Key,
+    High,
+    Medium,
+    Low,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    /// After a gap.
+    Left,
+    /// Right after the previous part, whose sentence it continues.
+    Attached,
+    Right,
+}
+
+/// The forms of a part, the shortest first.
+#[derive(Clone)]
+pub struct Part(Vec<(Priority, Line<'static>)>);
+
+impl Part {
+    pub fn new(priority: Priority, form: impl Into<Line<'static>>) -> Self {
+        Self(vec![(priority, form.into())])
+    }
+
+    pub fn none() -> Self {
+        Self(Vec::new())
+    }
+
+    pub fn or_longer(mut self, priority: Priority, form: impl Into<Line<'static>>) -> Self {
+        self.0.push((priority, form.into()));
+        self
+    }
+
+    /// Returns the part for a key: `D takes it out`.
+    pub fn of_key(key: &str, effect: &str, theme: &Theme) -> Self {
+        Self::new(Priority::Key, key_hint(key, effect, theme))
+    }
+}
+
+pub fn key_hint(key: &str, effect: &str, theme: &Theme) -> Line<'static> {
+    let key = Span::styled(key.to_owned(), command_style(theme));
+    Line::from(vec![key, format!(" {effect}").into()])
+}
+
+pub fn title(text: impl Into<String>, style: Style) -> Span<'static> {
+    Span::styled(text.into(), style).bold()
+}
+
+pub struct Row(Vec<(Side, Part)>);
+
+/// A row in the forms that fit.
+pub struct FittedRow {
+    pub left: Line<'static>,
+    pub right: Line<'static>,
+}
+
+impl Row {
+    pub fn new(start: Part) -> Self {
+        Self(vec![(Side::Left, start)])
+    }
+
+    pub fn titled(text: impl Into<String>, style: Style) -> Self {
+        Self::new(Part::new(Priority::Always, title(text, style)))
+    }
+
+    pub fn add(&mut self, part: Part) {
+        self.0.push((Side::Left, part));
+    }
+
+    /// Adds the rest of a sentence, which starts with its punctuation.
+    pub fn continue_with(&mut self, priority: Priority, rest: impl Into<Line<'static>>) {
+        self.0.push((Side::Attached, Part::new(priority, rest)));
+    }
+
+    pub fn add_right(&mut self, part: Part) {
+        self.0.push((Side::Right, part));
+    }
+
+    /// Returns true if the longest form of each part fits.
+    pub fn fits_whole(&self, width: usize) -> bool {
+        let longest: Vec<_> =
+            self.0.iter().map(|(_, part)| part.0.last().map(|it| &it.1)).collect();
+        self.arrange(&longest).width() <= width
+    }
+
+    pub fn fit(&self, width: usize) -> FittedRow {
+        let mut offers = Vec::new();
+        for (index, (_, part)) in self.0.iter().enumerate() {
+            offers.extend(part.0.iter().map(|(priority, form)| (*priority, index, form)));
+        }
+        offers.stable_sort_by_key(|(priority, ..)| *priority);
+
+        let mut chosen = vec![None; self.0.len()];
+        for (priority, index, form) in offers {
+            let previous = chosen[index].replace(form);
+            if priority != Priority::Always && self.arrange(&chosen).width() > width {
+                chosen[index] = previous;
+            }
+        }
+        self.arrange(&chosen)
+    }
+
+    fn arrange(&self, chosen: &[Option<&Line<'static>>]) -> FittedRow {
+        let mut row = FittedRow { left: Line::default(), right: Line::default() };
+        for ((side, _), form) in self.0.iter().zip(chosen) {
+            let Some(form) = form else { continue };
+            let line = if *side == Side::Right { &mut row.right } else { &mut row.left };
+            if *side != Side::Attached && !line.spans.is_empty() {
+                line.push_span(" ".repeat(GAP));
+            }
+            let spans = form.spans.iter().cloned();
+            line.extend(spans.map(|span| Span { style: form.style.patch(span.style), ..span }));
+        }
+        row
+    }
+}
+
+impl FittedRow {
+    fn width(&self) -> usize {
+        let gap = if self.right.spans.is_empty() { 0 } else { GAP };
+        self.left.width() + gap + self.right.width()
+    }
+
+    /// Takes away the words that do not fit, and returns them.
+    pub fn split_off_overflow(&mut self, width: u16) -> Option<Line<'static>> {
+        let mut rows = wrap(&self.left, width).into_iter();
+        self.left = rows.next()?;
+        // The first span of a continued row is its indent.
+        let rest: Line = rows.flat_map(|row| row.spans.into_iter().skip(1)).collect();
+        if rest.spans.is_empty() { None } else { Some(rest) }
+    }
+
+    /// Only text that we did not write, such as an error of the API, can still be too long.
+    pub fn into_line(self, width: usize, theme: &Theme) -> Line<'static> {
+        if self.right.spans.is_empty() {
+            return shorten(self.left, width, theme);
+        }
+        let room = width.saturating_sub(self.right.width() + GAP);
+        let mut line = shorten(self.left, room, theme);
+        line.push_span(" ".repeat(room.saturating_sub(line.width()) + GAP));
+        line.extend(self.right.spans);
+        line
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tui::fixtures;
+
+    #[test]
+    fn a_narrow_row_drops_the_evidence_and_keeps_the_key() {
+        let theme = fixtures::options().theme;
+        let mut row = Row::titled("12% fail", Style::new());
+        row.add(Part::new(Priority::Always, "one fails").or_longer(Priority::High, "web003 fails"));
+        row.continue_with(Priority::Low, ": it is silent");
+        row.add_right(Part::of_key("T", "logs", &theme));
+
+        let text = |width| row.fit(width).into_line(width, &theme).to_string();
+        assert_eq!(text(46), "12% fail  web003 fails: it is silent    T logs");
+        assert_eq!(text(32), "12% fail  web003 fails    T logs");
+        assert_eq!(text(28), "12% fail  one fails   T logs");
+    }
+}
