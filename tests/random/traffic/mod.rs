@@ -18,6 +18,7 @@ mod collapse;
 pub mod day;
 mod false_alarms;
 mod full;
+mod headline;
 mod incidents;
 mod outputs;
 pub mod overload;
