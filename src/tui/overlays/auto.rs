@@ -19,7 +19,7 @@ use crate::model::policy::{ScalingAction, ScalingMode};
 use crate::tui::format::age;
 use crate::tui::status::autoscaling::{Autoscaling, format_end, other_scaler};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
+use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled, scrolled_text, wrap};
 use crate::util::text::capitalize;
 
 const PAUSES: [Duration; 4] = [
@@ -293,9 +293,8 @@ impl View for AutoDialog {
             KeyAction::SwitchButton => self.select_next_button(),
             KeyAction::Up if offers_pause => self.pause = (self.pause + 1).min(PAUSES.len() - 1),
             KeyAction::Down if offers_pause => self.pause = self.pause.saturating_sub(1),
-            KeyAction::Up | KeyAction::PageUp => self.scroll = self.scroll.saturating_sub(1),
-            KeyAction::Down | KeyAction::PageDown => self.scroll = self.scroll.saturating_add(1),
-            _ => return None,
+            // This dialog only scrolls if a few of its rows fit.
+            _ => self.scroll = scrolled(self.scroll, action, 1)?,
         }
         Some(Vec::new())
     }

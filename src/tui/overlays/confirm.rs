@@ -20,14 +20,15 @@ use crate::control::worker::{
 };
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, plural};
-use crate::model::findings::Level;
-use crate::model::findings::Place;
+use crate::model::findings::{Level, Place};
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_wait, name_change};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
-use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
+use crate::tui::widgets::{
+    PAGE_ROWS, boxed_panel, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
+};
 use crate::util::text::capitalize;
 
 /// After the plan has changed, it cannot be confirmed for this long.
@@ -359,15 +360,10 @@ impl View for Confirm {
                 self.is_accept_selected = !self.is_accept_selected && self.drawn.is_some();
                 Vec::new()
             }
-            KeyAction::Up => {
-                self.scroll = self.scroll.saturating_sub(1);
+            _ => {
+                self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
                 Vec::new()
             }
-            KeyAction::Down => {
-                self.scroll = self.scroll.saturating_add(1);
-                Vec::new()
-            }
-            _ => return None,
         })
     }
 

@@ -10,7 +10,7 @@ use crate::model::cluster::DropletId;
 use crate::tui::format::{clock, date};
 use crate::tui::pages::DropletPage;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{fact, text_overlay};
+use crate::tui::widgets::{PAGE_ROWS, fact, scrolled, text_overlay};
 
 pub struct EventDetails {
     event: Event,
@@ -93,15 +93,10 @@ impl View for EventDetails {
                 Some(id) => vec![Effect::Close, Effect::Open(Box::new(DropletPage::new(id)))],
                 None => vec![Effect::Close],
             },
-            KeyAction::Up => {
-                self.scroll = self.scroll.saturating_sub(1);
+            _ => {
+                self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
                 Vec::new()
             }
-            KeyAction::Down => {
-                self.scroll += 1;
-                Vec::new()
-            }
-            _ => return None,
         })
     }
 

@@ -8,7 +8,7 @@ use crate::config::keymap::{KeyAction, KeyContext};
 use crate::io::logs::LogLine;
 use crate::tui::format::date;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{fact, text_overlay};
+use crate::tui::widgets::{PAGE_ROWS, fact, scrolled, text_overlay};
 use crate::util::text::clean;
 
 /// A line of a log with its full text.
@@ -33,12 +33,10 @@ impl View for LineDetails {
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
-        self.scroll = match action {
-            KeyAction::Open => return Some(vec![Effect::Close]),
-            KeyAction::Up => self.scroll.saturating_sub(1),
-            KeyAction::Down => self.scroll.saturating_add(1),
-            _ => return None,
-        };
+        if action == KeyAction::Open {
+            return Some(vec![Effect::Close]);
+        }
+        self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
         Some(Vec::new())
     }
 

@@ -12,7 +12,7 @@ use crate::control::recording::FinalLogs;
 use crate::tui::export::Records;
 use crate::tui::format::date;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{final_log_lines, heading, indented, scrollbar, scrolled_text};
+use crate::tui::widgets::{final_log_lines, heading, indented, scrollbar, scrolled, scrolled_text};
 
 pub struct FinalLogsPage {
     logs: FinalLogs,
@@ -37,16 +37,10 @@ impl View for FinalLogsPage {
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
-        self.scroll = match action {
-            KeyAction::Logs => return Some(vec![Effect::Close]),
-            KeyAction::Up => self.scroll.saturating_sub(1),
-            KeyAction::Down => self.scroll.saturating_add(1),
-            KeyAction::PageUp => self.scroll.saturating_sub(self.height),
-            KeyAction::PageDown => self.scroll.saturating_add(self.height),
-            KeyAction::First => 0,
-            KeyAction::Last => u16::MAX,
-            _ => return None,
-        };
+        if action == KeyAction::Logs {
+            return Some(vec![Effect::Close]);
+        }
+        self.scroll = scrolled(self.scroll, action, self.height)?;
         Some(Vec::new())
     }
 

@@ -15,6 +15,7 @@ mod period;
 mod programs;
 mod progress;
 mod release;
+mod scroll;
 mod selection;
 mod sparkline;
 mod story;
@@ -47,6 +48,7 @@ pub use release::{
     PendingRelease, format_minutes, has_just_ended, is_attaching, is_overload_to_blame,
     is_rollback_advisable, release_clock, release_outline, release_steps,
 };
+pub use scroll::{PAGE_ROWS, scrolled};
 pub use selection::{RowSelection, highlight_row};
 pub use sparkline::draw_cpu_sparkline;
 pub use story::{awaits_metrics, draw_story};

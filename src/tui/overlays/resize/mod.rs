@@ -29,7 +29,9 @@ use crate::control::scaling::{Change, Resize, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, plural};
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{boxed_panel, note, overlay_area, scrollbar, scrolled_text, wrap};
+use crate::tui::widgets::{
+    boxed_panel, note, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
+};
 
 const MORE: KeyAction = KeyAction::Operate(KeyOperation::Up);
 const FEWER: KeyAction = KeyAction::Operate(KeyOperation::Down);
@@ -313,11 +315,7 @@ impl View for ResizeDialog {
                 let selects_accept = self.selected != Some(Button::Accept) && self.drawn.is_some();
                 self.selected = Some(if selects_accept { Button::Accept } else { Button::Cancel });
             }
-            KeyAction::Up => self.scroll = self.scroll.saturating_sub(1),
-            KeyAction::Down => self.scroll = self.scroll.saturating_add(1),
-            KeyAction::PageUp => self.scroll = self.scroll.saturating_sub(page),
-            KeyAction::PageDown => self.scroll = self.scroll.saturating_add(page),
-            _ => return None,
+            _ => self.scroll = scrolled(self.scroll, action, page)?,
         }
         Some(Vec::new())
     }

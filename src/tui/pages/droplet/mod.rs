@@ -22,8 +22,8 @@ use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Settings, View};
 use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints};
 use crate::tui::widgets::{
-    Charts, draw_notes_within, draw_programs, droplet_metrics, panel, public_address, scrollbar,
-    scrolled_text, value,
+    Charts, PAGE_ROWS, draw_notes_within, draw_programs, droplet_metrics, panel, public_address,
+    scrollbar, scrolled, scrolled_text, value,
 };
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -239,14 +239,10 @@ impl View for DropletPage {
             return Some(Vec::new());
         }
 
-        self.scroll = match action {
-            KeyAction::Operate(operation) => return Some(confirm(operation, Some(self.id))),
-            KeyAction::Up => self.scroll.saturating_sub(1),
-            KeyAction::Down => self.scroll.saturating_add(1),
-            KeyAction::First => 0,
-            KeyAction::Last => u16::MAX,
-            _ => return None,
-        };
+        if let KeyAction::Operate(operation) = action {
+            return Some(confirm(operation, Some(self.id)));
+        }
+        self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
         Some(Vec::new())
     }
 

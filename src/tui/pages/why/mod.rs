@@ -24,7 +24,8 @@ use crate::tui::overlays::auto_hint;
 use crate::tui::status::connection_problem;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{
-    ChartSubject, Charts, TimeCursor, draw_notes, indented, note, panel, rows_of, scrollbar, wrap,
+    ChartSubject, Charts, PAGE_ROWS, TimeCursor, draw_notes, indented, note, panel, rows_of,
+    scrollbar, scrolled, wrap,
 };
 
 /// From these widths on, two panels are in a row: those with short lines, and all of them.
@@ -189,18 +190,10 @@ impl View for WhyPage {
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        self.scroll = match action {
-            KeyAction::Left | KeyAction::Right => {
-                return Some(vec![Effect::SetCursor(self.cursor.moved(action, context))]);
-            }
-            KeyAction::Up => self.scroll.saturating_sub(1),
-            KeyAction::Down => self.scroll.saturating_add(1),
-            KeyAction::PageUp => self.scroll.saturating_sub(10),
-            KeyAction::PageDown => self.scroll.saturating_add(10),
-            KeyAction::First => 0,
-            KeyAction::Last => u16::MAX,
-            _ => return None,
-        };
+        if matches!(action, KeyAction::Left | KeyAction::Right) {
+            return Some(vec![Effect::SetCursor(self.cursor.moved(action, context))]);
+        }
+        self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
         Some(Vec::new())
     }
 
