@@ -90,7 +90,7 @@ pub trait View {
         context.only_suspect()
     }
 
-    /// The droplet that the next tab selects, also if it is hidden here.
+    /// The droplet that the person has chosen, also if it is hidden here. The next tab takes it over.
     fn selection(&self) -> Option<DropletId> {
         self.droplet()
     }
@@ -112,7 +112,7 @@ pub trait View {
     /// The logs that belong to what it shows.
     fn log_scope(&self, context: &Context) -> LogScope {
         let moment = context.past().and_then(Live::moment).or(context.settings.cursor);
-        LogScope { droplet: self.droplet(), moment, ..LogScope::default() }
+        LogScope { droplet: self.selection(), moment, ..LogScope::default() }
     }
 
     /// The moment whose recorded programs it shows.

@@ -117,6 +117,7 @@ impl App {
             KeyAction::Cluster(index) if index < cluster_count => {
                 vec![Effect::SelectCluster(index)]
             }
+            KeyAction::Cluster(_) => vec![explain_digits(&self.page_context())],
 
             // These keys belong to another page, which opens first and then gets the key.
             KeyAction::Page(PageName::Chart | PageName::Droplets) => {
@@ -179,6 +180,12 @@ impl App {
                     || cluster.waiting.is_some()
             })
     }
+}
+
+/// Answers a digit that names no cluster. In many programs, it would open a tab.
+fn explain_digits(context: &Context) -> Effect {
+    let key = context.first_key(KeyContext::Page, KeyAction::NextTab);
+    Effect::info(format!("Digits select a cluster. For a tab, press its letter or {key}"))
 }
 
 fn is_clone(context: &Context, id: DropletId) -> bool {

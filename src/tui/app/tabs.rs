@@ -94,7 +94,9 @@ impl App {
 
     /// Shows a tab without logging in to any droplet.
     pub(in crate::tui) fn browse_to(&mut self, tab: Tab) {
-        let needs_login = tab == Tab::Logs || (tab == Tab::Live && self.shared.live.is_none());
+        let reads_droplets = tab == Tab::Logs || (tab == Tab::Live && self.shared.live.is_none());
+        // The droplets of the demo are read without SSH.
+        let needs_login = reads_droplets && !self.shared.state.demo;
         if tab == self.tab() && self.has_details() {
             self.pages.pop();
         } else if !needs_login {

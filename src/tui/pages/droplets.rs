@@ -15,6 +15,8 @@ use crate::tui::widgets::{DropletTable, PanelGrid, RowSelection, droplet_records
 #[derive(Default)]
 pub struct DropletList {
     selection: RowSelection,
+    /// The row that the person has moved to. Until then, the list selects its first row by itself.
+    chosen: Option<u64>,
     /// The arrangement that was drawn last, unless that was a table.
     grid: Option<PanelGrid>,
 }
@@ -23,6 +25,7 @@ impl DropletList {
     pub fn new(selected: Option<DropletId>) -> Self {
         Self {
             selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(),
+            chosen: selected.map(|id| id.0),
             grid: None,
         }
     }
@@ -53,6 +56,11 @@ impl DropletList {
         let ids = DropletTable::steady(context).ids();
         let index = ids.iter().position(|id| Some(*id) == self.selection.id())?;
         ids.get(self.grid?.neighbour(index, ids.len(), arrow)?).copied()
+    }
+
+    fn choose_selected(&mut self) -> Vec<Effect> {
+        self.chosen = self.selection.id();
+        Vec::new()
     }
 
     fn open_selected(&self) -> Vec<Effect> {
@@ -91,15 +99,17 @@ impl View for DropletList {
                 if let Some(id) = self.neighbour(action, context) {
                     self.selection.select(id);
                 }
-                Some(Vec::new())
+                Some(self.choose_selected())
             }
-            _ => self.selection.handle_key(action, &ids).then(Vec::new),
+            _ if self.selection.handle_key(action, &ids) => Some(self.choose_selected()),
+            _ => None,
         }
     }
 
     fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
         match target {
             Target::Row(id) if self.selection.select(id) => self.open_selected(),
+            Target::Row(_) => self.choose_selected(),
             Target::Column(column) => vec![Effect::Sort(column)],
             _ => Vec::new(),
         }
@@ -107,6 +117,10 @@ impl View for DropletList {
 
     fn droplet(&self) -> Option<DropletId> {
         self.selection.id().map(DropletId)
+    }
+
+    fn selection(&self) -> Option<DropletId> {
+        if self.chosen == self.selection.id() { self.droplet() } else { None }
     }
 
     fn visible_droplets(&self) -> Vec<DropletId> {

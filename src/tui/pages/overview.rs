@@ -203,7 +203,7 @@ impl View for Overview {
     }
 
     fn selection(&self) -> Option<DropletId> {
-        self.droplets.droplet()
+        self.droplets.selection()
     }
 
     fn visible_droplets(&self) -> Vec<DropletId> {

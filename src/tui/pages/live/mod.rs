@@ -120,6 +120,10 @@ impl View for LivePage {
         self.droplets.droplet()
     }
 
+    fn selection(&self) -> Option<DropletId> {
+        self.droplets.selection()
+    }
+
     fn visible_droplets(&self) -> Vec<DropletId> {
         self.droplets.visible_droplets()
     }

@@ -22,7 +22,7 @@ use rows::{LogColumns, caveat_lines};
 use serde_json::json;
 pub use tail::LogTail;
 
-use crate::config::keymap::{KeyAction, KeyOperation};
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::io::logs::{Caveat, Digest, LogEnd, LogLine, LogQuery, ParsedBatch};
 use crate::model::cluster::{DropletId, LogSource, Member, elapsed, plural};
 use crate::model::log_summary::{RowKey, Tally};
@@ -353,6 +353,16 @@ impl LogsPage {
         }
     }
 
+    /// Returns the title, with the way to the other droplets if it shows only one.
+    fn heading(&self, context: &Context) -> Line<'static> {
+        let mut heading = Line::from(self.title(context).bold());
+        let key = context.first_key(KeyContext::Page, KeyAction::LogDroplet);
+        if self.scope.droplet.is_some() && !key.is_empty() {
+            heading.push_span(Span::styled(format!(" ({key} for all)"), context.theme().label));
+        }
+        heading
+    }
+
     fn status(&self, context: &Context) -> Span<'static> {
         let theme = context.theme();
         let waiting = self.buffer.count_waiting();
@@ -595,7 +605,7 @@ impl View for LogsPage {
 
         let status = self.status(context).into_right_aligned_line();
         frame.render_widget(
-            heading(context.theme(), self.title(context).bold()).title(status),
+            heading(context.theme(), self.heading(context)).title(status),
             indented(title),
         );
         frame.render_widget(Paragraph::new(notices), indented(notice_area));
