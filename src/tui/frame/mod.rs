@@ -15,9 +15,13 @@ use super::widgets::{key_hint, shorten};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::model::findings::Level;
 use crate::util::text::{clean, is_safe, to_ascii};
+use ratatui::widgets::Clear;
 
 /// The smallest terminal in which pages are readable.
 pub const MIN_SIZE: (u16, u16) = (50, 12);
+
+/// A message leaves this many columns of the footer: enough for two keys, help and quit.
+const MIN_WIDTH_OF_KEYS: u16 = 40;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Toast {
@@ -120,18 +124,27 @@ fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<Foote
     }
 }
 
-/// Draws a message in the row of the keys, where it hides no data. Returns the room that is left.
-pub fn draw_toast(frame: &mut Frame, area: Rect, context: &Context, toast: &Toast) -> Rect {
+/// Draws a message at the end of the footer, where it hides no data. A message that would take the
+/// place of the important keys goes into the row above. Returns the room that is left for keys.
+pub fn draw_toast(frame: &mut Frame, footer: Rect, context: &Context, toast: &Toast) -> Rect {
     let (symbol, style) = context.theme().level(toast.level);
     let text = context.highlight(clean(&toast.text).into_owned());
-    let mut line = shorten(text, usize::from(area.width).saturating_sub(8), context.theme());
+    let mut line = shorten(text, usize::from(footer.width).saturating_sub(4), context.theme());
     line.spans.insert(0, format!(" {symbol} ").into());
     line.push_span(" ");
     let line = line.style(style).bold();
-    let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(area.width);
-    let place = Rect { x: area.right() - width, width, ..area };
-    frame.render_widget(line, place);
-    Rect { width: area.width - width, ..area }
+
+    let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(footer.width);
+    let place = Rect { x: footer.right() - width, width, ..footer };
+    if footer.width - width >= MIN_WIDTH_OF_KEYS {
+        frame.render_widget(line, place);
+        return Rect { width: footer.width - width, ..footer };
+    }
+
+    let row_above = Rect { y: footer.y.saturating_sub(1), ..footer };
+    frame.render_widget(Clear, row_above);
+    frame.render_widget(line, Rect { y: row_above.y, ..place });
+    footer
 }
 
 /// Says that the terminal is too small, with the state of the cluster.

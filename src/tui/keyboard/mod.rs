@@ -231,6 +231,8 @@ impl Keyboard {
         let released = self.release(app);
         if press.is_escape() {
             self.typing = Typing::default();
+            app.dismiss_toast(TEXT_WARNING);
+            app.dismiss_toast(TEXT_AFTER_CHANGE);
         }
         [released, app.handle_input(&Event::Key(press.key))].concat()
     }
