@@ -25,7 +25,7 @@ use crate::tui::widgets::live::live_status;
 const MAX_NAME: usize = 20;
 
 /// A name is not shortened to fewer columns than this for the sake of the tabs.
-const MIN_NAME: usize = 8;
+const MIN_NAME: usize = 7;
 
 /// Below this width, the parts beside the tabs are short.
 const NARROW: u16 = 90;
@@ -43,15 +43,14 @@ pub struct Location {
 enum TabForm {
     Spaced,
     Tight,
-    Dense,
     WithoutKeys,
     /// Only the open tab is named.
     Hidden,
 }
 
 /// Each form, with the columns that it has to leave for the health and for autoscaling.
-const TAB_FORMS: [(TabForm, usize); 4] =
-    [(TabForm::Spaced, 50), (TabForm::Tight, 40), (TabForm::Dense, 15), (TabForm::WithoutKeys, 18)];
+const TAB_FORMS: [(TabForm, usize); 3] =
+    [(TabForm::Spaced, 50), (TabForm::Tight, 15), (TabForm::WithoutKeys, 18)];
 
 /// How much is said about autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -207,7 +206,7 @@ fn draw_links(frame: &mut Frame, mut area: Rect, context: &Context, links: Vec<L
 fn room_for_name(context: &Context, location: &Location, width: u16) -> usize {
     const PADDING: usize = 2;
     for (form, beside) in TAB_FORMS {
-        if matches!(form, TabForm::Spaced | TabForm::Tight) {
+        if form == TabForm::Spaced {
             continue;
         }
         let used = total_width(&tab_links(context, location, form)) + beside + PADDING;
@@ -263,24 +262,18 @@ fn tab_links(context: &Context, location: &Location, form: TabForm) -> Vec<Link>
 /// Returns a tab, which is equally wide whether it is open or not.
 fn tab_line(context: &Context, tab: Tab, form: TabForm, is_open: bool) -> Line<'static> {
     let theme = context.theme();
-    // The key that goes back leads to the overview, too.
-    let hides_key =
-        form == TabForm::WithoutKeys || (form == TabForm::Dense && tab == Tab::Overview);
-    let key = if hides_key {
-        String::new()
-    } else {
-        let gap = if form == TabForm::Spaced { "  " } else { " " };
-        gap.to_owned() + &context.first_key(KeyContext::Page, tab.key_action())
-    };
+    let gap = if form == TabForm::Spaced { " " } else { "" };
+    let mut key = String::new();
+    if form != TabForm::WithoutKeys {
+        key = format!(" {}", context.first_key(KeyContext::Page, tab.key_action()));
+    }
+    let title = format!(" {} ", tab.title());
 
-    let style = if is_open {
-        theme.selected.bold()
-    } else if tab == Tab::Live && context.live.is_some() {
-        theme.ok
-    } else {
-        theme.label
-    };
-    Line::from(vec![key.bold(), Span::styled(format!(" {} ", tab.title()), style)])
+    if is_open {
+        return Line::from(vec![gap.into(), Span::styled(key + &title, theme.selected.bold())]);
+    }
+    let style = if tab == Tab::Live && context.live.is_some() { theme.ok } else { theme.label };
+    Line::from(vec![gap.into(), key.bold(), Span::styled(title, style)])
 }
 
 /// Returns the open tab between the keys that lead to the others.
@@ -431,11 +424,7 @@ fn describe_autoscaling(context: &Context, form: ModeForm) -> Span<'static> {
     }
 
     let subject = if form == ModeForm::Full || state.is_on() { "AUTO " } else { "" };
-    let has_detail = match form {
-        ModeForm::Full => true,
-        ModeForm::Short => state != Autoscaling::Here,
-        ModeForm::Bare => false,
-    };
+    let has_detail = form != ModeForm::Bare && state != Autoscaling::Here;
     let detail = if has_detail { state.detail(context) } else { String::new() };
     badge(&format!(" {subject}{}{detail} ", state.word().to_uppercase()), state.style(theme))
 }

@@ -23,7 +23,7 @@ const SYMBOLS: [(&str, &str); 6] = [
 ];
 
 const COLUMN_WIDTH: u16 = 55;
-const SUMMARY_COLUMN_WIDTH: u16 = 32;
+const SUMMARY_COLUMN_WIDTH: u16 = 24;
 const KEY_WIDTH: usize = 10;
 const BORDERS: u16 = 2;
 

@@ -9,78 +9,75 @@ use crate::tui::overlays::palette::is_available;
 use crate::tui::view::{Context, Hint};
 use crate::util::text::capitalize;
 
-/// A title, and its rows: one or two actions, and a few words for them.
-type Section = (&'static str, &'static [(&'static [KeyAction], &'static str)]);
+/// A title, and its rows: an action, and at most 17 characters for it.
+type Section = (&'static str, &'static [Hint]);
 
 const SECTIONS: [Section; 6] = [
     (
         "Scale",
         &[
-            (&[KeyAction::Operate(KeyOperation::Up)], "Add a droplet"),
-            (&[KeyAction::Operate(KeyOperation::Down)], "Remove one"),
-            (&[KeyAction::ToggleAuto], "Auto on, off, pause"),
-            (&[KeyAction::Limits], "Limits for a while"),
+            (KeyAction::Operate(KeyOperation::Up), "Add a droplet"),
+            (KeyAction::Operate(KeyOperation::Down), "Remove one"),
+            (KeyAction::ToggleAuto, "Autoscaling"),
+            (KeyAction::Limits, "Temporary limits"),
         ],
     ),
-    (
-        "Release",
-        &[(&[KeyAction::NewRelease], "Release a snapshot"), (&[KeyAction::RollBack], "Roll back")],
-    ),
+    ("Release", &[(KeyAction::NewRelease, "New release"), (KeyAction::RollBack, "Roll back")]),
     (
         "The selected droplet",
         &[
-            (&[KeyAction::Ssh], "Shell"),
-            (&[KeyAction::Operate(KeyOperation::Reboot), KeyAction::Replace], "Reboot, replace"),
-            (
-                &[
-                    KeyAction::Operate(KeyOperation::Detach),
-                    KeyAction::Operate(KeyOperation::Attach),
-                ],
-                "Take out, put back",
-            ),
-            (&[KeyAction::Operate(KeyOperation::PowerOn)], "Power on"),
+            (KeyAction::Ssh, "Shell"),
+            (KeyAction::Operate(KeyOperation::Reboot), "Reboot"),
+            (KeyAction::Replace, "Replace"),
+            (KeyAction::Operate(KeyOperation::Detach), "Take out"),
+            (KeyAction::Operate(KeyOperation::Attach), "Put back"),
+            (KeyAction::Operate(KeyOperation::PowerOn), "Power on"),
         ],
     ),
     (
         "Go to",
         &[
-            (&[KeyAction::PreviousTab, KeyAction::NextTab], "Previous, next tab"),
-            (&[KeyAction::Page(PageName::Live), KeyAction::Logs], "Live, Logs"),
-            (
-                &[KeyAction::Page(PageName::Events), KeyAction::Page(PageName::Release)],
-                "Events, Release",
-            ),
-            (&[KeyAction::Page(PageName::Why)], "Why"),
-            (&[KeyAction::Page(PageName::Clusters), KeyAction::Account], "Clusters, the account"),
-            (&[KeyAction::Back], "Back"),
+            (KeyAction::PreviousTab, "Previous tab"),
+            (KeyAction::NextTab, "Next tab"),
+            (KeyAction::Page(PageName::Live), "Live"),
+            (KeyAction::Logs, "Logs"),
+            (KeyAction::Page(PageName::Events), "Events"),
+            (KeyAction::Page(PageName::Release), "Release"),
+            (KeyAction::Page(PageName::Why), "Why"),
+            (KeyAction::Page(PageName::Clusters), "Clusters"),
+            (KeyAction::Account, "The account"),
+            (KeyAction::Back, "Back"),
         ],
     ),
     (
         "Demo",
         &[
-            (&[KeyAction::MoreLoad, KeyAction::LessLoad], "More, less traffic"),
-            (
-                &[KeyAction::Release { works: true }, KeyAction::Release { works: false }],
-                "Good, bad release",
-            ),
-            (&[KeyAction::CrashDroplet, KeyAction::BreakDroplet], "Crash, break a droplet"),
-            (&[KeyAction::Runaway, KeyAction::ToggleOutage], "Runaway, API outage"),
-            (&[KeyAction::StallDatabase], "Stall the database"),
-            (&[KeyAction::FailRequests, KeyAction::Crawler], "Fail requests, crawler"),
+            (KeyAction::MoreLoad, "More traffic"),
+            (KeyAction::LessLoad, "Less traffic"),
+            (KeyAction::FailRequests, "Failing requests"),
+            (KeyAction::CrashDroplet, "Crashed droplet"),
+            (KeyAction::BreakDroplet, "Broken app"),
+            (KeyAction::Runaway, "Runaway process"),
+            (KeyAction::Crawler, "Crawler"),
+            (KeyAction::StallDatabase, "Stalled database"),
+            (KeyAction::ToggleOutage, "API outage"),
+            (KeyAction::Release { works: true }, "Good release"),
+            (KeyAction::Release { works: false }, "Bad release"),
         ],
     ),
     (
         "dropscale",
         &[
-            (&[KeyAction::Palette, KeyAction::Filter], "Command, filter"),
-            (&[KeyAction::Pause], "Freeze the display"),
-            (&[KeyAction::Refresh], "Refresh"),
-            (&[KeyAction::Quit], "Quit"),
+            (KeyAction::Palette, "Command"),
+            (KeyAction::Filter, "Filter"),
+            (KeyAction::Pause, "Freeze the screen"),
+            (KeyAction::Refresh, "Refresh"),
+            (KeyAction::Quit, "Quit"),
         ],
     ),
 ];
 
-const KEY_WIDTH: usize = 6;
+const KEY_WIDTH: usize = 5;
 
 /// Returns the sections that apply here, each with its title. The first one has the other keys of
 /// the page.
@@ -88,9 +85,8 @@ pub fn sections(context: &Context, hints: &[Hint]) -> Vec<Vec<Line<'static>>> {
     let mut sections = Vec::new();
     add_section(&mut sections, "This page", page_rows(context, hints));
     for (title, rows) in SECTIONS {
-        let rows = rows.iter().filter_map(|(actions, label)| {
-            key_row(context, &available_actions(context, actions), label)
-        });
+        let available = rows.iter().filter(|(action, _)| has_effect(*action, context));
+        let rows = available.filter_map(|(action, label)| key_row(context, &[*action], label));
         add_section(&mut sections, title, rows.collect());
     }
     sections
@@ -109,35 +105,26 @@ fn add_section(
 
 /// Returns the keys of the page that no general section lists.
 fn page_rows(context: &Context, hints: &[Hint]) -> Vec<Line<'static>> {
-    let listed: Vec<KeyAction> = SECTIONS
-        .iter()
-        .flat_map(|(_, rows)| *rows)
-        .flat_map(|(actions, _)| available_actions(context, actions))
-        .collect();
+    let is_listed = |action: KeyAction| {
+        let mut general = SECTIONS.iter().flat_map(|(_, rows)| *rows);
+        general.any(|(other, _)| *other == action) && has_effect(action, context)
+    };
 
     let mut rows = Vec::new();
     // A key without a label shares the label of the next key.
     for group in hints.split_inclusive(|(_, label)| !label.is_empty()) {
         let Some((_, label)) = group.last() else { continue };
         let actions: Vec<KeyAction> = group.iter().map(|(action, _)| *action).collect();
-        if !listed.contains(&actions[0]) {
+        if !is_listed(actions[0]) {
             rows.extend(key_row(context, &actions, label));
         }
     }
     rows
 }
 
-fn available_actions(context: &Context, actions: &[KeyAction]) -> Vec<KeyAction> {
+fn has_effect(action: KeyAction, context: &Context) -> bool {
     let bindings = context.options.keymap.listed_bindings();
-    actions
-        .iter()
-        .copied()
-        .filter(|action| {
-            bindings
-                .iter()
-                .any(|binding| binding.action == *action && is_available(binding, context))
-        })
-        .collect()
+    bindings.iter().any(|binding| binding.action == action && is_available(binding, context))
 }
 
 /// Returns `None` if none of the actions has a key.
