@@ -248,7 +248,7 @@ pub fn fact<'a>(theme: &Theme, label: &'a str, value: impl Into<Span<'a>>) -> Li
 pub(super) fn fit_span(text: &str, fit: Fit, theme: &Theme) -> Span<'static> {
     match fit {
         Fit::Proven => Span::styled(text.to_owned(), theme.ok),
-        Fit::Untested => Span::styled(format!("{text}, untested"), theme.text),
+        Fit::Untested => Span::styled(format!("{text}, estimated"), theme.text),
         Fit::Doubtful => Span::styled("unknown during trouble", theme.label),
         Fit::Tight => Span::styled(format!("{text}, tight"), theme.warning),
         Fit::Overloaded => Span::styled(format!("{text}, overloaded"), theme.error),

@@ -311,7 +311,7 @@ fn describe_load(signs: &Signs<'_>) -> String {
     match (&visitors.harm, visitors.known_good_load) {
         (Some(harm), Some(good)) if visitors.has_load_risen => {
             format!(
-                "each droplet gets {}, and {} was fine",
+                "each droplet gets {}, but has only coped with {}",
                 format_rate(harm.load),
                 format_rate(good)
             )

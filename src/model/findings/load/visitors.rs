@@ -48,12 +48,13 @@ impl LoadText<'_> {
             }
         };
 
-        let Some(known_good) = self.diagnosis.visitors.known_good_load else { return symptom };
+        if self.diagnosis.visitors.known_good_load.is_none() {
+            return symptom;
+        }
 
         let load = format_load(harm.load);
-        let good = format_load(known_good);
         first_fitting([
-            format!("{symptom}; each droplet gets {load}/s ({good}/s was fine)"),
+            format!("{symptom}; each droplet gets {load} requests a second"),
             format!("{symptom}; each droplet gets {load}/s"),
         ])
     }
@@ -231,7 +232,8 @@ impl LoadText<'_> {
             return "the last responses were slow, which may be chance".to_owned();
         }
         if self.diagnosis.visitors.has_recent_trouble {
-            return "visitors have suffered recently, so droplets leave a few at a time".to_owned();
+            return "requests were slow or failed recently, so droplets leave a few at a time"
+                .to_owned();
         }
         let good = format_load(self.diagnosis.visitors.known_good_load.unwrap_or(0.0));
         format!("only {good}/s for each droplet are known to be fine so far")

@@ -181,8 +181,8 @@ impl CapacityEstimate {
             return room;
         }
         match self.tested_with(self.serving) {
-            Some(tested) => format!("{room}, untested above {}", format_rate(tested)),
-            None => format!("{room}, untested"),
+            Some(tested) => format!("{room} (an estimate above {})", format_rate(tested)),
+            None => format!("{room} (an estimate)"),
         }
     }
 

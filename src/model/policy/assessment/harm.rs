@@ -123,8 +123,8 @@ impl Harm {
                 format!("{} {what}", Self::format_error_share(percent))
             }
             Self::Overloaded { cpu_percent, is_expected } => {
-                let remark = if is_expected { " expected" } else { "" };
-                format!("CPU {}{remark}", Metric::Cpu.format(cpu_percent))
+                let trend = if is_expected { "heading for " } else { "" };
+                format!("CPU {trend}{}", Metric::Cpu.format(cpu_percent))
             }
             Self::Slow { response_ms } => {
                 let metric = Metric::ResponseTime;

@@ -7,7 +7,8 @@ use crate::control::worker::{DropletDetail, Quantity};
 use crate::io::cloud::ActionStatus;
 use crate::io::live::{Gauge, LiveSample, format_bytes};
 use crate::model::cluster::{
-    LabelledSeries, Member, Metric, Role, Unit, dollars, elapsed, format_duration, is_reserved_tag,
+    LabelledSeries, Member, Metric, Role, Size, Unit, dollars, elapsed, format_duration,
+    is_reserved_tag,
 };
 use crate::model::findings::Level;
 use crate::tui::format::{UNKNOWN, age, date};
@@ -85,10 +86,6 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
     };
     let price =
         size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)));
-    let memory = match size.memory_mib {
-        mib if mib % 1024 == 0 => format!("{} GB", mib / 1024),
-        mib => format!("{mib} MB"),
-    };
 
     let mut addresses: Vec<_> = droplet.addresses.iter().collect();
     addresses.stable_sort_by_key(|address| !address.public);
@@ -96,9 +93,21 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
 
     [
         fact(theme, "Role", role),
-        fact(theme, "Size", format!("{} vCPU, {memory}, {price}", size.vcpus)),
+        fact(theme, "Size", format!("{}, {price}", describe_size(size))),
         fact(theme, "Addresses", join(&public_first)),
     ]
+}
+
+/// Returns the name of a size. The processors and the memory are added unless it has them.
+fn describe_size(size: &Size) -> String {
+    if size.slug.contains("vcpu") {
+        return size.slug.clone();
+    }
+    let memory = match size.memory_mib {
+        mib if mib % 1024 == 0 => format!("{} GB", mib / 1024),
+        mib => format!("{mib} MB"),
+    };
+    format!("{} ({} vCPU, {memory})", size.slug, size.vcpus)
 }
 
 fn labels(context: &Context, member: &Member) -> [Line<'static>; 3] {
@@ -112,7 +121,7 @@ fn labels(context: &Context, member: &Member) -> [Line<'static>; 3] {
     let tags: Vec<&str> =
         droplet.tags.iter().map(String::as_str).filter(|tag| !is_reserved_tag(tag)).collect();
     [
-        fact(theme, "Plan", format!("{} in {}", droplet.size.slug, droplet.region)),
+        fact(theme, "Region", droplet.region.clone()),
         fact(theme, "Tags", join(&tags)),
         fact(theme, "Metrics", last_sample),
     ]

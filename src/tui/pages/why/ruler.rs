@@ -97,13 +97,8 @@ impl Scale<'_> {
 
         if let Some(capacity) = self.capacity {
             let total = capacity.total();
-            let mut full = Line::from(Span::styled(
-                format!("full {}", format_estimate(total)),
-                theme.capacity,
-            ));
-            if !capacity.is_tested(total, capacity.serving) && !capacity.do_visitors_suffer {
-                full.push_span(Span::styled(", untested", theme.label));
-            }
+            let full =
+                Line::styled(format!("full at about {}", format_estimate(total)), theme.capacity);
             labels.insert(usize::from(total >= self.ruler.now), self.centered(total, full));
         }
         self.place(labels)

@@ -296,14 +296,13 @@ impl<'a> Charts<'a> {
         serving: &[Option<f64>],
     ) -> Option<Span<'static>> {
         let theme = self.context.theme();
-        let last_shortage =
-            raised.iter().zip(serving).rposition(|(raised, serving)| raised != serving)?;
-        if self.ends_now && self.is_short_now() {
-            return Some(Span::styled("▄ too few", theme.warning));
+        if raised == serving {
+            return None;
         }
-
-        let at = self.period.start_of(last_shortage, serving.len())?;
-        Some(Span::styled(format!("too few at {}", self.time(at)), theme.label))
+        if self.ends_now && self.is_short_now() {
+            return Some(Span::styled("▄ more are needed", theme.warning));
+        }
+        Some(Span::styled("▄ more were needed", theme.label))
     }
 
     fn is_short_now(&self) -> bool {
