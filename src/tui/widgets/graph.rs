@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use ratatui::buffer::Buffer;
-use ratatui::layout::Rect;
+use ratatui::layout::{Position, Rect};
 use ratatui::style::{Modifier, Style};
 
 use crate::tui::Options;
 use crate::tui::theme::colors::Shades;
+use ratatui::text::Span;
 
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -228,9 +229,42 @@ impl Graph {
         }
     }
 
-    /// Returns how a line of steps looks.
-    pub fn line_symbol(self) -> &'static str {
-        if self.is_braille { "⠒⠒" } else { "──" }
+    /// Writes a name beside a line of steps, at the first place that is free. Above the line is best,
+    /// below it is next, and else the name interrupts it. Returns false if it has no room.
+    pub fn label_steps(
+        self,
+        buffer: &mut Buffer,
+        values: &[Option<f64>],
+        top: f64,
+        name: &Span,
+    ) -> bool {
+        let width = u16::try_from(name.width()).unwrap_or(u16::MAX);
+        let mut line_rows = BTreeMap::new();
+        for (index, value) in values.iter().enumerate() {
+            if let Some(value) = value {
+                line_rows.insert(self.x_of(index), self.y_of(value / top));
+            }
+        }
+
+        for offset in [-1, 1, 0] {
+            for (&x, &line_y) in &line_rows {
+                let place = Rect::new(x, line_y.saturating_add_signed(offset), width, 1);
+                let is_level =
+                    place.columns().all(|column| line_rows.get(&column.x) == Some(&line_y));
+                let is_free = |at: Position| {
+                    let cell = &buffer[at];
+                    cell.symbol() == " " || (offset == 0 && Some(cell.fg) == name.style.fg)
+                };
+                if is_level
+                    && self.area.intersection(place) == place
+                    && place.positions().all(is_free)
+                {
+                    buffer.set_span(place.x, place.y, name, width);
+                    return true;
+                }
+            }
+        }
+        false
     }
 }
 

@@ -31,10 +31,6 @@ impl Charts<'_> {
         {
             self.add_total(&mut heading, chart, total);
         }
-        if self.note.is_empty() && limits.iter().any(Option::is_some) {
-            let legend = format!("{} what the droplets can take", chart.graph.line_symbol());
-            heading.note = Span::styled(legend, theme.capacity);
-        }
 
         let style = &|index: usize, height| {
             let is_beyond = limits[index].is_some_and(|limit| height > limit);
@@ -42,6 +38,16 @@ impl Charts<'_> {
         };
         self.finish(frame, chart, heading, &Curve { values: &rates, top, style }, &[]);
         chart.graph.draw_steps(frame.buffer_mut(), &limits, top, theme.capacity);
+        for name in ["what the droplets can take", "capacity"] {
+            if chart.graph.label_steps(
+                frame.buffer_mut(),
+                &limits,
+                top,
+                &Span::styled(name, theme.capacity),
+            ) {
+                break;
+            }
+        }
     }
 
     /// Returns the capacity along the chart, where it is at most `most`.

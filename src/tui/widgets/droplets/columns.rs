@@ -2,7 +2,7 @@
 
 use super::DropletTable;
 use crate::config::column::Column;
-use crate::model::cluster::{Metric, Scope, Unit, dollars};
+use crate::model::cluster::{Member, Metric, Scope, Unit, dollars};
 use crate::tui::live::Live;
 use crate::util::sort::Sort;
 
@@ -113,6 +113,12 @@ impl DropletTable<'_> {
             // Disk and memory change too slowly for a chart.
             Column::Metric(Metric::Disk) => false,
             Column::Metric(Metric::Memory) => self.context.settings.columns.is_some(),
+            // Unless it decides or was chosen, it leaves the room to the chart of the CPU.
+            Column::Metric(Metric::OutboundBandwidth) => {
+                let mut decisive = self.context.cluster.policy.metrics();
+                self.context.settings.columns.is_some()
+                    || decisive.any(|it| it == Metric::OutboundBandwidth)
+            }
             column => matches!(column, Column::Metric(_)),
         }
     }
@@ -191,7 +197,7 @@ impl DropletTable<'_> {
         columns
     }
 
-    /// Returns the metrics that decide about scaling, and then CPU, memory and disk.
+    /// Returns the metrics that decide about scaling, and then CPU, memory, disk and outbound traffic.
     fn usual_metrics(&self, width: u16) -> Vec<Metric> {
         let decisive: Vec<Metric> = self.context.cluster.policy.metrics().collect();
 
@@ -221,7 +227,26 @@ impl DropletTable<'_> {
         if has_all && room > 1 {
             metrics.push(Metric::Disk);
         }
+        if has_all
+            && width >= self.min_width_with_outbound()
+            && !metrics.contains(&Metric::OutboundBandwidth)
+            && self.knows_outbound()
+        {
+            metrics.push(Metric::OutboundBandwidth);
+        }
         metrics
+    }
+
+    /// The column of the busiest program needs its room first.
+    fn min_width_with_outbound(&self) -> u16 {
+        if self.is_live() { WIDE + 30 } else { WIDE }
+    }
+
+    /// Outbound traffic is only read with the requests that scaling leaves, so it may be missing.
+    fn knows_outbound(&self) -> bool {
+        let has_reading =
+            |member: &&Member| member.readings.contains_key(&Metric::OutboundBandwidth);
+        self.is_live() || self.members.iter().any(has_reading)
     }
 }
 
