@@ -172,6 +172,9 @@ impl Resources {
         if let Some(pool) = self.pools.iter().find(|pool| pool.members.contains_key(&droplet.id)) {
             return GroupId::Pool(pool.id.clone());
         }
+        if let Some(balancer) = self.balancer_of_clone(droplet) {
+            return GroupId::LoadBalancer(balancer.id.clone());
+        }
 
         // The rarest shared tag says most about a droplet: `worker` rather than `production`. A tag
         // that no other droplet has comes last.
@@ -181,6 +184,15 @@ impl Resources {
             Some((tag, _)) => GroupId::Tag(tag.clone()),
             None => GroupId::Others,
         }
+    }
+
+    /// Returns the load balancer of a clone's cluster. A clone is not behind it while it boots or leaves.
+    fn balancer_of_clone(&self, droplet: &Droplet) -> Option<&LoadBalancer> {
+        let cluster_tag = droplet.tags.iter().find_map(|tag| owning_cluster(tag))?;
+        self.balancers.iter().find(|balancer| {
+            let mut droplets = self.droplets.values();
+            droplets.any(|other| other.has_tag(cluster_tag) && is_behind(other, balancer))
+        })
     }
 
     fn build(&self, id: GroupId, listed: &BTreeSet<DropletId>) -> Group {
@@ -224,7 +236,8 @@ impl Resources {
             GroupId::Droplet(only) => *only == droplet.id,
             GroupId::Account => true,
             GroupId::LoadBalancer(_) => {
-                balancer.is_some_and(|balancer| is_behind(droplet, balancer))
+                listed.contains(&droplet.id)
+                    || balancer.is_some_and(|balancer| is_behind(droplet, balancer))
             }
             GroupId::Pool(_) => pool.is_some_and(|pool| pool.members.contains_key(&droplet.id)),
             GroupId::Tag(tag) => droplet.has_tag(tag),
@@ -289,7 +302,14 @@ impl Resources {
         }
 
         let has_common_purpose = !matches!(group.id, GroupId::Others | GroupId::Account);
-        let candidates = if has_common_purpose { &group.members[..] } else { selected.as_slice() };
+        // Behind a load balancer, the droplets are alike. A tag can join very different ones.
+        let mut candidates = Vec::new();
+        if group.balancer.is_none() {
+            candidates.extend(selected);
+        }
+        if has_common_purpose {
+            candidates.extend(group.listed.iter().chain(&group.members));
+        }
         let is_clone =
             |droplet: &Droplet| droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
         let base = candidates
