@@ -136,7 +136,11 @@ impl NewCluster {
         }
 
         if self.thresholds.is_none() {
-            let comment = "Add and remove droplets to keep the CPU at this percentage.";
+            let comment = if self.load_balancer.is_empty() {
+                "Add and remove droplets to keep the CPU at this percentage."
+            } else {
+                "The usual CPU. With the forecast, peaks may take it a third higher."
+            };
             lines.push(Line::new(format!("target.cpu = {RECOMMENDED_CPU_TARGET}"), comment));
             if !self.load_balancer.is_empty() {
                 let comment = "Learn from the last two weeks what will be needed.";

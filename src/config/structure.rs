@@ -10,6 +10,53 @@ use super::problem::ConfigError;
 use super::renamed::merged_actions;
 use crate::util::suggest::did_you_mean;
 
+/// What other autoscalers call a setting, as `plain_word` writes it, and its name here.
+const FOREIGN_NAMES: [(&[&str], &str); 7] = [
+    (
+        &["cooldown", "cooldownminutes", "cooldownperiod", "cooldownseconds", "defaultcooldown"],
+        "scaling_interval",
+    ),
+    (
+        &["scaledowndelay", "scaleincooldown", "stabilizationwindow", "stabilizationwindowseconds"],
+        "scale_down_after",
+    ),
+    (
+        &[
+            "minimum",
+            "mincapacity",
+            "mincount",
+            "mindroplets",
+            "mininstances",
+            "minreplicas",
+            "minsize",
+        ],
+        "min",
+    ),
+    (
+        &[
+            "maximum",
+            "maxcapacity",
+            "maxcount",
+            "maxdroplets",
+            "maxinstances",
+            "maxreplicas",
+            "maxsize",
+        ],
+        "max",
+    ),
+    (
+        &["cputarget", "targetcpu", "targetcpuutilization", "targetcpuutilizationpercentage"],
+        "target.cpu",
+    ),
+    (&["memorytarget", "targetmemory", "targetmemoryutilization"], "target.memory"),
+    (&["ami", "image", "launchtemplate", "template"], "snapshot"),
+];
+
+/// Returns a name in lower case, without what separates its words.
+fn plain_word(name: &str) -> String {
+    name.to_lowercase().replace(['_', '-'], "")
+}
+
 /// The table of key bindings.
 const KEYS: &str = "keys";
 
@@ -122,6 +169,11 @@ impl Checker<'_, '_> {
         }
         if path.is_empty() && value.get("tag").is_some() {
             return format!(". To configure a cluster, write [clusters.{name}]");
+        }
+        if let Some((_, own)) =
+            FOREIGN_NAMES.iter().find(|(words, _)| words.contains(&&*plain_word(name)))
+        {
+            return format!(". In dropscale, this is `{own}`");
         }
         did_you_mean(name, self.valid_names(path))
     }

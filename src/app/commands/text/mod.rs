@@ -279,6 +279,10 @@ pub fn configuration(config: &Config, token_origin: &str, style: Style) -> Strin
 
 /// Returns the requests of a dry run, one per line.
 pub fn requests(requests: &[ApiRequest], style: Style) -> String {
+    if requests.is_empty() {
+        return "Dry run. Nothing would change in the account.\n".to_owned();
+    }
+
     let mut text = "Dry run. These API requests would change something:\n".to_owned();
     for request in requests {
         let body = request.body.as_ref().map_or_else(String::new, |body| format!(" {body}"));

@@ -81,6 +81,10 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
         return Box::pin(rehearse::run(args.yes, None, session, console)).await;
     }
 
+    if args.notify {
+        check_can_notify(session)?;
+    }
+
     let checks = Checks::start(console);
     let mut controller = session.controller();
     controller.show(&metrics(), Duration::ZERO);
@@ -95,7 +99,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     let observation = &evaluation.observation;
     let mut found = check(session, &evaluation, checks).await;
     if args.notify {
-        found.extend(send_notifications(observation, session, console).await?);
+        found.extend(send_notifications(observation, session, console).await);
     }
     if args.ssh || args.sudo {
         let login = SurveyLogin {
@@ -201,32 +205,38 @@ async fn repair(
     }
 }
 
-async fn send_notifications(
-    observation: &Observation,
-    session: &Session,
-    console: Console,
-) -> Result<Vec<Diagnosis>, Failure> {
+/// A heartbeat is left out, because it would hide that the service is down.
+fn receivers_to_test(session: &Session) -> impl Iterator<Item = &Receiver> {
+    let receivers = session.config.notify.iter().map(|notify| &notify.receiver);
+    receivers.filter(|receiver| !matches!(receiver, Receiver::Heartbeat(_)))
+}
+
+/// Refuses `--notify` before the account is read, which can take most of a minute.
+fn check_can_notify(session: &Session) -> Result<(), Failure> {
     if session.dry_run {
         return Err(Refusal::DryRun.into());
     }
-
-    let mut found = Vec::new();
-    for receiver in session.config.notify.iter().map(|notify| &notify.receiver) {
-        // A heartbeat would hide that the service is down.
-        if matches!(receiver, Receiver::Heartbeat(_)) {
-            continue;
-        }
-        let _notifying = console.working_on(&format!("Notifying {receiver} …"), None);
-        let result = send_test(receiver, &session.spec().name, observation.at).await;
-        found.push(Diagnosis::of_notification(&receiver.to_string(), result));
-    }
-    if found.is_empty() {
+    if receivers_to_test(session).next().is_none() {
         return Err(Failure::new(
             Exit::Usage,
             "there is no receiver. docs/production.md explains [[notify]]",
         ));
     }
-    Ok(found)
+    Ok(())
+}
+
+async fn send_notifications(
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Vec<Diagnosis> {
+    let mut found = Vec::new();
+    for receiver in receivers_to_test(session) {
+        let _notifying = console.working_on(&format!("Notifying {receiver} …"), None);
+        let result = send_test(receiver, &session.spec().name, observation.at).await;
+        found.push(Diagnosis::of_notification(&receiver.to_string(), result));
+    }
+    found
 }
 
 fn report_without_login(
