@@ -139,7 +139,7 @@ impl NewCluster {
             let comment = if self.load_balancer.is_empty() {
                 "Add and remove droplets to keep the CPU at this percentage."
             } else {
-                "The usual CPU. With the forecast, peaks may take it a third higher."
+                "The usual CPU. The forecast lets known peaks take it up to 80."
             };
             lines.push(Line::new(format!("target.cpu = {RECOMMENDED_CPU_TARGET}"), comment));
             if !self.load_balancer.is_empty() {
