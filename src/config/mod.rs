@@ -39,6 +39,7 @@ mod schedule;
 mod service_files;
 mod structure;
 mod token;
+mod variables;
 mod when;
 
 pub(crate) use alert_event::AlertEvent;
@@ -66,4 +67,5 @@ pub use released::{load, load_existing, parse_str};
 pub use renamed::current_value;
 pub(crate) use token::team_warning;
 pub use token::{Token, TokenError, token};
+pub(crate) use variables::VariableSettings;
 pub(crate) use when::{TimeUse, When};

@@ -20,9 +20,9 @@ use super::tab::Tab;
 pub use super::task::Task;
 use super::widgets::highlight_commands;
 use super::{Options, Theme};
-use crate::config::Config;
 use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext, released};
+use crate::config::{Config, VariableSettings};
 use crate::control::recording::FinalLogs;
 use crate::control::worker::{AppState, ClusterState, Command, Review, Reviews, cluster_flag};
 use crate::io::logs::ParsedBatch;
@@ -242,7 +242,9 @@ impl<'a> Context<'a> {
 
     /// Gives the commands in a text the flags that they need in a shell.
     pub fn complete(&self, message: &str) -> String {
-        add_flags(message, &self.command_flags())
+        let configured = self.config.and_then(|config| config.clusters.get(self.settings.cluster));
+        let variables = configured.map(VariableSettings::of).unwrap_or_default();
+        add_flags(&variables.redirect_advice(message), &self.command_flags())
     }
 
     /// Shows the keys and commands in a line of our own without their backticks.

@@ -4,12 +4,16 @@ use std::fmt;
 use std::path::Path;
 
 use crate::app::program::options::Global;
-use crate::config::{Config, Environment};
+use crate::config::{Config, Environment, VariableSettings};
 use crate::util::advice::{self, add_flags};
 
 /// Command-line flags that select a cluster and its account, quoted for a shell.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ClusterFlags(Vec<String>);
+pub struct ClusterFlags {
+    words: Vec<String>,
+    /// The settings that reach the command without a flag or a file.
+    variables: VariableSettings,
+}
 
 impl ClusterFlags {
     /// The flags that this command was called with, and the name of the cluster if there are
@@ -17,7 +21,10 @@ impl ClusterFlags {
     pub fn new(global: &Global, config: &Config) -> Self {
         let has_several = config.clusters.len() > 1;
         let name = has_several.then(|| config.cluster().spec.name.clone());
-        Self::with_cluster(global, name)
+        Self {
+            variables: VariableSettings::of(config.cluster()),
+            ..Self::with_cluster(global, name)
+        }
     }
 
     /// The flags that this command was called with.
@@ -36,7 +43,8 @@ impl ClusterFlags {
             ("api-url", global.flags.api_url.clone()),
         ];
         let given = flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
-        Self(given.map(|(flag, value)| advice::option(flag, &value)).collect())
+        let words = given.map(|(flag, value)| advice::option(flag, &value)).collect();
+        Self { words, variables: VariableSettings::default() }
     }
 
     /// Returns the command for the same cluster.
@@ -46,7 +54,7 @@ impl ClusterFlags {
 
     /// Adds the flags to the commands in a message of a module that does not know them.
     pub fn complete(&self, message: &str) -> String {
-        add_flags(message, &self.to_string())
+        add_flags(&self.variables.redirect_advice(message), &self.to_string())
     }
 }
 
@@ -83,7 +91,7 @@ impl LogFlags {
 impl fmt::Display for ClusterFlags {
     /// Writes each word after a space.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|word| write!(f, " {word}"))
+        self.words.iter().try_for_each(|word| write!(f, " {word}"))
     }
 }
 

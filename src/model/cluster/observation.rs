@@ -192,6 +192,15 @@ impl Observation {
         self.load_balancer.as_ref().ok_or_else(|| self.reported_problem(is_same).unwrap_or(missing))
     }
 
+    /// Returns true if a droplet only seems detached, because the configuration names no single load
+    /// balancer.
+    pub(crate) fn is_attachment_unknown(&self, member: &Member) -> bool {
+        let is_about_balancer = |problem: &Problem| {
+            matches!(problem, Problem::NoLoadBalancer { .. } | Problem::SeveralLoadBalancers { .. })
+        };
+        member.stage() == Stage::Out(Absence::Stray) && self.problems.iter().any(is_about_balancer)
+    }
+
     pub(crate) fn errored_balancer(&self) -> Option<&LoadBalancer> {
         self.load_balancer.as_ref().filter(|balancer| balancer.is_errored())
     }

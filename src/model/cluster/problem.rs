@@ -26,7 +26,7 @@ pub enum Problem {
     NoLoadBalancer {
         /// Its name or id in the configuration.
         name: String,
-        /// An existing load balancer with a similar name.
+        /// An existing load balancer that has the droplets, or else a similar name.
         closest: Option<String>,
     },
     /// A command needs a load balancer, and the cluster is configured without one.

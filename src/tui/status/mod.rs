@@ -223,6 +223,9 @@ impl Status {
         if cluster.observation.as_ref().is_some_and(|seen| seen.is_set_aside(member)) {
             return Self::new(Level::Warning, "stuck");
         }
+        if cluster.observation.as_ref().is_some_and(|seen| seen.is_attachment_unknown(member)) {
+            return Self { symbol: "●", ..Self::new(Level::Info, "active") };
+        }
         Self::of_stage(member)
     }
 

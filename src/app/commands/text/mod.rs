@@ -154,9 +154,12 @@ fn member_row(
         plain(safe(&droplet.name, style)),
         plain(droplet.id.to_string()),
         plain(member.role.word()),
-        plain(member.stage_word()),
-        health(member, mark),
     ];
+    if observation.is_attachment_unknown(member) {
+        cells.extend([plain("active"), plain("unknown")]);
+    } else {
+        cells.extend([plain(member.stage_word()), health(member, mark)]);
+    }
 
     for metric in metrics {
         cells.push(match member.readings.get(metric) {

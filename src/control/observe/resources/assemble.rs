@@ -16,7 +16,7 @@ pub fn assemble(
     spec: &ClusterSpec,
     at: Timestamp,
     mut droplets: Vec<Droplet>,
-    resolved: Resolved,
+    mut resolved: Resolved,
 ) -> Observation {
     let mut observation = Observation::empty(at);
     for droplet in &mut droplets {
@@ -33,8 +33,23 @@ pub fn assemble(
     read_release(&mut observation, &[], spec);
     observation.problems.extend(find_unknown_tag(&observation.members));
 
+    suggest_balancer(&observation, &mut resolved);
     add_resolved(&mut observation, resolved);
     observation
+}
+
+/// Names the load balancer that the droplets are behind, if the configured one does not exist. That
+/// is a better guess than a similar name.
+fn suggest_balancer(observation: &Observation, resolved: &mut Resolved) {
+    let has_member = |balancer: &&LoadBalancer| {
+        observation.members.iter().any(|member| balancer.sends_to(&member.droplet))
+    };
+    let Some(in_use) = resolved.other_balancers.iter().find(has_member) else { return };
+    for problem in &mut resolved.problems {
+        if let Problem::NoLoadBalancer { closest, .. } = problem {
+            *closest = Some(in_use.name.clone());
+        }
+    }
 }
 
 /// Finds the base droplet by its id or name, among the droplets with the cluster's tag.

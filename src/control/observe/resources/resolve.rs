@@ -25,6 +25,8 @@ const RELEASE_CACHE_DURATION: Duration = Duration::from_secs(120);
 #[derive(Debug, Clone, Default)]
 pub struct Resolved {
     pub load_balancer: Option<LoadBalancer>,
+    /// All load balancers of the account, if none of them is the configured one.
+    pub other_balancers: Vec<LoadBalancer>,
     pub snapshot: Option<Image>,
     pub snapshots: Arc<[Image]>,
     /// All firewalls, if the token may read them.
@@ -139,7 +141,7 @@ impl NameCache {
         )
         .await;
 
-        let balancer = balancer?;
+        let (balancer, other_balancers) = balancer?;
         self.load_balancer = balancer.value.as_ref().map(|balancer| balancer.id.clone());
         let mut problems: Vec<Problem> = balancer.problem.into_iter().collect();
         if let Some(images) = images {
@@ -160,6 +162,7 @@ impl NameCache {
         let snapshots = value_or_default(self.images.as_ref());
         Ok(Resolved {
             load_balancer: balancer.value,
+            other_balancers,
             snapshot: find_snapshot(&snapshots, &spec.snapshot).value,
             snapshots,
             firewalls: value_or_default(self.firewalls.as_ref()),
@@ -288,19 +291,20 @@ impl NameCache {
     }
 }
 
+/// Returns the load balancer, and those that exist instead if it is missing.
 async fn find_load_balancer(
     cloud: &dyn DynCloud,
     known: Option<&LoadBalancerId>,
     name: &str,
-) -> Result<Found<LoadBalancer>, CloudError> {
+) -> Result<(Found<LoadBalancer>, Vec<LoadBalancer>), CloudError> {
     if name.is_empty() {
-        return Ok(Found { value: None, problem: None });
+        return Ok((Found { value: None, problem: None }, Vec::new()));
     }
 
     if let Some(id) = known {
         match cloud.load_balancer(id).await {
             Ok(balancer) if balancer.name == name || balancer.id.0 == name => {
-                return Ok(Found::value(balancer));
+                return Ok((Found::value(balancer), Vec::new()));
             }
             // The load balancer was renamed or deleted, and another one may have the name now.
             Ok(_) => {}
@@ -309,7 +313,10 @@ async fn find_load_balancer(
         }
     }
 
-    Ok(pick_load_balancer(&cloud.load_balancers().await?, name))
+    let all = cloud.load_balancers().await?;
+    let found = pick_load_balancer(&all, name);
+    let others = if found.value.is_none() { all } else { Vec::new() };
+    Ok((found, others))
 }
 
 /// Returns the load balancer with this id, or the only one with this name.
