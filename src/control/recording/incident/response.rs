@@ -126,6 +126,22 @@ fn added<'a>(
         .collect()
 }
 
+pub fn count_created(facts: &RecordedFacts, [start, end]: [i64; 2]) -> usize {
+    let lanes = facts.playback.lanes.iter();
+    lanes.filter(|lane| (start..=end + 1).contains(&lane.droplet.created_at)).count()
+}
+
+/// Counts the droplets whose removal started within a period.
+pub fn count_deleted(facts: &RecordedFacts, [start, end]: [i64; 2]) -> usize {
+    let removal_start = |lane: &Lane| {
+        let gone_at = lane.gone_by?.as_second();
+        let left_at = left_service_at(lane).filter(|at| gone_at - at <= LAG_STEPS * facts.step_s);
+        Some(left_at.unwrap_or(gone_at))
+    };
+    let starts = facts.playback.lanes.iter().filter_map(removal_start);
+    starts.filter(|at| (start..=end + 1).contains(at)).count()
+}
+
 fn departures<'a>(
     facts: &RecordedFacts<'a>,
     operations: &Operations,

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::control::recording::{FinalLogs, Incident, RecordedEvent};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::{Event, EventKind, Witness};
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, plural};
 use crate::model::findings::Level;
 use crate::tui::view::Context;
 use crate::util::sort::Sort;
@@ -96,11 +96,18 @@ pub fn is_of_final_logs(event: &Event) -> bool {
     event.id & SOURCE_BITS == FINAL_LOGS
 }
 
-/// Returns the title of an incident as an event.
+/// Returns the title of an incident as an event. It sums up the changes that are folded into it.
 pub fn heading(incident: &Incident) -> Event {
     let level = incident.level;
     let droplet = incident.droplets.first().copied();
-    let text = incident.title.clone();
+    let text = match (incident.added, incident.removed) {
+        (0, 0) => incident.title.clone(),
+        (added, 0) => format!("{}. {} added", incident.title, plural(added, "droplet")),
+        (0, removed) => format!("{}. {} removed", incident.title, plural(removed, "droplet")),
+        (added, removed) => {
+            format!("{}. {} added, {removed} removed", incident.title, plural(added, "droplet"))
+        }
+    };
     Event {
         id: id(HEADING, incident.at, 0),
         at: incident.at,
