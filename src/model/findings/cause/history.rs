@@ -108,14 +108,17 @@ fn is_contradicted(kind: CauseKind, affected: &[&Member], signs: &Signs<'_>) -> 
         }
         CauseKind::Overload | CauseKind::AtLimit => {
             let is_loaded = signs.are_processors_full() || diagnosis.visitors.has_load_risen;
-            // Once droplets have been added in vain, a full database is as likely.
+            // Once droplets have been added in vain, or work less, a full database is as likely.
             let has_grown = signs.droplets.len() > signs.count_before();
-            !is_loaded || (has_grown && !signs.are_processors_full()) || has_stopped
+            let is_guess_shaken =
+                !signs.are_processors_full() && (has_grown || shared::has_work_fallen(signs));
+            !is_loaded || is_guess_shaken || has_stopped
         }
         CauseKind::UnevenWork => !diagnosis.has_overloaded_droplet(),
         CauseKind::Waiting => {
             let do_requests_wait = signs.is_slow || signs.do_checks_fail();
-            is_busy || has_stopped || !do_requests_wait || signs.rise().is_some()
+            let works_as_ever = !shared::has_work_fallen(signs);
+            is_busy || has_stopped || !do_requests_wait || works_as_ever || signs.rise().is_some()
         }
         CauseKind::Bottleneck => {
             let have_droplets_helped =

@@ -125,11 +125,18 @@ impl LikelyCause {
         if !is_rush && let Some(cause) = resources::full_memory(signs) {
             return Some(cause);
         }
-        if !is_rush && let Some(cause) = resources::full_disks(signs) {
-            return Some(cause);
+        // Some disks are always full, so one only explains the failures of its own droplet.
+        let failing = suspects::failing(signs, decision);
+        if !is_rush
+            && let Some(disks) = resources::full_disks(signs)
+            && failing
+                .as_ref()
+                .is_none_or(|it| it.suspects.iter().all(|id| disks.suspects.contains(id)))
+        {
+            return Some(disks);
         }
-        if let Some(cause) = suspects::failing(signs, decision) {
-            return Some(cause);
+        if failing.is_some() {
+            return failing;
         }
         if signs.are_processors_full() {
             return None;
