@@ -159,7 +159,7 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
 }
 
 /// Returns the version of a running or recent release, if it can be rolled back.
-fn suspect_version(observation: &Observation) -> Option<String> {
+pub(crate) fn suspect_version(observation: &Observation) -> Option<String> {
     let record = observation.release_record()?;
     if record.kind != ReleaseKind::Release || record.has_failed() {
         return None;

@@ -30,7 +30,7 @@ mod text;
 
 pub(crate) use cause::{CauseHistory, CauseKind, Circumstances, LikelyCause, Place};
 pub use check::{findings, other_limits};
-pub(crate) use check::{firewall_gaps, watched_findings};
+pub(crate) use check::{firewall_gaps, suspect_version, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use failure::STATUS_PAGE;
 pub use finding::{Finding, FindingKey, Level};

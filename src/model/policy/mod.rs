@@ -30,7 +30,7 @@ mod unused_forecast;
 
 pub(crate) use assessment::{
     Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, Fit, Harm, Hold,
-    HoldEnd, LASTING_SAMPLES, Ruler, Side, format_estimate, format_rate,
+    HoldEnd, LASTING_SAMPLES, Ruler, Side, are_errors_high_twice, format_estimate, format_rate,
 };
 pub use decide::decide;
 pub(crate) use decide::decide_after;

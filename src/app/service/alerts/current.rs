@@ -12,10 +12,11 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, Level, LikelyCause, Notice, NoticeKind, ProblemList,
-    ReleaseFinding, STATUS_PAGE,
+    ReleaseFinding, STATUS_PAGE, suspect_version,
 };
-use crate::model::policy::ErrorLevel;
-use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
+use crate::model::policy::{
+    Decision, ErrorLevel, Reason, Refusal, ScalingAction, are_errors_high_twice,
+};
 use crate::model::release::{remark_on_share, remark_on_times};
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
@@ -145,11 +146,18 @@ impl CurrentAlerts {
         }
     }
 
-    /// Errors that return need not last for three samples again.
+    /// Errors that return are reported after two samples instead of three.
     fn add_returning_errors(&mut self, cluster: &ClusterState, problems: &ProblemList) {
         let Some(observation) = &cluster.observation else { return };
         let level = ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy);
         let ErrorLevel::High { percent } = level else { return };
+        if !are_errors_high_twice(observation, &cluster.spec.timing, &cluster.policy) {
+            return;
+        }
+        // After a release, the next sample brings a finding that names it and the way back.
+        if suspect_version(observation).is_some() {
+            return;
+        }
 
         let finding = Finding::for_cluster(FindingKind::ServerErrors { percent, released: None });
         for problem in problems.describe([&finding]) {

@@ -125,6 +125,8 @@ impl AlertKey {
 struct Alert {
     since: Timestamp,
     last_seen: Timestamp,
+    /// When it was last seen without being assumed.
+    last_confirmed: Timestamp,
     /// Whether it is only assumed to go on, for example while an operation runs.
     is_assumed: bool,
     text: String,
@@ -231,11 +233,12 @@ impl Alerts {
         cluster: &ClusterState,
     ) {
         let Some(observation) = &cluster.observation else { return };
-        let is_explained = self
-            .known
-            .get(&FAILING_CHECKS)
-            .is_some_and(|alert| alert.is_open && !alert.named_causes.is_empty());
-        if !is_explained {
+        let Some(shared) = self.known.get(&FAILING_CHECKS).filter(|alert| alert.is_open) else {
+            return;
+        };
+        let is_explained = !shared.named_causes.is_empty();
+        let has_mass_failure_ended = elapsed(shared.last_confirmed, self.updated_at) >= CALM;
+        if !is_explained && !has_mass_failure_ended {
             return;
         }
 
@@ -248,7 +251,7 @@ impl Alerts {
         let is_turn = |member: &Member| {
             member.failing_since.is_none_or(|since| elapsed(since, observation.at) < longest_turn)
         };
-        if self.suffering.is_some() {
+        if is_explained && self.suffering.is_some() {
             current.retain(|key, _| !checked(key).is_some_and(is_turn));
             // One that passes its check for a turn has not recovered.
             for (key, alert) in &mut self.known {
@@ -381,6 +384,7 @@ impl Alerts {
             alert.named_causes.clear();
         }
         alert.last_seen = now;
+        alert.last_confirmed = now;
         alert.is_assumed = false;
         alert.text = current.text;
         alert.cause = current.cause;
@@ -490,6 +494,7 @@ impl Alert {
         Self {
             since: now,
             last_seen: now,
+            last_confirmed: now,
             is_assumed: false,
             text: String::new(),
             cause: None,

@@ -52,6 +52,19 @@ impl ErrorLevel {
     }
 }
 
+/// Returns true if the two newest samples exceed `warn_errors`. A restart or a cron job spoils only one.
+pub(crate) fn are_errors_high_twice(
+    observation: &Observation,
+    timing: &Timing,
+    policy: &Policy,
+) -> bool {
+    let Some(limit_percent) = policy.warn_errors else { return false };
+    let [.., before, newest] = observation.recent_responses(timing).unwrap_or_default() else {
+        return false;
+    };
+    [before, newest].iter().all(|step| step.error_share() > limit_percent / 100.0)
+}
+
 /// Returns true if a quiet site has failed all of its last requests. It would take hours to collect
 /// the usual number of errors in three samples.
 fn has_every_request_failed(observation: &Observation) -> bool {
