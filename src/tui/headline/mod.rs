@@ -64,17 +64,23 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     let lead = health::describe_trouble(viewpoint, &mut news);
     let is_reason_told = lead.as_ref().is_some_and(|lead| lead.is_reason);
     let action = Action::describe(viewpoint, is_reason_told);
-    let first = match lead {
+    let mut first = match lead {
         Some(lead) => lead.row,
         None => health::describe_calm(viewpoint, action.quotes_load || viewpoint.tab == Tab::Why),
     };
 
+    let displaced_keys = first.take_unfitting_right(width);
     let mut first = first.fit(width);
     let mut second = action.row;
     if action.is_calm
         && let Some(rest) = first.split_off_overflow(viewpoint.width)
     {
         second = Row::new(Part::new(Priority::Always, rest));
+    }
+
+    // On a very narrow screen, the key that helps moves down.
+    for key in displaced_keys {
+        second.add_right(key);
     }
 
     let second_width = viewpoint.second_width();

@@ -195,6 +195,7 @@ fn describe_patience(decision: &Decision, context: &Context) -> Row {
         let words = match state {
             Autoscaling::Paused { .. } => "Autoscaling is paused",
             Autoscaling::Advising => "Autoscaling only gives advice",
+            Autoscaling::Ran { .. } => "Autoscaling waits for its next run",
             _ => "Autoscaling is not running",
         };
         return Row::titled(words, theme.label);
@@ -250,7 +251,9 @@ fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
 
 /// Describes the obstacles that the first row does not have.
 fn describe_new_obstacles(obstacles: &[Refusal], context: &Context) -> Option<String> {
-    let is_at_limit = context.cause().is_some_and(|cause| cause.kind == CauseKind::AtLimit);
+    // What the logs have found takes the place of the cause.
+    let is_at_limit = context.log_finding().is_none()
+        && context.cause().is_some_and(|cause| cause.kind == CauseKind::AtLimit);
     let mut texts = Vec::new();
     for refusal in obstacles {
         let is_problem = matches!(refusal, Refusal::Incomplete { .. } | Refusal::MassFailure(_));

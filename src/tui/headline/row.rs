@@ -94,6 +94,15 @@ impl Row {
         self.0.push((Side::Right, part));
     }
 
+    /// Takes away the parts at the right end if none of them fits, and returns them.
+    pub fn take_unfitting_right(&mut self, width: usize) -> Vec<Part> {
+        if !self.fit(width).right.spans.is_empty() {
+            return Vec::new();
+        }
+        let right = self.0.extract_if(.., |(side, _)| *side == Side::Right);
+        right.map(|(_, part)| part).collect()
+    }
+
     /// Returns true if the longest form of each part fits.
     pub fn fits_whole(&self, width: usize) -> bool {
         let longest: Vec<_> =
