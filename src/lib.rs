@@ -51,6 +51,8 @@ pub mod tui;
 mod util;
 
 #[doc(hidden)]
+pub use app::commands::VirtualDemo;
+#[doc(hidden)]
 pub use app::commands::outputs::CommandOutputs;
 #[doc(hidden)]
 pub use app::service::NotificationFeed;

@@ -336,7 +336,7 @@ pub fn database_at(now_s: f64, troubles: &[Trouble]) -> Database {
 impl Trouble {
     /// The trouble behind the demo's key.
     pub const STALLED_DATABASE: Self = Self {
-        kind: TroubleKind::Database { failing: 0.4, work: 0.2, delay: Duration::ZERO },
+        kind: TroubleKind::Database { failing: 0.4, work: 0.2, delay: Duration::from_secs(2) },
         droplet: None,
         snapshot: None,
         while_serving: None,

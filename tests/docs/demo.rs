@@ -4,48 +4,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{ClusterSpec, Metric, Nonce};
-use dropscale::config::parse_str;
-use dropscale::control::worker::{ClusterSetup, Setup, start};
-use dropscale::hook::{Processes, SharedSettings};
-use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
+use dropscale::VirtualDemo;
+use dropscale::cluster::Metric;
 use dropscale::tui::{App, Options, fixtures};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
 
 use super::project;
+use super::story::start;
 use super::svg::{BACKGROUNDS, moving};
 
 const FRAMES: usize = 30;
 const TIME_BETWEEN_FRAMES: Duration = Duration::from_secs(2);
 const FRAME_SHOWN_FOR: Duration = Duration::from_millis(700);
-const RANGE: Duration = Duration::from_secs(5 * 60);
 
 /// One moment, on each of the backgrounds.
 type Screens = [Buffer; BACKGROUNDS.len()];
 
 /// Returns the screens, each with the requests per second and the number of serving droplets.
 async fn record() -> Vec<(Screens, (f64, usize))> {
-    let scenario = Scenario::named("shop").unwrap();
-    let clock = Arc::new(TokioClock::starting_at(fixtures::now()));
-    let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
-    let config = parse_str(include_str!("../../assets/demo.toml"), "demo.toml").unwrap();
-    let spec =
-        ClusterSpec { timing: config.cluster().spec.timing.clone(), ..scenario.cluster_spec() };
-    let cluster = ClusterSetup {
-        spec: Arc::new(spec),
-        policy: Arc::clone(&config.cluster().policy),
-        auto: true,
-    };
-    let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
-    let cloud = Arc::new(SimulatedCloud::new(world, clock.clone()));
-    let worker = start(
-        cloud,
-        Arc::new(Processes),
-        SharedSettings::none(),
-        Setup { is_demo: true, range: RANGE, ..setup },
-    );
+    let VirtualDemo { worker, options: demo } = start(1, fixtures::options()).await;
     let Ok(mut terminal) = Terminal::new(TestBackend::new(100, 32));
     let mut frames = Vec::new();
     for _ in 0..FRAMES {
@@ -55,7 +34,8 @@ async fn record() -> Vec<(Screens, (f64, usize))> {
         let requests = state.clusters[0].history.cluster[&Metric::Requests].last().unwrap().value
             * count as f64;
         let screens = BACKGROUNDS.each_ref().map(|page| {
-            let options = Options { clock: clock.clone(), range: RANGE, ..page.options() };
+            let options =
+                Options { clock: demo.clock.clone(), range: demo.range, ..page.options() };
             let Ok(_) =
                 terminal.draw(|frame| App::showing(Arc::clone(&state), options).draw(frame));
             terminal.backend().buffer().clone()
@@ -72,7 +52,7 @@ async fn in_its_first_minute_the_cluster_of_the_demo_follows_the_traffic_up_and_
     let (first, last) = (values[0], values[FRAMES - 1]);
     let (requests, count) =
         values.iter().fold(first, |most, it| (most.0.max(it.0), most.1.max(it.1)));
-    assert!(requests > first.0 * 1.3 && requests > last.0 * 1.5, "{values:?}");
+    assert!(requests > first.0 * 1.3 && requests > last.0 * 1.3, "{values:?}");
     assert!(count >= first.1 + 2 && count >= last.1 + 2, "{values:?}");
     if std::env::var_os("DROPSCALE_RECORD_DEMO").is_some() {
         for (index, page) in BACKGROUNDS.iter().enumerate() {

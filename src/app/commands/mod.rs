@@ -37,6 +37,7 @@ pub use scaling::scale::{AttachArgs, DownArgs, DropletArgs, ScaleArgs, UpArgs};
 use serde_json::json;
 pub use start::adopt::AdoptArgs;
 pub use start::demo::DemoArgs;
+pub use start::demo::virtual_time::VirtualDemo;
 pub use start::doctor::DoctorArgs;
 pub use start::init::InitArgs;
 pub use watch::cost::CostArgs;

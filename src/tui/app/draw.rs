@@ -89,7 +89,13 @@ impl App {
             Some(toast) => frame::draw_toast(frame, footer, &context, toast),
             None => footer,
         };
-        let hint_area = draw_overflow(frame, hint_area, overflow.warnings);
+        let mut hint_area = draw_overflow(frame, hint_area, overflow.warnings);
+        if let Some(invitation) = self.demo.invitation(&context, *tab)
+            && self.overlay.is_none()
+        {
+            hints.retain(|(action, _)| Some(*action) != invitation.action);
+            hint_area = frame::draw_invitation(frame, hint_area, &context, &invitation);
+        }
         frame::draw_footer(frame, hint_area, &context, keys, &hints);
     }
 }

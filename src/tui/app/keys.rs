@@ -90,7 +90,7 @@ impl App {
                 vec![Effect::overlay(Confirm::new(Question::Quit))]
             }
             KeyAction::Quit => vec![Task::Quit.into()],
-            _ => self.change_demo(action, selected),
+            _ => self.change_demo(action, view.selection()),
         }
     }
 

@@ -9,6 +9,7 @@ use ratatui::layout::Rect;
 use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::Line;
 
+use super::demo::Invitation;
 use super::status::Status;
 use super::view::{Context, Hint, Target};
 use super::widgets::{key_hint, shorten};
@@ -145,6 +146,23 @@ pub fn draw_toast(frame: &mut Frame, footer: Rect, context: &Context, toast: &To
     frame.render_widget(Clear, row_above);
     frame.render_widget(line, Rect { y: row_above.y, ..place });
     footer
+}
+
+/// Draws the next step of the demo at the start of the footer. Returns the room that is left for keys.
+pub(super) fn draw_invitation(
+    frame: &mut Frame,
+    footer: Rect,
+    context: &Context,
+    invitation: &Invitation,
+) -> Rect {
+    let line = Line::styled(format!(" {} ", invitation.text), context.theme().selected).bold();
+    let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(footer.width);
+    let place = Rect { width, ..footer };
+    frame.render_widget(line, place);
+    if let Some(action) = invitation.action {
+        context.target(place, Target::Press(action));
+    }
+    Rect { x: place.right(), width: footer.width - width, ..footer }
 }
 
 /// Says that the terminal is too small, with the state of the cluster.

@@ -160,6 +160,7 @@ impl View for Overview {
             auto_hint(context.cluster),
             (KeyAction::MoreLoad, ""),
             (KeyAction::LessLoad, "traffic"),
+            (KeyAction::FailRequests, "fail"),
             (KeyAction::CrashDroplet, "crash"),
             (KeyAction::Release { works: true }, ""),
             (KeyAction::Release { works: false }, "good, bad release"),

@@ -2,6 +2,7 @@
 //! local port.
 
 mod prologue;
+pub(crate) mod virtual_time;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +61,7 @@ pub fn run(
     console: Console,
 ) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
-    let mut cluster = cluster(&scenario)?;
+    let mut cluster = cluster(&scenario, CONFIG)?;
     let (world, past) = prepare(args, &scenario, &mut cluster)?;
 
     let runtime = interface::runtime()?;
@@ -176,8 +177,8 @@ fn is_slow(scenario: &Scenario) -> bool {
 }
 
 /// The demo's cluster, with the names and the speed of the scenario.
-fn cluster(scenario: &Scenario) -> Result<ClusterSetup, Failure> {
-    let config = config::parse_str(CONFIG, "demo.toml")?;
+fn cluster(scenario: &Scenario, config: &str) -> Result<ClusterSetup, Failure> {
+    let config = config::parse_str(config, "demo.toml")?;
     let cluster = config.cluster();
     let is_slow = is_slow(scenario);
     let timing = if is_slow { Timing::default() } else { cluster.spec.timing.clone() };
@@ -265,7 +266,7 @@ mod tests {
     fn the_demo_can_run_every_scenario() {
         for name in Scenario::names() {
             let scenario = Scenario::named(name).unwrap();
-            let cluster = cluster(&scenario).unwrap();
+            let cluster = cluster(&scenario, CONFIG).unwrap();
             assert!(
                 Scenario::descriptions().any(|listed| listed == (name, &scenario.description)),
                 "{name}"

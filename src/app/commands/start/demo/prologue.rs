@@ -98,7 +98,7 @@ impl Prologue {
     }
 
     /// Returns the world at the start of the prologue, in virtual time.
-    fn create_world(
+    pub(super) fn create_world(
         &self,
         scenario: &Scenario,
         seed: u64,
@@ -119,7 +119,7 @@ impl Prologue {
     }
 
     /// Runs the service until `end`, and lets one clone fail meanwhile.
-    async fn serve(
+    pub(super) async fn serve(
         &self,
         world: &SharedWorld,
         mut cluster: ClusterSetup,
@@ -304,7 +304,7 @@ mod tests {
     /// Returns the page of events of the default demo, if it opens at this time.
     async fn draw_events(opens_at: Timestamp) -> String {
         let scenario = Scenario::named(DEFAULT_SCENARIO).unwrap();
-        let cluster = cluster(&scenario).unwrap();
+        let cluster = cluster(&scenario, super::super::CONFIG).unwrap();
         let recording = DemoRecording::new().unwrap();
         let recorder = Arc::new(recording.recorder("service").lossless());
         let world = SHOP.create_world(&scenario, 1, opens_at).unwrap();

@@ -1,14 +1,18 @@
-//! The keys that change the simulated cloud of the demo.
+//! The keys that change the simulated cloud of the demo, and the tour that invites to press them.
+
+mod tour;
 
 use std::collections::BTreeSet;
 
+pub(super) use self::tour::Invitation;
+use self::tour::Tour;
 use super::app::App;
 use super::tab::Tab;
 use super::view::{Context, Effect};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Deployment, Operation};
 use crate::control::worker::{Command, DemoCommand};
-use crate::model::cluster::{DropletId, DropletStatus, Image};
+use crate::model::cluster::{DropletId, DropletStatus, Image, Role};
 use crate::model::findings::Level;
 
 /// The factor of one step of traffic.
@@ -34,6 +38,7 @@ pub struct Demo {
     has_crawler: bool,
     failing: BTreeSet<DropletId>,
     runaways: BTreeSet<DropletId>,
+    tour: Tour,
 }
 
 impl App {
@@ -53,7 +58,10 @@ impl App {
             | KeyAction::FailRequests
             | KeyAction::BreakDroplet
             | KeyAction::Runaway => self.disturb_droplet(action, droplet),
-            KeyAction::Release { works } => release(&self.page_context(), works),
+            KeyAction::Release { works } => {
+                self.demo.tour.has_released |= !works;
+                release(&self.page_context(), works)
+            }
             _ => Vec::new(),
         }
     }
@@ -93,9 +101,30 @@ impl App {
         vec![Command::Crawl(self.demo.has_crawler).into(), Effect::info(text)]
     }
 
+    /// Returns the droplet for a key while the person has chosen none: the one that the key has
+    /// disturbed before, or else the oldest that serves. The base droplet comes last.
+    fn default_victim(&self, action: KeyAction) -> Option<DropletId> {
+        let observation = self.page_context().cluster.observation.as_deref()?;
+        let is_disturbed = |id: &DropletId| match action {
+            KeyAction::FailRequests => self.demo.failing.contains(id),
+            KeyAction::Runaway => self.demo.runaways.contains(id),
+            _ => false,
+        };
+        let mut ids = observation.members.iter().map(|member| member.droplet.id);
+        if let Some(id) = ids.find(is_disturbed) {
+            return Some(id);
+        }
+
+        let serving = observation.serving();
+        let oldest =
+            serving.min_by_key(|member| (member.role == Role::Base, member.droplet.created_at))?;
+        Some(oldest.droplet.id)
+    }
+
     fn disturb_droplet(&mut self, action: KeyAction, selected: Option<DropletId>) -> Vec<Effect> {
-        let selected = selected.and_then(|id| self.page_context().current_droplet(id));
-        let Some(droplet) = selected.filter(|droplet| droplet.status != DropletStatus::Off) else {
+        let target = selected.or_else(|| self.default_victim(action));
+        let target = target.and_then(|id| self.page_context().current_droplet(id));
+        let Some(droplet) = target.filter(|droplet| droplet.status != DropletStatus::Off) else {
             return vec![Effect::info("Select a running droplet first")];
         };
         let id = droplet.id;
@@ -113,6 +142,7 @@ impl App {
                     return vec![Command::FailRequests(id, false).into(), Effect::info(text)];
                 }
                 self.demo.failing.insert(id);
+                self.demo.tour.has_failed = true;
                 let text = format!("{name} fails its requests, but passes its health check");
                 vec![Command::FailRequests(id, true).into(), Effect::info(text)]
             }

@@ -1,0 +1,94 @@
+//! Invites a visitor of the demo to one step at a time: a failing droplet, its remedy, and a bad release.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::Demo;
+use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
+use crate::control::worker::ConnectionState;
+use crate::model::cluster::{Member, elapsed};
+use crate::tui::tab::Tab;
+use crate::tui::view::Context;
+
+/// Until then, the visitor watches how the cluster follows the traffic.
+const FIRST_INVITATION_AFTER: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub struct Tour {
+    /// When the cluster was first on the screen.
+    started_at: Option<Timestamp>,
+    /// Whether the visitor has let a droplet fail, and has released the bad version.
+    pub(super) has_failed: bool,
+    pub(super) has_released: bool,
+}
+
+/// A key, and what the footer says about it.
+pub struct Invitation {
+    /// `None` while the visitor only has to wait.
+    pub action: Option<KeyAction>,
+    pub text: String,
+}
+
+impl Demo {
+    /// Returns the next step of the tour, if one is due.
+    pub(in crate::tui) fn invitation(&mut self, context: &Context, tab: Tab) -> Option<Invitation> {
+        let cluster = context.cluster;
+        let may_invite =
+            context.state.demo && cluster.group.is_none() && context.state.refusal().is_none();
+        let observation = cluster.observation.as_deref().filter(|_| may_invite)?;
+        let started_at = *self.tour.started_at.get_or_insert(context.now);
+
+        let mut members = observation.members.iter();
+        if let Some(failing) =
+            members.find(|it| it.attached && self.failing.contains(&it.droplet.id))
+        {
+            return remedy(failing, context, tab);
+        }
+
+        let is_calm = cluster.connection == ConnectionState::Live
+            && context.harm().is_none()
+            && observation.releasing.is_none();
+        if !is_calm {
+            return None;
+        }
+        if !self.tour.has_failed {
+            let is_due = elapsed(started_at, context.now) >= FIRST_INVITATION_AFTER;
+            return press(KeyAction::FailRequests, "let a droplet fail", context)
+                .filter(|_| is_due);
+        }
+        let can_release =
+            !cluster.is_operating() && !context.options.demo_versions.broken.is_empty();
+        if !self.tour.has_released && can_release {
+            return press(KeyAction::Release { works: false }, "release a bad version", context);
+        }
+        None
+    }
+}
+
+/// Leads from the errors to the logs, and from there to the key that takes the droplet out.
+fn remedy(failing: &Member, context: &Context, tab: Tab) -> Option<Invitation> {
+    if context.cluster.waiting.is_some() || is_being_taken_out(failing, context) {
+        return None;
+    }
+
+    let is_found = context.log_finding().is_some_and(|it| it.droplets == [failing.droplet.id]);
+    if tab == Tab::Logs && is_found {
+        let effect = format!("take {} out", failing.droplet.name);
+        return press(KeyAction::Operate(KeyOperation::Detach), &effect, context);
+    }
+    if tab != Tab::Logs && context.harm().is_some() {
+        return press(KeyAction::Logs, "find it in the logs", context);
+    }
+    Some(Invitation { action: None, text: "Wait until the errors show".to_owned() })
+}
+
+fn is_being_taken_out(member: &Member, context: &Context) -> bool {
+    let Some(operation) = context.cluster.running() else { return false };
+    operation.droplets().any(|id| id == member.droplet.id)
+}
+
+fn press(action: KeyAction, purpose: &str, context: &Context) -> Option<Invitation> {
+    let key = context.options.keymap.first_key(KeyContext::Page, action)?;
+    Some(Invitation { action: Some(action), text: format!("Press {key} to {purpose}") })
+}

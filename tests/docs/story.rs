@@ -1,0 +1,139 @@
+//! The story that the demo tells, untouched and with each of its keys. A snapshot has each headline
+//! that differs from the last one in more than a figure, and each invitation.
+
+use std::fmt::Write;
+use std::fs;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::VirtualDemo;
+use dropscale::simulator::Scenario;
+use dropscale::tui::task::Task;
+use dropscale::tui::{Options, fixtures};
+use regex::Regex;
+
+use super::project;
+use crate::tui::screen::Screen;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The cluster has followed the traffic up and down by then.
+const FIRST_KEY_S: u64 = 65;
+
+pub async fn start(seed: u64, options: Options) -> VirtualDemo {
+    let path = project("assets/scenarios/shop.toml");
+    let scenario = Scenario::named_or_file(path.to_str().unwrap()).unwrap();
+    let config = fs::read_to_string(project("assets/demo.toml")).unwrap();
+    VirtualDemo::start(&scenario, &config, seed, fixtures::now(), options).await.unwrap()
+}
+
+/// Returns the screen of each second. Each group of keys is pressed at its second.
+async fn play(seed: u64, keys: &[(u64, &str)], length_s: u64) -> Vec<String> {
+    let VirtualDemo { worker, options } = start(seed, fixtures::options()).await;
+    let state = (**worker.state.borrow()).clone();
+    let mut screen = Screen::of_published(state, options, (120, 36));
+
+    let mut screens = Vec::new();
+    for second in 1..=length_s {
+        tokio::time::sleep(SECOND).await;
+        screen.app.show_state(Arc::clone(&worker.state.borrow()));
+        screen.draw();
+
+        let due = keys.iter().filter(|(at_s, _)| *at_s == second);
+        for key in due.flat_map(|(_, keys)| keys.chars()) {
+            for task in screen.keys(&key.to_string()) {
+                if let Task::Send(command) = task {
+                    worker.commands.send(command).await.unwrap();
+                }
+            }
+        }
+        screens.push(screen.text());
+    }
+    screens
+}
+
+fn tell(screens: &[String]) -> String {
+    let details =
+        Regex::new("[0-9.]+(%|/s| ms|s(?-u:\\b)| requests| to)|  [✓●○] .*| {3,}").unwrap();
+    let gaps = Regex::new(" {3,}").unwrap();
+    let invitation = Regex::new("^ ((Press|Wait) .*?)(  |$)").unwrap();
+
+    let mut story = String::new();
+    let mut last_gist = String::new();
+    for (index, screen) in screens.iter().enumerate() {
+        let mut rows: Vec<&str> = screen.lines().skip(1).take(2).map(str::trim).collect();
+        let footer = screen.lines().last().unwrap();
+        rows.extend(invitation.captures(footer).map(|found| found.get(1).unwrap().as_str()));
+
+        let gist: String = rows.iter().map(|row| details.replace_all(row, "")).collect();
+        if gist != last_gist {
+            let rows: Vec<_> = rows.iter().map(|row| gaps.replace_all(row, "  |  ")).collect();
+            writeln!(story, "{:>3}s {}", index + 1, rows.join("\n       ")).unwrap();
+            last_gist = gist;
+        }
+    }
+    story
+}
+
+async fn check_story(name: &str, keys: &[(u64, &str)], length_s: u64) {
+    let screens = play(1, keys, length_s).await;
+    let first_s = keys.first().map_or(1, |(at_s, _)| *at_s);
+    let story = tell(&screens[usize::try_from(first_s).unwrap() - 1..]);
+    insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
+        insta::assert_snapshot!(format!("demo-{name}"), story);
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn untouched_the_demo_has_one_rise_and_one_fall() {
+    check_story("untouched", &[], 120).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn each_key_of_the_demo_tells_a_short_story() {
+    let keys = [
+        ("more", "++"),
+        ("less", "--"),
+        ("crash", "K"),
+        ("broken", "B"),
+        ("runaway", "X"),
+        ("crawler", "W"),
+        ("database", "%"),
+        ("outage", "!"),
+        ("good-release", "vi"),
+        ("bad-release", "Vi"),
+    ];
+    for (name, keys) in keys {
+        check_story(name, &[(FIRST_KEY_S, keys)], FIRST_KEY_S + 60).await;
+    }
+    let remedy = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 20, "wDyi")];
+    check_story("failure", &remedy, FIRST_KEY_S + 60).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn on_other_seeds_the_capacity_stays_and_the_cluster_grows_and_shrinks_once() {
+    let heading =
+        Regex::new("(?s)Requests [0-9]+/s of about ([0-9]+)/s.* ([0-9]+) serving[ ,]").unwrap();
+    for seed in 1..=6 {
+        let screens = play(seed, &[], 120).await;
+        let mut counts = Vec::new();
+        let mut capacities = Vec::new();
+        for screen in &screens[1..] {
+            let found =
+                heading.captures(screen).unwrap_or_else(|| panic!("seed {seed}:\n{screen}"));
+            let [total, count] = [1, 2].map(|group| found[group].parse::<u32>().unwrap());
+            counts.push(count);
+            capacities.push(total / count);
+        }
+
+        counts.dedup();
+        let directions: Vec<bool> = counts.windows(2).map(|pair| pair[1] > pair[0]).collect();
+        let turns = directions.windows(2).filter(|pair| pair[0] != pair[1]).count();
+        assert!(directions[0] && turns == 1, "seed {seed}: {counts:?}");
+        let [least, most] =
+            [capacities.iter().min(), capacities.iter().max()].map(|it| *it.unwrap());
+        assert!(most * 100 <= least * 115, "seed {seed}: {capacities:?}");
+    }
+}
