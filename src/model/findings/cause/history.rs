@@ -106,19 +106,13 @@ fn is_contradicted(kind: CauseKind, affected: &[&Member], signs: &Signs<'_>) -> 
         CauseKind::Traffic => {
             signs.has_errors || (signs.count_settled() > signs.count_before() && !is_busy)
         }
-        CauseKind::Overload | CauseKind::AtLimit => {
-            let is_loaded = signs.are_processors_full() || diagnosis.visitors.has_load_risen;
-            // Once droplets have been added in vain, or work less, a full database is as likely.
-            let has_grown = signs.droplets.len() > signs.count_before();
-            let is_guess_shaken =
-                !signs.are_processors_full() && (has_grown || shared::has_work_fallen(signs));
-            !is_loaded || is_guess_shaken || has_stopped
-        }
-        CauseKind::UnevenWork => !diagnosis.has_overloaded_droplet(),
+        // With idle processors, an overload is a guess, and a full database is as likely.
+        CauseKind::Overload | CauseKind::AtLimit => !is_busy || has_stopped,
         CauseKind::Waiting => {
             let do_requests_wait = signs.is_slow || signs.do_checks_fail();
-            let works_as_ever = !shared::has_work_fallen(signs);
-            is_busy || has_stopped || !do_requests_wait || works_as_ever || signs.rise().is_some()
+            // Full workers also fail requests, while the droplets work as hard as ever.
+            let may_be_full = signs.has_errors && !shared::has_work_fallen(signs);
+            is_busy || has_stopped || !do_requests_wait || may_be_full || signs.rise().is_some()
         }
         CauseKind::Bottleneck => {
             let have_droplets_helped =
@@ -135,8 +129,8 @@ fn is_contradicted(kind: CauseKind, affected: &[&Member], signs: &Signs<'_>) -> 
         }
         CauseKind::FullMemory => !affected.iter().all(|it| resources::is_memory_full(signs, it)),
         CauseKind::FullDisk => !affected.iter().all(|it| resources::is_disk_full(it)),
-        // Steal is measured, so it is found again for as long as it matters.
-        CauseKind::Steal | CauseKind::Unknown => true,
+        // These are measured, so they are found again for as long as they matter.
+        CauseKind::Steal | CauseKind::UnevenWork | CauseKind::Unknown => true,
     }
 }
 
