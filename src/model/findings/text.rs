@@ -218,7 +218,7 @@ impl FindingGroup<'_> {
             FindingKind::FailsCheck => {
                 format!("{who} {} `clone.check`", self.number("fails", "fail"))
             }
-            FindingKind::Off => format!("{who} {is} down: powered off and still billed{cost}"),
+            FindingKind::Off => format!("{who} {is} off and still billed{cost}"),
             FindingKind::NeverActive => format!("{who} {is} still not active{cost}"),
             FindingKind::Detached | FindingKind::DetachedTogether => {
                 format!("{who} {is} not behind the load balancer and still billed{cost}")

@@ -131,7 +131,7 @@ impl Need {
 
     fn format_value(&self, decision: &Decision) -> String {
         match self.expected(decision) {
-            Some(value) => format!("heading for {}", self.metric.format(value)),
+            Some(value) => format!("going to {}", self.metric.format(value)),
             None => self.metric.format(self.value),
         }
     }

@@ -215,7 +215,7 @@ impl Story {
     }
 
     pub fn says(&self, words: &str) -> bool {
-        self.with_text(|text| text.notices()).iter().any(|notice| notice.text().contains(words))
+        self.with_text(|text| text.notices().iter().any(|notice| notice.text().contains(words)))
     }
 
     fn with_text<T>(&self, read: impl FnOnce(&LoadText<'_>) -> T) -> T {

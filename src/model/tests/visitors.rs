@@ -23,7 +23,7 @@ fn a_stall_keeps_all_droplets_although_the_requests_fall() {
 
     let story = story.scaled_to(7, RecordedReason::trial_for_visitors()).stalled(12, 130.0, 0.4);
     assert_eq!(story.desired(), 7);
-    assert_eq!(story.cause(), "40% of the requests fail; each droplet gets 19/s (55/s was fine)");
+    assert_eq!(story.cause(), "40% of the requests fail; each droplet gets 19 requests a second");
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_database_is_only_named_if_each_response_takes_less_cpu() {
 fn a_load_above_the_known_good_one_gets_droplets_whatever_the_cpu_says() {
     let story = known_good().overloaded(1, 186.0, 36.0 / 186.0);
     assert_eq!(story.desired(), 5);
-    assert_eq!(story.cause(), "19% of the requests fail; each droplet gets 62/s (45/s was fine)");
+    assert_eq!(story.cause(), "19% of the requests fail; each droplet gets 62 requests a second");
     assert_eq!(
         known_good().fine(1, 170.0).desired(),
         3,

@@ -14,10 +14,14 @@ use crate::tui::view::Context;
 /// Until then, the visitor watches how the cluster follows the traffic.
 const FIRST_INVITATION_AFTER: Duration = Duration::from_secs(60);
 
+const FAREWELL_SHOWN_FOR: Duration = Duration::from_secs(30);
+
 #[derive(Debug, Default)]
 pub struct Tour {
     /// When the cluster was first on the screen.
     started_at: Option<Timestamp>,
+    /// When the bad release was first seen to be over.
+    ended_at: Option<Timestamp>,
     /// Whether the visitor has let a droplet fail, and has released the bad version.
     pub(super) has_failed: bool,
     pub(super) has_released: bool,
@@ -61,6 +65,12 @@ impl Demo {
             !cluster.is_operating() && !context.options.demo_versions.broken.is_empty();
         if !self.tour.has_released && can_release {
             return press(KeyAction::Release { works: false }, "release a bad version", context);
+        }
+        if self.tour.has_released && !cluster.is_operating() && observation.release.is_some() {
+            let ended_at = *self.tour.ended_at.get_or_insert(context.now);
+            let is_shown = elapsed(ended_at, context.now) < FAREWELL_SHOWN_FOR;
+            return press(KeyAction::Help, "see what else can go wrong", context)
+                .filter(|_| is_shown);
         }
         None
     }

@@ -160,13 +160,14 @@ fn fit_states(context: &Context, room: usize, is_narrow: bool) -> States {
     let tight_usual = without_padding(&usual);
     let tight = without_padding(&bare);
 
-    // If all is well, the symbol says enough.
+    // If all is well, the symbol says enough, and the headline says it anyway.
+    let nothing = Span::default();
     let forms = if status.level == Level::Done {
         [
             [&long, &usual],
             [&symbol, &usual],
             [&symbol, &tight_usual],
-            [&long, &bare],
+            [&nothing, &tight_usual],
             [&symbol, &bare],
         ]
     } else {

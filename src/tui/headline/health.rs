@@ -8,6 +8,7 @@ use super::{Viewpoint, harm};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Advice, Metric, plural};
 use crate::model::findings::Level;
+use crate::model::policy::Fit;
 use crate::tui::status::Status;
 use crate::tui::status::health::outdated_for;
 use crate::tui::view::Context;
@@ -100,7 +101,10 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
         droplets = format!("{droplets} at {} CPU", Metric::Cpu.format(percent));
     }
     row.add(Part::new(Priority::Key, droplets));
-    if let Some(capacity) = context.capacity() {
+    // After a jump of cheap requests, the estimate can lag behind a cluster that copes well.
+    if let Some(capacity) = context.capacity()
+        && capacity.fit(capacity.traffic.rate, capacity.serving) != Fit::Overloaded
+    {
         row.continue_with(Priority::High, format!(", with {}", capacity.describe_spare_room()));
     }
     row

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ratatui::text::{Line, Span};
 
 use super::Viewpoint;
-use crate::control::scaling::Outcome;
+use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{Advice, ReleaseState, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind};
@@ -59,8 +59,10 @@ impl News {
         let mut news = Vec::from_iter(Self::of_rejection(context));
         news.extend(Self::of_last_failure(context));
         for problem in context.problems().iter() {
-            if !repeats_failure(problem, context.cluster) {
-                news.push(Self::of_problem(problem));
+            if !repeats_failure(problem, context.cluster)
+                && !is_being_resumed(problem, context.cluster)
+            {
+                news.push(Self::of_problem(problem, context));
             }
         }
         for (level, text) in present_anomalies(context) {
@@ -87,11 +89,9 @@ impl News {
 
     pub fn line(&self, context: &Context) -> Line<'static> {
         let (symbol, style) = context.theme().level(self.level);
-        Line::from_iter(
-            [Span::styled(format!("{symbol} "), style)]
-                .into_iter()
-                .chain(self.words(&self.message, context).spans),
-        )
+        let mut line = self.words(&self.message, context);
+        line.spans.insert(0, Span::styled(format!("{symbol} "), style));
+        line
     }
 
     /// Highlights the keys in a text of this news. The names of programs are shown as they are.
@@ -107,12 +107,23 @@ impl News {
         Self { level, subject, what, brief, solution: Advice::default(), message, is_reason: false }
     }
 
-    fn of_problem(problem: &Notice) -> Self {
+    fn of_problem(problem: &Notice, context: &Context) -> Self {
+        let mut what = problem.what.clone();
+        let mut brief = problem.brief();
+        // In a cluster, a droplet that is off is an outage first, and a cost second.
+        if let [only] = &problem.findings[..]
+            && only.kind == FindingKind::Off
+            && context.cluster.group.is_none()
+        {
+            brief = format!("{} is off", only.name);
+            what = format!("{brief}, and serves nobody");
+        }
+
         Self {
             level: problem.level,
             subject: subject_of(problem),
-            what: problem.what.clone(),
-            brief: problem.brief(),
+            what,
+            brief,
             solution: problem.solution.clone(),
             message: problem.message(),
             is_reason: problem.is_reason,
@@ -152,6 +163,15 @@ impl News {
         let what = format!("{brief}: {text}");
         Some(Self::plain(Level::Error, Subject::Other, brief, what))
     }
+}
+
+/// Returns true for unfinished work that the running operation has just taken up again.
+fn is_being_resumed(problem: &Notice, cluster: &ClusterState) -> bool {
+    let is_unfinished = matches!(
+        problem.finding_kind(),
+        Some(FindingKind::PartlyCreated | FindingKind::PartlyRemoved)
+    );
+    is_unfinished && cluster.running().is_some_and(|operation| operation.kind.id() == Kind::Recover)
 }
 
 fn has_left_stuck_droplet(cluster: &ClusterState) -> bool {

@@ -88,15 +88,13 @@ impl View for EventDetails {
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        Some(match action {
-            KeyAction::Open => match self.droplet(context) {
-                Some(id) => vec![Effect::Close, Effect::Open(Box::new(DropletPage::new(id)))],
-                None => vec![Effect::Close],
-            },
-            _ => {
-                self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
-                Vec::new()
-            }
+        if action != KeyAction::Open {
+            self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
+            return Some(Vec::new());
+        }
+        Some(match self.droplet(context) {
+            Some(id) => vec![Effect::Close, Effect::Open(Box::new(DropletPage::new(id)))],
+            None => vec![Effect::Close],
         })
     }
 

@@ -238,6 +238,8 @@ impl Graph {
         top: f64,
         name: &Span,
     ) -> bool {
+        const GAP_TO_SCALE: u16 = 4;
+
         let width = u16::try_from(name.width()).unwrap_or(u16::MAX);
         let mut line_rows = BTreeMap::new();
         for (index, value) in values.iter().enumerate() {
@@ -247,7 +249,8 @@ impl Graph {
         }
 
         for offset in [-1, 1, 0] {
-            for (&x, &line_y) in &line_rows {
+            // Right beside the scale, the name would seem to belong to its number.
+            for (&x, &line_y) in line_rows.range(self.area.x + GAP_TO_SCALE..) {
                 let place = Rect::new(x, line_y.saturating_add_signed(offset), width, 1);
                 let is_level =
                     place.columns().all(|column| line_rows.get(&column.x) == Some(&line_y));

@@ -414,6 +414,28 @@ mod tests {
     }
 
     #[test]
+    fn a_booting_clone_is_listed_with_its_load_balancer() {
+        let mut all = resources(&[&["web"], &["web", "dropscale:clone:web:web"], &["web"]]);
+        all.balancers = vec![balancer("lb", &[0])];
+        let groups = all.groups();
+        assert_eq!(groups[0].listed, [DropletId(0), DropletId(1)]);
+        assert_eq!(groups[1].listed, [DropletId(2)]);
+    }
+
+    #[test]
+    fn in_the_group_of_a_tag_init_starts_from_the_selected_droplet() {
+        let mut all = resources(&[&["prod"], &["prod"], &["prod"]]);
+        all.balancers = vec![balancer("lb", &[0])];
+        let group = all.find_group("prod").unwrap();
+        for (selected, name) in [(Some(DropletId(2)), "d2"), (None, "d1")] {
+            assert_eq!(
+                all.init_command(&group, selected),
+                Some(format!("dropscale init --droplet {name}"))
+            );
+        }
+    }
+
+    #[test]
     fn the_tag_of_a_rehearsal_names_no_group() {
         let groups = resources(&[&["dropscale-rehearsal"], &["dropscale-rehearsal"]]).groups();
         assert_eq!(groups.into_iter().map(|group| group.id).collect::<Vec<_>>(), [GroupId::Others]);

@@ -216,7 +216,7 @@ impl LoadText<'_> {
         }
         let is_told = self.cause == Some(CauseKind::Bottleneck);
         Some(match visitors.trial {
-            Some(VisitorTrial::Running) => ": the newest one is on trial",
+            Some(VisitorTrial::Running) => ": the newest one may still help",
             _ if visitors.plateau.is_some() && !is_told => ": more did not help",
             Some(VisitorTrial::Halted { why: Halt::DidNotHelp, .. }) if !is_told => {
                 ": one more did not help"

@@ -61,15 +61,14 @@ struct ProblemLine {
 }
 
 fn worst_problem(context: &Context) -> Option<ProblemLine> {
-    let (level, text) = match connection_problem(context.cluster) {
-        Some((level, error)) => (level, context.complete(&error)),
-        None => {
-            let problems = context.problems();
-            let is_serious =
-                |it: &&Notice| it.level > Level::Info && !repeats_failure(it, context.cluster);
-            let worst = problems.iter().find(is_serious)?;
-            (worst.level, context.advise(&worst.message()))
-        }
+    let (level, text) = if let Some((level, error)) = connection_problem(context.cluster) {
+        (level, context.complete(&error))
+    } else {
+        let problems = context.problems();
+        let is_serious =
+            |it: &&Notice| it.level > Level::Info && !repeats_failure(it, context.cluster);
+        let worst = problems.iter().find(is_serious)?;
+        (worst.level, context.advise(&worst.message()))
     };
     let (symbol, style) = context.theme().level(level);
     let line = context.highlight(vec![

@@ -415,7 +415,8 @@ impl View for EventsPage {
     fn log_scope(&self, context: &Context) -> LogScope {
         let at_cursor = LogScope { moment: context.settings.cursor, ..LogScope::default() };
         // The row on which the page has opened is not the person's choice.
-        let Some(row) = self.selected(context).filter(|_| self.has_moved) else { return at_cursor };
+        let has_chosen = self.has_moved || !context.filter.is_empty();
+        let Some(row) = self.selected(context).filter(|_| has_chosen) else { return at_cursor };
         let moment = moment_of(&row, context);
         let is_between_events = context.settings.cursor.is_some_and(|at| at != moment);
         if is_between_events {

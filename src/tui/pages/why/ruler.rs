@@ -98,8 +98,8 @@ impl Scale<'_> {
         if let Some(capacity) = self.capacity {
             let total = capacity.total();
             let full =
-                Line::styled(format!("full at about {}", format_estimate(total)), theme.capacity);
-            labels.insert(usize::from(total >= self.ruler.now), self.centered(total, full));
+                Span::styled(format!("full at about {}", format_estimate(total)), theme.capacity);
+            labels.insert(usize::from(total >= self.ruler.now), self.centered(total, full.into()));
         }
         self.place(labels)
     }

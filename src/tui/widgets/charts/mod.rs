@@ -300,9 +300,9 @@ impl<'a> Charts<'a> {
             return None;
         }
         if self.ends_now && self.is_short_now() {
-            return Some(Span::styled("▄ more are needed", theme.warning));
+            return Some(Span::styled("▄ shortage now", theme.warning));
         }
-        Some(Span::styled("▄ more were needed", theme.label))
+        Some(Span::styled("▄ past shortage", theme.label))
     }
 
     fn is_short_now(&self) -> bool {
