@@ -635,3 +635,12 @@ fn the_library_still_names_pages_and_operations_by_words() {
         assert_eq!(keymap.keys(binding), key.to_string());
     }
 }
+
+#[test]
+fn the_words_of_other_autoscalers_lead_to_our_names() {
+    for (line, own) in [("cooldown = 120", "scaling_interval"), ("minReplicas = 2", "min")] {
+        let text = format!("[clusters.web]\ntag = \"web\"\n{line}\n");
+        let error = dropscale::config::parse_str(&text, "c.toml").unwrap_err().to_string();
+        assert!(error.contains(&format!("In dropscale, this is `{own}`")), "{error}");
+    }
+}

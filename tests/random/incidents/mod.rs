@@ -289,12 +289,12 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     let state = AppState::clone(&night.service.as_ref().unwrap().0.state.borrow());
     let options = Options { clock: Arc::clone(night.world.clock()), ..fixtures::options() };
     let mut screen = Screen::with(state, options, (120, 36));
-    screen.expect("Keeping 5 droplets: the newest one is on trial");
+    screen.expect("Keeping 5 droplets: the newest one may still help");
     for key in ["i", "w"] {
         screen.keys(key);
         screen.expect("seem to wait for something");
     }
-    screen.expect("40% of the requests fail; each droplet gets 35/s (44/s was fine)");
+    screen.expect("40% of the requests fail; each droplet gets 35 requests a second");
     screen.expect("kept during trouble");
     screen.expect("not while visitors suffer, until");
 }

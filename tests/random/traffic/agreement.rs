@@ -248,8 +248,8 @@ fn one_busy_droplet_of_four_stands_out() {
 #[test]
 fn after_a_scale_up_the_dialog_starts_from_the_expected_load() {
     let (moments, _) = moments(&Day::new(5, 84.0, 12).by(Rule::Cpu, Driver::Service), true);
-    let expecting = moments.iter().find(|it| it.commands().status.contains("% expected")).unwrap();
-    expecting.screen("d").expect("% expected → ");
+    let expecting = moments.iter().find(|it| it.commands().status.contains("going to ")).unwrap();
+    expecting.screen("d").expect("going to ");
 
     for moment in &moments {
         moment.screen("").expect_absent("CPU low");
@@ -311,5 +311,5 @@ fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
     end.screen("").expect_absent("too few");
     end.screen("d").expect("this load needs 6 droplets");
 
-    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("").expect("▄ too few");
+    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("").expect("▄ shortage now");
 }

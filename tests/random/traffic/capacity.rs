@@ -78,7 +78,7 @@ fn a_limit_of_workers_is_untested_until_it_has_been_learned() {
     let workers = Trouble::always(Kind::Workers(Workers::full_at(0.4)));
     let day = Day { min: 4, ..steady(32.0) }.with(workers).with_step(6, 80.0);
     let (moments, outcome) = moments(&day, true);
-    assert!(moments[4].commands().status.contains("untested above 12"));
+    assert!(moments[4].commands().status.contains("an estimate above 12"));
 
     let capacity = &moments.last().unwrap().commands().status_json["capacity"];
     assert_eq!(capacity["source"], "learned_limit", "{outcome}");

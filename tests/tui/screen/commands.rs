@@ -222,7 +222,7 @@ fn the_help_starts_with_the_keys_of_the_page_and_leads_to_all_keys() {
     let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
     screen.keys("e?");
     screen.expect("This page");
-    screen.expect("N      Release a snapshot");
+    screen.expect("N     New release");
     screen.expect_absent("Show the overview");
     screen.press(KeyCode::Down);
     screen.expect("All keys");

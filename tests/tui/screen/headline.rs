@@ -201,7 +201,7 @@ fn scaling_by_hand_says_from_how_many_droplets_to_how_many() {
 fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
     let mut screen = small(Fixture::new(3).api_down());
     screen.keys(" ");
-    assert!(row(&screen, 0).contains("e Events  R Release  w Why  ✗ API failing"));
+    assert!(row(&screen, 0).contains("e Events  R Release  w Why  ✗"));
     screen.expect("FROZEN");
     screen.expect("data from 2m ago");
 }
@@ -210,14 +210,15 @@ fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
 fn a_long_health_stands_apart_from_autoscaling_that_is_off() {
     let state = with_targets(Fixture::new(3).max(3).manual(), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
-    assert!(row(&screen, 0).ends_with("! overload   no auto"), "{}", screen.text());
+    assert!(row(&screen, 0).ends_with("  no auto"), "{}", screen.text());
+    screen.expect("! overloaded");
 }
 
 #[test]
 fn full_cpus_come_before_what_holds_autoscaling_back() {
     let state = with_targets(Fixture::new(3).max(3), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
-    assert!(row(&screen, 0).contains("! overloaded "), "{}", screen.text());
+    assert!(row(&screen, 0).contains("! overload "), "{}", screen.text());
     assert_eq!(row(&screen, 1), "! Overloaded, CPU 100%");
     assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
 }

@@ -198,7 +198,7 @@ fn only_the_footer_of_the_demo_offers_its_keys() {
             .unwrap()
             .to_owned()
     };
-    assert!(footer(Fixture::new(3).demo()).contains("+ - traffic  K crash"));
+    assert!(footer(Fixture::new(3).demo()).contains("+ - traffic  F fail"));
     assert!(!footer(Fixture::new(3)).contains("traffic"));
 }
 

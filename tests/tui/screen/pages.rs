@@ -18,9 +18,11 @@ use super::{Screen, clone, run};
 
 #[test]
 fn droplets_are_only_called_missing_while_they_are() {
-    for (cpu, note) in
-        [([90.0, 90.0], "▄ too few"), ([90.0, 20.0], "too few at "), ([20.0, 20.0], " allowed")]
-    {
+    for (cpu, note) in [
+        ([90.0, 90.0], "▄ shortage now"),
+        ([90.0, 20.0], "▄ past shortage"),
+        ([20.0, 20.0], " allowed"),
+    ] {
         let mut screen = Screen::new(Fixture::new(3));
         screen.update(|state| {
             let cluster = &mut state.clusters[0];
@@ -347,7 +349,7 @@ fn a_failed_droplet_is_named_as_the_cause() {
 fn the_help_lists_the_filter_and_opens_the_commands() {
     let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
     screen.keys("?");
-    screen.expect(": /    Command, filter");
+    screen.expect("/     Filter");
     screen.keys(":range 12h");
     screen.expect("Show the last 12h");
 }

@@ -12,8 +12,16 @@ const TABS: [(&str, &str); 6] = [
     ("w", "Why"),
 ];
 
-/// Returns the highlighted part of the header.
+/// Returns the highlighted part of the header, without the key of the tab.
 fn place(screen: &Screen) -> String {
+    let highlighted = highlighted(screen);
+    match highlighted.split_once(' ') {
+        Some((key, title)) if key.len() == 1 => title.to_owned(),
+        _ => highlighted,
+    }
+}
+
+fn highlighted(screen: &Screen) -> String {
     let (buffer, selected) = (screen.buffer(), Theme::default().selected);
     let header = buffer.content.iter().take(buffer.area.width.into());
     header
@@ -44,11 +52,10 @@ fn the_header_names_the_tab_and_the_keys_of_the_others() {
         let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), size);
         for (key, name) in TABS {
             screen.keys(key);
-            assert_eq!(place(&screen), name);
-            // Esc leads to the overview, so its key is the first to make room.
-            TABS.iter()
-                .filter(|(other, name)| *other != key && (size.0 > 80 || *name != "Overview"))
-                .for_each(|(key, name)| screen.expect(&format!("{key} {name}")));
+            assert_eq!(highlighted(&screen), format!("{key} {name}"));
+            for (key, name) in TABS {
+                screen.expect(&format!("{key} {name}"));
+            }
         }
     }
     let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (50, 12));
@@ -148,7 +155,7 @@ fn keys_act_on_what_is_selected_on_the_screen() {
 fn a_long_name_is_shortened_before_the_tabs_lose_their_keys() {
     let mut state = Fixture::new(3).build();
     "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
-    for (width, name) in [(80, " sh…uction "), (100, " shop-production ")] {
+    for (width, name) in [(80, " s…ction "), (100, " shop-production ")] {
         let screen = Screen::with(state.clone(), fixtures::options(), (width, 24));
         assert!(screen.text().starts_with(name), "{}", screen.text());
         screen.expect("p Live  T Logs  e Events  R Release  w Why");
@@ -182,9 +189,9 @@ fn a_narrow_header_shortens_its_words_and_keeps_its_gaps() {
     let busy = || Fixture::new(6).max(30).findings();
     let overloaded = |fixture| super::headline::with_targets(fixture, &[(100.0, 100.0); 2]);
     for (state, end) in [
-        (Fixture::new(3).build(), "w Why  ● healthy   AUTO ON"),
-        (overloaded(busy()), "w Why  ✗ too few   AUTO ON"),
-        (overloaded(busy().manual()), "w Why  ✗ too few    no auto"),
+        (Fixture::new(3).build(), "w Why  ●         AUTO ON"),
+        (overloaded(busy()), "w Why  ✗ too few  AUTO ON"),
+        (overloaded(busy().manual()), "w Why  ✗ too few  no auto"),
     ] {
         let text = Screen::with(state, fixtures::options(), (80, 24)).text();
         assert!(text.lines().next().unwrap().ends_with(end), "{text}");
@@ -202,4 +209,39 @@ fn a_state_without_room_in_the_header_moves_to_the_footer() {
     "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
     let text = Screen::with(state, fixtures::options(), (80, 24)).text();
     assert!(text.lines().last().unwrap().contains("✗ API"), "{text}");
+}
+
+#[test]
+fn only_a_droplet_that_the_person_has_chosen_narrows_the_logs() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys("pT");
+    screen.expect_absent("Logs of web-base");
+    screen.keys("ieT");
+    screen.expect_absent("for all)");
+    screen.keys("ipjT");
+    screen.expect("(O for all)");
+}
+
+#[test]
+fn the_demo_asks_for_no_login() {
+    let mut screen = Screen::new(Fixture::new(3).demo());
+    for _ in TABS {
+        screen.keys(">");
+        screen.expect_absent("Log in");
+    }
+}
+
+#[test]
+fn a_digit_without_a_cluster_says_how_to_change_tabs() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys("2");
+    screen.expect("For a tab, press its letter or >");
+}
+
+#[test]
+fn a_long_notice_leaves_the_keys_in_the_footer() {
+    let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
+    screen.keys("2");
+    screen.expect("Digits select a cluster");
+    assert!(screen.text().lines().last().unwrap().contains("u scale up"), "{}", screen.text());
 }

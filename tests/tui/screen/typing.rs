@@ -383,3 +383,12 @@ fn only_a_lone_a_stops_the_autoscaling_that_was_just_confirmed() {
     session.screen.update(|state| state.clusters[0].auto = true);
     assert_eq!(session.changes(), [auto(true), auto(false)]);
 }
+
+#[test]
+fn escape_ends_the_warning_that_asks_for_it() {
+    let mut session = Session::new(cluster(true), "");
+    session.send("dy and some more words", 100);
+    session.screen.expect(TEXT_WARNING);
+    session.send("\x1b", 100);
+    session.screen.expect_absent(TEXT_WARNING);
+}
