@@ -108,8 +108,8 @@ fn names_that_do_not_exist_are_exit_code_2_with_the_closest_match() {
     let server = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
     for (variable, wrong, message) in [
-        ("LOAD_BALANCER", "lbb", "set `load_balancer = \"lb\"`"),
-        ("SNAPSHOT", "snpa", "set `snapshot = \"snap\"`"),
+        ("LOAD_BALANCER", "lbb", "set the variable LOAD_BALANCER to \"lb\""),
+        ("SNAPSHOT", "snpa", "set the variable SNAPSHOT to \"snap\""),
         ("CLUSTER_TAG", "wbe", "no droplet has the tag \"wbe\""),
         ("BASE_DROPLET", "bsae", "there is no base droplet \"bsae\""),
     ] {

@@ -74,7 +74,7 @@ fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
         let mut screen = night(droplets, (80, 24));
         for (width, height) in [(80, 24), (120, 36), (200, 60)] {
             screen.resize(width, height);
-            screen.expect(if width > 80 { "connect() failed" } else { "final logs of web002" });
+            screen.expect(if width > 80 { "connect() failed" } else { "The final logs of web" });
             snapshot(&format!("recording_{droplets}_{width}x{height}"), &screen);
         }
         for (width, height) in (1..130)

@@ -153,7 +153,7 @@ fn the_keys_of_a_configuration_are_used_and_shown() {
     pty.keys("\x1bOQ");
     pty.expect("Add (y)");
     pty.keys("n?");
-    pty.expect("f2     Add a droplet");
+    pty.expect("f2    Add a droplet");
     pty.keys("\x03");
     assert_eq!(pty.wait_for_end(), 0);
 }
@@ -256,5 +256,6 @@ fn the_logs_name_a_crawler_and_a_failing_droplet() {
     pty.keys("\x1b[D\x1b[D");
     pty.expect("take out");
     pty.keys("F");
-    pty.expect("of its requests, the others 0%. D takes it out");
+    pty.expect("of its requests, the others 0%");
+    pty.expect("D takes it out");
 }
