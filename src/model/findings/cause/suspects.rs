@@ -187,6 +187,11 @@ pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<Like
     if !signs.diagnosis.has_overloaded_droplet() || !signs.is_slow || is_idler {
         return None;
     }
+    // If all droplets are nearly full, one of them is the fullest by chance.
+    if signs.diagnosis.busiest().is_some_and(|busiest| !busiest.is_notable()) {
+        return None;
+    }
+
     let text = LoadText { diagnosis: signs.diagnosis, decision, cause: None };
     let spread = text.describe_spread()?;
     Some(LikelyCause::of_cluster(
