@@ -223,7 +223,8 @@ impl DropletTable<'_> {
     fn note_or_age(&self, member: &Member, width: u16) -> Span<'static> {
         let theme = self.context.theme();
         let note = self.note(member);
-        if !note.is_empty() {
+        // The border of a suspect has its mark already.
+        if !note.is_empty() && self.context.mark_of(member.droplet.id).is_none() {
             return Span::styled(fit(&note, width.into()), theme.warning);
         }
         let age = age(elapsed(member.droplet.created_at, observed_at(self.context)));
