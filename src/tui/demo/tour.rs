@@ -40,7 +40,10 @@ impl Demo {
         let cluster = context.cluster;
         let may_invite =
             context.state.demo && cluster.group.is_none() && context.state.refusal().is_none();
-        let observation = cluster.observation.as_deref().filter(|_| may_invite)?;
+        if !may_invite {
+            return None;
+        }
+        let observation = cluster.observation.as_deref()?;
         let started_at = *self.tour.started_at.get_or_insert(context.now);
 
         let mut members = observation.members.iter();
@@ -57,9 +60,10 @@ impl Demo {
             return None;
         }
         if !self.tour.has_failed {
-            let is_due = elapsed(started_at, context.now) >= FIRST_INVITATION_AFTER;
-            return press(KeyAction::FailRequests, "let a droplet fail", context)
-                .filter(|_| is_due);
+            if elapsed(started_at, context.now) < FIRST_INVITATION_AFTER {
+                return None;
+            }
+            return press(KeyAction::FailRequests, "let a droplet fail", context);
         }
         let can_release =
             !cluster.is_operating() && !context.options.demo_versions.broken.is_empty();
@@ -68,9 +72,9 @@ impl Demo {
         }
         if self.tour.has_released && !cluster.is_operating() && observation.release.is_some() {
             let ended_at = *self.tour.ended_at.get_or_insert(context.now);
-            let is_shown = elapsed(ended_at, context.now) < FAREWELL_SHOWN_FOR;
-            return press(KeyAction::Help, "see what else can go wrong", context)
-                .filter(|_| is_shown);
+            if elapsed(ended_at, context.now) < FAREWELL_SHOWN_FOR {
+                return press(KeyAction::Help, "see what else can go wrong", context);
+            }
         }
         None
     }

@@ -104,7 +104,7 @@ impl Status {
         Self::of_cluster_with(context, &context.problems())
     }
 
-    /// Describes a cluster whose problems are told elsewhere.
+    /// Describes a cluster without its problems, which the caller shows itself.
     pub(super) fn of_cluster_without_problems(context: &Context) -> Self {
         Self::of_cluster_with(context, &ProblemList::default())
     }

@@ -55,7 +55,7 @@ impl CauseKind {
         self.place() == Some(Place::SharedService) || self == Self::NewClones
     }
 
-    /// Returns true if some droplets are broken, so that a person should mend those and add none.
+    /// Returns true if some droplets are broken. They need a repair, and more droplets would not help.
     pub fn is_of_broken_droplets(self) -> bool {
         matches!(self.place(), Some(Place::Application | Place::Memory | Place::Disk))
     }

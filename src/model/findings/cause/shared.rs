@@ -78,7 +78,7 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
     is_overloaded(signs).then(|| overload(signs))
 }
 
-/// Nobody changes a health check that has passed for hours, but applications and databases stop.
+/// If a health check fails after it has passed for hours, the application is a likelier cause than the check.
 pub(super) fn stopped(signs: &Signs<'_>) -> Option<LikelyCause> {
     let Evidence { observation, spec, .. } = signs.evidence;
     if observation.mass_failure().is_none() || observation.serving().next().is_some() {

@@ -202,7 +202,7 @@ impl Diagnosis {
         let adjustment = self.adjustment(&decision.rules, current)?;
         let can_be_reason = match decision.reason {
             Reason::Target { .. } | Reason::Busy { .. } | Reason::Calm => true,
-            // Overload can make so many droplets fail their check that the minimum is missed.
+            // In an overload, so many droplets can fail their check that fewer than `min` serve.
             Reason::BelowMinimum { min } => {
                 self.visitors.show_overload() && adjustment.droplets > min
             }

@@ -415,8 +415,10 @@ impl View for EventsPage {
     fn log_scope(&self, context: &Context) -> LogScope {
         let at_cursor = LogScope { moment: context.settings.cursor, ..LogScope::default() };
         // The row on which the page has opened is not the person's choice.
-        let has_chosen = self.has_moved || !context.filter.is_empty();
-        let Some(row) = self.selected(context).filter(|_| has_chosen) else { return at_cursor };
+        if !self.has_moved && context.filter.is_empty() {
+            return at_cursor;
+        }
+        let Some(row) = self.selected(context) else { return at_cursor };
         let moment = moment_of(&row, context);
         let is_between_events = context.settings.cursor.is_some_and(|at| at != moment);
         if is_between_events {
