@@ -12,6 +12,9 @@ use crate::util::sort::Sort;
 /// Removed droplets would add up while the page is open for days.
 const MAX_REMOVED: usize = 3;
 
+/// The most messages of one droplet. They have different causes, so one does not replace another.
+const MAX_MESSAGES: usize = 3;
+
 /// Something to know before trusting the lines or their summary.
 pub struct Caveat {
     pub level: Level,
@@ -29,24 +32,28 @@ pub struct Notices {
 impl Notices {
     pub fn add(&mut self, origin: Arc<LogOrigin>, mut notice: LogNotice) {
         let replaces_all = matches!(notice, LogNotice::Connected | LogNotice::Removed);
-        let kind_of = |notice: &LogNotice| (discriminant(notice), is_file_denied(notice));
-        let kind = kind_of(&notice);
         let replaced = self.all.extract_if(.., |(other, old)| {
-            *other == origin && (replaces_all || kind_of(old) == kind)
+            *other == origin && (replaces_all || is_replaced(old, &notice))
         });
+        let replaced: Vec<_> = replaced.collect();
         for (_, old) in replaced {
             add_skipped(&mut notice, &old);
         }
+        let id = origin.id;
         if notice != LogNotice::Connected {
             self.all.push((origin, notice));
         }
-        self.forget_oldest_removal();
+        self.keep_newest(MAX_REMOVED, |_, notice| *notice == LogNotice::Removed);
+        self.keep_newest(MAX_MESSAGES, |other, notice| {
+            other.id == id && matches!(notice, LogNotice::Message(_)) && !is_file_denied(notice)
+        });
     }
 
-    fn forget_oldest_removal(&mut self) {
-        let removed =
-            self.all.iter().enumerate().filter(|(_, (_, notice))| *notice == LogNotice::Removed);
-        if let Some((oldest, _)) = removed.rev().nth(MAX_REMOVED) {
+    /// Forgets the oldest notice of a kind if there are too many.
+    fn keep_newest(&mut self, most: usize, is_of_kind: impl Fn(&LogOrigin, &LogNotice) -> bool) {
+        let all = self.all.iter().enumerate();
+        let of_kind = all.filter(|(_, (origin, notice))| is_of_kind(origin, notice));
+        if let Some((oldest, _)) = of_kind.rev().nth(most) {
             self.all.remove(oldest);
         }
     }
@@ -87,6 +94,15 @@ impl Notices {
         }
         groups.stable_sort_by_key(|group| Reverse(level(&group.notice)));
         groups
+    }
+}
+
+fn is_replaced(old: &LogNotice, new: &LogNotice) -> bool {
+    match (old, new) {
+        (LogNotice::Message(_), LogNotice::Message(_)) => {
+            old == new || (is_file_denied(old) && is_file_denied(new))
+        }
+        _ => discriminant(old) == discriminant(new),
     }
 }
 
