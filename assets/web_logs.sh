@@ -1,9 +1,12 @@
 # shellcheck shell=sh disable=SC2154
-# Prints the stock logs of nginx and Apache. The caller sets `since` and `end` in seconds since 1970,
-# `lines` to the most lines of a file, and `mark` to the start of the script's own lines.
+# Prints the logs of web servers, and the rotated parts of any log. The caller sets `since` and `end`
+# in seconds since 1970, `lines` to the most lines of a log, and `mark` to the start of the script's
+# own lines.
 
 export LC_ALL=C
 root=${DROPSCALE_LOG_ROOT:-/var/log}
+max_logs=50
+tab=$(printf '\t')
 followed=
 
 # Prints the first time after byte $2 of file $1. Fails for an unknown format.
@@ -11,6 +14,8 @@ time_at() {
   stamp=$(tail -c "+$2" "$1" 2>/dev/null | head -n 20 | sed -nE '1d
     s|^[^[]*\[([0-9]{2})/([A-Za-z]{3})/([0-9]{4}):([0-9:]{8} [-+][0-9]{4})\].*|\1 \2 \3 \4|p; t
     s|^([0-9/]{10} [0-9:]{8}) .*|\1|p; t
+    s|^\{.*"ts":([0-9]{10})[.,].*|@\1|p; t
+    s|^\{.*"@?time[_a-z0-9]*": ?"([-0-9]{10}T[0-9:.]+[-+Z][0-9:]*)".*|\1|p; t
     s|^\[... (... .. [0-9:]{8})[.0-9]* ([0-9]{4})\].*|\1 \2|p' | head -n 1)
   [ -n "$stamp" ] && date -d "$stamp" +%s 2>/dev/null
 }
@@ -26,72 +31,215 @@ bisect() {
   done
 }
 
-# Marks each line as one of file $1. Other programs print at the same time once logs are followed.
-label() {
-  name=${1#"$root"/}
-  shift
-  grep -aH --label="${mark}web $name" "$@" ''
+is_compressed() {
+  case $1 in *.gz | *.bz2 | *.xz | *.zst | *.lz4 | *.zip) return 0 ;; esac
+  return 1
 }
 
-print_period() {
-  size=$(wc -c <"$1")
-  [ "$(date -r "$1" +%s)" -ge "$since" ] || return
+reaches_into_period() {
+  [ -s "$1" ] && [ "$(date -r "$1" +%s)" -ge "$since" ]
+}
+
+# Lists the rotated files of log $1 that reach into the period, the oldest first. Caddy puts the date
+# before the extension.
+# shellcheck disable=SC2012
+list_rotated() {
+  ls -dt -- "$1"[.-][0-9]* "${1%.*}"[.-][0-9]*."${1##*.}".gz 2>/dev/null | while IFS= read -r rotated; do
+    case $rotated in *[0-9]) ;; *) is_compressed "$rotated" || continue ;; esac
+    [ -s "$rotated" ] || continue
+    reaches_into_period "$rotated" || break
+    printf '%s\n' "$rotated"
+  done | tac
+}
+
+# Prints the rotated files of log $1 that can be read. For the others, it says from when on the log is
+# complete. Standard error reaches dropscale even while the caller captures the list.
+choose_rotated() {
+  list_rotated "$1" | {
+    complete=0 oldest_read=
+    while IFS= read -r rotated; do
+      if is_compressed "$rotated" || [ ! -r "$rotated" ]; then
+        complete=$(($(date -r "$rotated" +%s) + 1))
+      else
+        oldest_read=${oldest_read:-$rotated}
+        printf '%s\n' "$rotated"
+      fi
+    done
+    [ "$complete" -gt "$since" ] || return 0
+
+    # Copying or compressing can change a file long after its last line.
+    if first=$(time_at "${oldest_read:-$1}" 1) && [ "$first" -lt "$complete" ]; then complete=$first; fi
+    [ "$complete" -gt "$since" ] || return 0
+    echo "${mark}complete $complete" >&2
+    echo "${mark}note older rotated logs are not read, so the period is shortened" >&2
+  }
+}
+
+# Prints the rotated parts of the given logs as `tail` would print the logs themselves.
+print_rotated() {
+  for log; do
+    [ -f "$log" ] || continue
+    all_rotated=$(choose_rotated "$log")
+    [ -n "$all_rotated" ] || continue
+
+    printf '\n==> %s <==\n' "$log"
+    printf '%s\n' "$all_rotated" | while IFS= read -r rotated; do
+      for given; do [ "$given" != "$rotated" ] || continue 2; done
+      tail -n "$lines" -- "$rotated"
+    done | tail -n "$lines"
+    echo
+  done
+}
+
+# Succeeds if file $1 has the name of another file, followed by a number or a date.
+is_rotated() {
+  name=${1##*/}
+  while :; do
+    case $name in *[.-]*[0-9]) name=${name%[.-]*} ;; *) return 1 ;; esac
+    [ ! -f "${1%/*}/$name" ] || return 0
+  done
+}
+
+# Succeeds for an access log or an error log. If the name does not tell, the last lines do.
+is_web_log() {
+  case ${1##*/} in
+    *modsec* | *request_log | *.old | *.bak) return 1 ;;
+    *access* | *error*) return 0 ;;
+    *log) [ -s "$1" ] && [ -r "$1" ] || return 0 ;;
+  esac
+  tail -c 20000 "$1" 2>/dev/null | grep -aqE 'HTTP/[0-9.]+" [0-9]{3} |"status":|(\[|:)(error|warn|crit)\]'
+}
+
+# Lists the current logs in the web servers' folders, the most recently changed first.
+# shellcheck disable=SC2012
+list_web_logs() {
+  set --
+  for folder in "$root/nginx" "$root/apache2" "$root/httpd" "$root/caddy"; do
+    if [ -d "$folder" ] && { [ ! -x "$folder" ] || [ ! -r "$folder" ]; }; then
+      echo "${mark}note cannot open $folder: Permission denied" >&2
+    fi
+    for file in "$folder"/* "$folder"/*/*; do
+      if [ -f "$file" ] && ! is_compressed "$file" && ! is_rotated "$file"; then set -- "$@" "$file"; fi
+    done
+  done
+  [ $# -gt 0 ] || return 0
+
+  count=0 has_denied=
+  ls -dtL -- "$@" | while IFS= read -r file; do
+    is_web_log "$file" || continue
+    if [ ! -r "$file" ]; then
+      if [ -z "$has_denied" ] && reaches_into_period "$file"; then
+        echo "${mark}note cannot open $file: Permission denied" >&2
+        has_denied=yes
+      fi
+    elif [ $((count += 1)) -le $max_logs ]; then
+      printf '%s\n' "$file"
+    else
+      reaches_into_period "$file" && echo "${mark}note only the $max_logs newest logs are read. Name yours in logs.files" >&2
+      break
+    fi
+  done
+}
+
+# Prints the part of file $1, with $2 bytes, that has the period: its first byte, its end, the size
+# and the path.
+find_part() {
+  size=$2
+  reaches_into_period "$1" || return 0
   high=$size
   [ -z "$end" ] || bisect "$1" "$end"
   last=$high
   # Apache logs a request when it ends, with the time of its start.
   bisect "$1" $((since - 120))
-  [ $((last - low)) -le $((lines * 2000)) ] || low=$((last - lines * 2000))
-  [ "$low" -lt "$last" ] || return
 
-  # A line at either end may be incomplete.
-  trim=
-  [ "$low" -eq 0 ] || trim='1d;'
-  [ "$last" -eq "$size" ] || trim="$trim\$d"
-  tail -c "+$((low + 1))" "$1" 2>/dev/null | head -c $((last - low)) | sed "$trim" |
-    tail -n "$lines" | label "$1"
+  if [ $((last - low)) -gt $((lines * 2000)) ]; then
+    low=$((last - lines * 2000))
+    if at=$(time_at "$1" "$low"); then echo "${mark}complete $((at + 1))" >&2; fi
+  fi
+  [ "$low" -ge "$last" ] || printf '%s\n' "$low $last $size $1"
 }
 
-# Says from when on log $1 is complete, if a rotated file that is not read reaches into the period.
-report_unread() {
-  oldest_read=$1
-  [ ! -r "$1.1" ] || oldest_read=$1.1
-  complete=0
-  for rotated in "$1"[.-][0-9]*; do
-    if [ -s "$rotated" ] && [ "$rotated" != "$oldest_read" ]; then
-      changed=$(date -r "$rotated" +%s)
-      [ "$changed" -lt "$complete" ] || complete=$((changed + 1))
-    fi
+# Prints the parts of log $1, with $2 bytes, and of its rotated files.
+find_parts() {
+  choose_rotated "$1" | while IFS= read -r rotated; do
+    find_part "$rotated" $(($(wc -c <"$rotated")))
   done
-  [ "$complete" -gt "$since" ] || return
+  find_part "$1" "$2"
+}
 
-  # Copying or compressing can change a file long after its last line.
-  if first=$(time_at "$oldest_read" 1) && [ "$first" -lt "$complete" ]; then complete=$first; fi
-  [ "$complete" -gt "$since" ] || return
-  echo "${mark}complete $complete"
-  echo "older rotated logs are not read, so the period is shortened"
+# Prints the bytes from $1 to $2 of file $3.
+print_bytes() {
+  dd if="$3" bs=64k iflag=skip_bytes,count_bytes skip="$1" count=$(($2 - $1)) 2>/dev/null
+}
+
+# Prints the lines of the parts $1. A line at either end of a part may be incomplete.
+print_parts() {
+  printf '%s\n' "$1" | while read -r low last size file; do
+    [ -n "$file" ] || continue
+    trim=
+    [ "$low" -eq 0 ] || trim='1d;'
+    [ "$last" -eq "$size" ] || trim="$trim\$d"
+    print_bytes "$low" "$last" "$file" | sed "$trim"
+    echo
+  done
+}
+
+count_lines() {
+  printf '%s\n' "$1" | while read -r low last size file; do
+    [ -z "$file" ] || print_bytes "$low" "$last" "$file"
+  done | wc -l
+}
+
+# Marks each line as one of log $1. Other programs print at the same time once logs are followed.
+label() {
+  name=${1#"$root"/}
+  shift
+  grep -aH --label="${mark}web $name$tab" "$@" ''
 }
 
 print_web_logs() {
-  for log in httpd/ssl_error_log httpd/error_log httpd/ssl_access_log httpd/access_log \
-    apache2/error.log apache2/other_vhosts_access.log apache2/access.log \
-    nginx/error.log nginx/access.log; do
-    file=$root/$log
-    if [ -f "$file" ] && [ -r "$file" ]; then
-      report_unread "$file"
-      [ ! -r "$file.1" ] || print_period "$file.1"
-      print_period "$file"
-      followed="$followed $((size + 1)):$log"
-    elif [ -f "$file" ] || { [ -d "${file%/*}" ] && [ ! -x "${file%/*}" ]; }; then
-      echo "cannot open $file: Permission denied"
+  logs=$(list_web_logs)
+  set -f
+  IFS='
+'
+  # shellcheck disable=SC2086
+  set -- $logs
+  unset IFS
+  set +f
+
+  # The arguments become three for each log: its path, its parts and their number of lines.
+  total=0
+  for log; do
+    log_size=$(($(wc -c <"$log")))
+    parts=$(find_parts "$log" "$log_size")
+    count=$(($(count_lines "$parts")))
+    total=$((total + (count < lines ? count : lines)))
+    followed="$followed$((log_size + 1)) $log
+"
+    shift
+    set -- "$@" "$log" "$parts" "$count"
+  done
+
+  # Many busy logs share twice the lines of one, so that they arrive in time.
+  while [ $# -gt 0 ]; do
+    kept=$((($3 < lines ? $3 : lines) * 2 * lines / (total + 1) + 1000))
+    [ "$kept" -le "$lines" ] || kept=$lines
+    if [ "$3" -ge "$kept" ]; then
+      echo "${mark}cut ${1#"$root"/}"
+      print_parts "$2" | tail -n "$kept" | label "$1"
+    elif [ -n "$2" ]; then
+      print_parts "$2" | label "$1"
     fi
+    shift 3
   done
 }
 
-# Continues each file at the byte at which its past ended.
+# Continues each log at the byte at which its past ended.
 follow_web_logs() {
-  for entry in $followed; do
-    file=$root/${entry#*:}
-    tail -c "+${entry%%:*}" -F "$file" 2>/dev/null | label "$file" --line-buffered &
-  done
+  printf %s "$followed" | {
+    while read -r start file; do
+      tail -c "+$start" -F "$file" 2>/dev/null | label "$file" --line-buffered &
+    done
+    wait
+  } &
 }

@@ -81,7 +81,7 @@ pub(super) fn read_facts(line: &LogLine, balancer: &BalancerTraits) -> LineFacts
     let duration_ms = request.duration_ms.map(|ms| ms as f32);
     LineFacts {
         request: Some(RequestFacts {
-            layer: layer(&line.source, &request),
+            layer: layer(line.short_source(), &request),
             outcome: Outcome::of_status(request.status),
             duration_ms,
             is_in_error_message: has_message && !request.has_server_format,

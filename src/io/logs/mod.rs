@@ -39,7 +39,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 pub use notice::LogNotice;
 pub(crate) use notices::{Caveat, Notices};
-pub(crate) use remote::WithWebLogs;
+pub(crate) use remote::SummaryReader;
 pub(crate) use request::{
     METHODS, abridge_request, find_target, find_time_after, read_mention, read_request,
 };
@@ -47,6 +47,7 @@ pub use severity::Severity;
 use tokio::sync::mpsc;
 
 use crate::model::cluster::{Droplet, DropletId, LogSource};
+use crate::model::log_summary::fold;
 use crate::util::text::escape;
 
 /// The most droplets that are read at once.
@@ -118,9 +119,14 @@ pub struct LogLine {
 }
 
 impl LogLine {
-    /// Returns true for the servers whose stock logs are read together with the journal.
+    /// Returns the program or the name of the file, also if the source is a whole path.
+    pub(crate) fn short_source(&self) -> &str {
+        fold::program(&self.source)
+    }
+
+    /// Returns true for the servers whose logs are read together with the journal.
     pub(crate) fn is_of_web_server(&self) -> bool {
-        matches!(&*self.source, "nginx" | "apache2" | "httpd")
+        fold::WEB_SERVERS.contains(&self.short_source())
     }
 }
 

@@ -36,14 +36,21 @@ const WRITE_DELAY_S: i64 = 300;
 /// `tail` writes this before the name of a file.
 pub const FILE_HEADING: &str = "==> ";
 
+/// What the lines are read for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Lines,
+    /// The summary needs the whole path of a file as the source of its lines, to tell the logs apart.
+    Summary,
+}
+
 /// Parses the output of one droplet.
 pub struct LineParser {
     source: LogSource,
     origin: Arc<LogOrigin>,
     /// The time of the connection, by the droplet's clock.
     pub connected_at: Timestamp,
-    /// Whether the script says where the past ends.
-    pub is_past_marked: bool,
+    pub purpose: Purpose,
     started: Instant,
     zone: Offset,
     /// The path of the file that `tail` is printing.
@@ -55,6 +62,10 @@ pub struct LineParser {
     previous: Option<StampedLine>,
     /// For each file that has had lines, whether any had a time. A command has the empty path.
     has_times: BTreeMap<String, bool>,
+    /// The log whose older lines the script has left out, until its first line arrives.
+    cut_log: Option<String>,
+    /// What has turned out while a line was parsed.
+    notices: Vec<LogNotice>,
 }
 
 /// A line with a time stamp, which the next lines may continue.
@@ -89,7 +100,7 @@ impl LineParser {
             source,
             origin,
             connected_at,
-            is_past_marked: false,
+            purpose: Purpose::Lines,
             started: Instant::now(),
             zone,
             file: String::new(),
@@ -97,7 +108,19 @@ impl LineParser {
             sample: None,
             previous: None,
             has_times: BTreeMap::new(),
+            cut_log: None,
+            notices: Vec::new(),
         })
+    }
+
+    /// Returns true if the script says where the past ends, as it does for the logs of web servers.
+    pub fn is_past_marked(&self) -> bool {
+        self.purpose == Purpose::Summary
+            && matches!(&self.source, LogSource::Journal(units) if units.is_empty())
+    }
+
+    pub fn take_notice(&mut self) -> Option<LogNotice> {
+        self.notices.pop()
     }
 
     /// Returns the lines in one line of output: a message in the journal can have several.
@@ -147,6 +170,7 @@ impl LineParser {
     fn parse_mark(&mut self, word: &str, value: &str) -> Result<Vec<LogLine>, LogNotice> {
         let is_before_first_file =
             self.file.is_empty() && matches!(self.source, LogSource::Files(_));
+        let is_for_summary = self.purpose == Purpose::Summary;
         match word {
             "exit" => return Err(LogNotice::Exited(value.parse().unwrap_or(1))),
             "compressed" => return Err(message(&format!("skipping {value}, which is compressed"))),
@@ -157,7 +181,9 @@ impl LineParser {
                     return Ok(vec![self.parse_text(Some(path), text)]);
                 }
             }
-            "complete" if self.is_past_marked => {
+            "note" if is_for_summary => return Err(message(value)),
+            "cut" if is_for_summary => self.cut_log = Some(value.to_owned()),
+            "complete" if is_for_summary => {
                 if let Ok(second) = value.parse() {
                     return Err(LogNotice::complete_since(second));
                 }
@@ -174,18 +200,24 @@ impl LineParser {
         Ok(Vec::new())
     }
 
-    /// Parses a line of a stock log, which starts with a path such as `nginx/error.log:`.
+    /// Parses a line of a web server's log, which starts with a path such as `nginx/error.log`.
     fn parse_web_line(&mut self, path_and_text: &str) -> Option<LogLine> {
-        let (path, text) = path_and_text.split_once(':')?;
-        let (server, file) = path.split_once('/')?;
+        let (path, text) = path_and_text.split_once('\t')?;
+        // `grep` adds the colon.
+        let text = text.strip_prefix(':')?;
         let line = self.parse_text(Some(path), text);
 
         // The script can start in the middle of an old entry, whose rest would look new.
-        let is_rest_of_entry = file.contains("error") && self.has_times.get(path) == Some(&false);
-        if text.is_empty() || is_rest_of_entry {
+        let has_no_time = self.has_times.get(path) == Some(&false);
+        if text.is_empty() || (has_no_time && path.contains("error")) {
             return None;
         }
-        Some(LogLine { source: printable(server), ..line })
+        if self.cut_log.as_deref() == Some(path) && !has_no_time {
+            self.cut_log = None;
+            // The cut can be in the middle of a second.
+            self.notices.push(LogNotice::complete_since(line.at.as_second() + 1));
+        }
+        Some(line)
     }
 
     /// Ends the sample of a file. Returns a notice if the file has its own time zone.
@@ -258,9 +290,15 @@ impl LineParser {
             if is_inside_trace(content) { Severity::Info } else { Severity::of_text(text) };
 
         let path = path.unwrap_or(&self.file);
-        *self.has_times.entry(path.to_owned()).or_default() |= stamp.is_some();
-        let file_name = path.rsplit('/').next().unwrap_or(path);
-        self.line(at, file_name, severity, content)
+        match self.has_times.get_mut(path) {
+            Some(has_times) => *has_times |= stamp.is_some(),
+            None => _ = self.has_times.insert(path.to_owned(), stamp.is_some()),
+        }
+        let source = match self.purpose {
+            Purpose::Lines => path.rsplit('/').next().unwrap_or(path),
+            Purpose::Summary => path,
+        };
+        self.line(at, source, severity, content)
     }
 
     /// A line without a time continues the last one that had a time, unless it comes too late.
@@ -357,8 +395,8 @@ mod tests {
     #[test]
     fn a_stock_error_log_starts_with_its_first_whole_entry() {
         let lines = ["old error", "1970/01/01 00:00:07 [error] new"];
-        let output = lines.map(|text| format!("{MARK}web nginx/error.log:{text}")).join("\n");
-        assert_eq!(parse(LogSource::default(), &output), ["7 nginx Error [error] new"]);
+        let output = lines.map(|text| format!("{MARK}web nginx/error.log\t:{text}")).join("\n");
+        assert_eq!(parse(LogSource::default(), &output), ["7 error.log Error [error] new"]);
     }
 
     /// Returns the severities in the output of a command, without those that are no problem.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 
-use super::parse::LineParser;
+use super::parse::{LineParser, Purpose};
 use super::stream::{LogStream, PAST_TIMEOUT, StreamEnd, report_missing_times};
 use super::{LogEnd, LogNotice, LogQuery, LogReader, LogSink, script};
 use crate::io::ssh::{Reconnect, Ssh, SshError};
@@ -13,25 +13,17 @@ use crate::model::cluster::{Droplet, LogSource, owning_cluster};
 
 impl LogReader for Ssh {
     fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
-        Box::pin(read_with_retries(self.clone(), droplet, query, sink, WebLogs::Ignored))
+        Box::pin(read_with_retries(self.clone(), droplet, query, sink, Purpose::Lines))
     }
 }
 
-/// Also reads the stock logs of nginx and Apache, unless the query names a source.
-pub(crate) struct WithWebLogs(pub Ssh);
+/// Also reads rotated files, and the logs of web servers unless the query names a source.
+pub(crate) struct SummaryReader(pub Ssh);
 
-impl LogReader for WithWebLogs {
+impl LogReader for SummaryReader {
     fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
-        let is_default = query.source == LogSource::default();
-        let web_logs = if is_default { WebLogs::Read } else { WebLogs::Ignored };
-        Box::pin(read_with_retries(self.0.clone(), droplet, query, sink, web_logs))
+        Box::pin(read_with_retries(self.0.clone(), droplet, query, sink, Purpose::Summary))
     }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum WebLogs {
-    Read,
-    Ignored,
 }
 
 async fn read_with_retries(
@@ -39,7 +31,7 @@ async fn read_with_retries(
     droplet: Droplet,
     mut query: LogQuery,
     sink: LogSink,
-    web_logs: WebLogs,
+    purpose: Purpose,
 ) {
     let is_clone = droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
     if is_clone {
@@ -49,7 +41,7 @@ async fn read_with_retries(
 
     let mut reconnect = Reconnect::default();
     loop {
-        let end = match read(&ssh, &droplet, &mut query, &sink, web_logs).await {
+        let end = match read(&ssh, &droplet, &mut query, &sink, purpose).await {
             Ok(code) => LogNotice::Exited(code),
             Err(error) => LogNotice::Unreachable(error),
         };
@@ -79,11 +71,11 @@ async fn read(
     droplet: &Droplet,
     query: &mut LogQuery,
     sink: &LogSink,
-    web_logs: WebLogs,
+    purpose: Purpose,
 ) -> Result<i32, SshError> {
-    let command = match web_logs {
-        WebLogs::Read => script::command_with_web_logs(query),
-        WebLogs::Ignored => script::command(query),
+    let command = match purpose {
+        Purpose::Lines => script::command(query),
+        Purpose::Summary => script::command_for_summary(query),
     };
     let mut process = ssh.start_stream(droplet, &command).await?;
     let first_line = timeout(PAST_TIMEOUT, process.output.next()).await.ok().flatten();
@@ -92,7 +84,7 @@ async fn read(
     let Some(mut parser) = parser else {
         return Err(SshError::Connection("cannot run `sh` and `date` there".to_owned()));
     };
-    parser.is_past_marked = web_logs == WebLogs::Read;
+    parser.purpose = purpose;
     sink.notify(LogNotice::Connected).await;
 
     let mut stream = LogStream { output: &mut process.output, parser, query, sink, newest: None };

@@ -36,7 +36,7 @@ pub fn command(query: &LogQuery) -> String {
             let JournalScript { past, follow } = journal(units, query, lines);
             format!("{CHECK_JOURNAL} || exit; {past}; {follow}")
         }
-        LogSource::Files(paths) => files(paths, query, lines),
+        LogSource::Files(paths) => files(paths, query, lines, ":"),
         LogSource::Command(command) => {
             format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command))
         }
@@ -44,32 +44,39 @@ pub fn command(query: &LogQuery) -> String {
     exec_until_input_closes(&format!("date '+%s %z %N'; {body}"))
 }
 
-/// Returns the command for the whole journal, and the stock logs of nginx and Apache.
-pub fn command_with_web_logs(query: &LogQuery) -> String {
+/// Returns the command for a summary. Besides the lines of [`command`], it prints the rotated parts of
+/// named files, or the logs of web servers if no source is named.
+pub fn command_for_summary(query: &LogQuery) -> String {
     /// The search for a moment in a file can end this far behind it.
     const SPARE_LINES: usize = 1000;
 
     let lines = past_lines_to_read(query) + 1;
-    let JournalScript { past, follow } = journal(&[], query, lines);
+    let body = match &query.source {
+        LogSource::Files(paths) => files(paths, query, lines, r#"print_rotated "$@""#),
+        source if *source == LogSource::default() => journal_and_web_logs(query, lines),
+        _ => return command(query),
+    };
+
     let end = match query.end {
         LogEnd::At(at) => (at.as_second() + 1).to_string(),
         LogEnd::Now | LogEnd::Never => String::new(),
     };
     let since = query.since.as_second();
+    let variables = format!("since={since} end={end} lines={} mark='{MARK}'", lines + SPARE_LINES);
+    exec_until_input_closes(&["date '+%s %z %N'", &variables, WEB_LOGS, &body].join("\n"))
+}
 
-    let mut steps = vec![
-        "date '+%s %z %N'".to_owned(),
-        format!("since={since} end={end} lines={} mark='{MARK}'", lines + SPARE_LINES),
-        WEB_LOGS.to_owned(),
-        format!("if {CHECK_JOURNAL}; then {past}; fi; print_web_logs; echo {PAST_ENDS}"),
-    ];
-    if query.end == LogEnd::Never {
-        // `grep` writes whole lines, so that those of the journal and the files do not mix.
-        steps.push(format!(
-            "follow_web_logs; {{ {follow} || echo {MARK}exit $?; }} | grep -a --line-buffered ''; wait"
-        ));
+fn journal_and_web_logs(query: &LogQuery, lines: usize) -> String {
+    let JournalScript { past, follow } = journal(&[], query, lines);
+    let past = format!("if {CHECK_JOURNAL}; then {past}; fi; print_web_logs; echo {PAST_ENDS}");
+    if query.end != LogEnd::Never {
+        return past;
     }
-    exec_until_input_closes(&steps.join("\n"))
+
+    // `grep` writes whole lines, so that those of the journal and the files do not mix.
+    format!(
+        "{past}; follow_web_logs; {{ {follow} || echo {MARK}exit $?; }} | grep -a --line-buffered ''; wait"
+    )
 }
 
 fn exec_until_input_closes(script: &str) -> String {
@@ -120,8 +127,8 @@ pub fn past_lines_to_read(query: &LogQuery) -> usize {
 }
 
 /// First prints the end of each file and when it was changed, which together show the time zone of
-/// its program.
-fn files(paths: &[String], query: &LogQuery, lines: usize) -> String {
+/// its program. `before_lines` is a command that finds the files in `$@`.
+fn files(paths: &[String], query: &LogQuery, lines: usize, before_lines: &str) -> String {
     let patterns = quote_patterns(paths);
     let print_change_time =
         format!(r#"printf '\n{MARK}changed %s %s\n' "$(date -r "$f" +%s)" "$f""#);
@@ -134,6 +141,7 @@ fn files(paths: &[String], query: &LogQuery, lines: usize) -> String {
              echo {MARK}sample starts; tail -n 100 -- "$f"; {print_change_time};
            done;
            [ $# -gt 0 ] || exit 1;
+           {before_lines};
            tail -v -n {lines}"#
     );
 

@@ -86,7 +86,7 @@ impl LogStream<'_> {
     /// it.
     fn longest_pause(&self) -> Option<Duration> {
         match (self.query.end, &self.query.source) {
-            _ if self.parser.is_past_marked => None,
+            _ if self.parser.is_past_marked() => None,
             (LogEnd::Never, _) => Some(SECOND / 2),
             (_, LogSource::Command(_)) => Some(SECOND * 2),
             _ => None,
@@ -96,7 +96,7 @@ impl LogStream<'_> {
     async fn read_past(&mut self) -> StreamEnd {
         let mut deadline = PastDeadline::new(self.longest_pause());
         let mut past =
-            PastLines { has_web_logs: self.parser.is_past_marked, ..PastLines::default() };
+            PastLines { has_web_logs: self.parser.is_past_marked(), ..PastLines::default() };
         let mut is_first_line = true;
 
         let end = loop {
@@ -104,7 +104,7 @@ impl LogStream<'_> {
                 Ok(text) => text,
                 Err(end) => break end,
             };
-            if self.parser.is_past_marked && text == PAST_ENDS {
+            if self.parser.is_past_marked() && text == PAST_ENDS {
                 break StreamEnd::Open;
             }
             for line in self.parse(&text).await {
@@ -119,7 +119,7 @@ impl LogStream<'_> {
         };
 
         let has_timed_out = end == StreamEnd::Open && deadline.is_at_limit();
-        if has_timed_out && (self.query.end != LogEnd::Never || self.parser.is_past_marked) {
+        if has_timed_out && (self.query.end != LogEnd::Never || self.parser.is_past_marked()) {
             self.sink.notify(LogNotice::Unreachable(SshError::NoResponse(PAST_TIMEOUT))).await;
         }
         past.report(self.query, self.sink).await;
@@ -184,7 +184,12 @@ impl LogStream<'_> {
     }
 
     async fn parse(&mut self, text: &str) -> Vec<LogLine> {
-        match self.parser.parse(text) {
+        let parsed = self.parser.parse(text);
+        while let Some(notice) = self.parser.take_notice() {
+            self.sink.notify(notice).await;
+        }
+
+        match parsed {
             Ok(lines) => {
                 if let Some(last) = lines.last()
                     && self.newest.is_none_or(|newest| newest < last.at)

@@ -9,6 +9,9 @@ pub const STATIC_FILES: &str = "static files";
 pub const BROWSERS: &str = "browsers";
 pub const NO_AGENT: &str = "no agent";
 
+/// The servers whose folders are read without a setting.
+pub const WEB_SERVERS: [&str; 4] = ["nginx", "apache2", "httpd", "caddy"];
+
 const MAX_SEGMENTS: usize = 3;
 const MAX_PATH_CHARS: usize = 80;
 const MAX_AGENT_CHARS: usize = 40;
@@ -22,6 +25,14 @@ const STATIC_EXTENSIONS: [&str; 19] = [
 
 /// Parts of the names of programs that otherwise describe themselves as a browser.
 const ROBOT_WORDS: [&str; 5] = ["bot", "spider", "crawl", "headless", "lighthouse"];
+
+/// Returns a short name for a log: the web server in whose folder it was found, or else its file.
+pub fn program(log: &str) -> &str {
+    match log.split_once('/') {
+        Some((folder, _)) if WEB_SERVERS.contains(&folder) => folder,
+        _ => log.rsplit('/').next().unwrap_or(log),
+    }
+}
 
 /// Returns the path of a target, without host and query.
 pub fn bare_path(target: &str) -> &str {

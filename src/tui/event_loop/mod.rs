@@ -26,7 +26,7 @@ use super::{App, Appearance, Options, export};
 use crate::config::Config;
 use crate::control::recording::Recorder;
 use crate::control::worker::{AppState, Command, Reviews};
-use crate::io::logs::{LogReader, ParsedBatch, WithWebLogs};
+use crate::io::logs::{LogReader, ParsedBatch, SummaryReader};
 use crate::io::ssh::retry_logins;
 use crate::model::cluster::Droplet;
 use crate::model::findings::Level;
@@ -441,7 +441,7 @@ impl EventLoop {
         let options = self.options.borrow();
         let reader: Arc<dyn LogReader> = match &options.demo_logs {
             Some(demo) => Arc::clone(demo),
-            None if self.app.summarises_logs() => Arc::new(WithWebLogs(options.ssh.clone())),
+            None if self.app.summarises_logs() => Arc::new(SummaryReader(options.ssh.clone())),
             None => Arc::new(options.ssh.clone()),
         };
         match log_feed::start(reader, request, self.state.clone()) {

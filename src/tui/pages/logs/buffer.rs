@@ -42,7 +42,7 @@ impl LineFilter {
     fn matches(&self, line: &LogLine, facts: &LineFacts) -> bool {
         (line.severity == Severity::Error || !self.has_only_errors)
             && self.rows.iter().all(|row| row.matches(line.origin.id, facts))
-            && [&line.text, &line.source, &line.origin.name]
+            && [&line.text, line.short_source(), &line.origin.name]
                 .iter()
                 .any(|text| contains_ignoring_case(text, &self.text))
     }

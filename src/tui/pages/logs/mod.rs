@@ -575,7 +575,7 @@ impl View for LogsPage {
             vec![
                 json!(line.at),
                 json!(line.origin.name),
-                json!(line.source),
+                json!(line.short_source()),
                 json!(line.severity),
                 json!(line.text),
             ]

@@ -21,7 +21,7 @@ impl LogColumns {
     /// Makes room for a line.
     pub fn widen(&mut self, line: &LogLine, has_name: bool) {
         self.name = self.name.max(if has_name { line.origin.name.len() } else { 0 });
-        self.source = self.source.max(line.source.len());
+        self.source = self.source.max(line.short_source().len());
     }
 
     pub fn row(&self, context: &Context, line: &LogLine, width: usize) -> Line<'static> {
@@ -35,7 +35,7 @@ impl LogColumns {
         }
         let source_width = self.source.min(width / 10);
         if source_width > 0 {
-            let source = fit(&line.source, source_width);
+            let source = fit(line.short_source(), source_width);
             row.push_span(Span::styled(format!("{source:source_width$} "), theme.label));
         }
 

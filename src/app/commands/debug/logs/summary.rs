@@ -13,7 +13,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
 use crate::control::observe::has_sticky_sessions;
 use crate::io::logs::{
-    BalancerTraits, Caveat, Collector, Digest, LogQuery, Notices, ParsedBatch, WithWebLogs,
+    BalancerTraits, Caveat, Collector, Digest, LogQuery, Notices, ParsedBatch, SummaryReader,
 };
 use crate::model::cluster::{Observation, Outliers, format_duration};
 use crate::model::findings::Level;
@@ -37,7 +37,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     // The search comes later, because only all lines show where a log was cut.
     let all_lines = LogQuery { grep: String::new(), max_past_lines: MAX_LINES, ..query.clone() };
-    let reader = WithWebLogs(subject.config().ssh.clone());
+    let reader = SummaryReader(subject.config().ssh.clone());
     let mut collector = Collector::new(Arc::new(reader), all_lines);
     let mut members =
         Outliers::of(observation, subject.policy()).sickest_first(&observation.members);
