@@ -35,6 +35,8 @@ pub static BEFORE_TIME: Formats = Formats::new(&[
         "shop-1  | I, [",
     ),
     (r"^(?:\S+ +)+- (?:\S+ )?\[{weekday}$", "shop.example 2001:db8::7 - ada ["),
+    // On a Unix socket, gunicorn has no address.
+    (r"^ *- \S+ \[$", " - - ["),
     (r"^[a-z][a-z\d.\[\]-]*:? $", "app[web.1]: "),
     (r"bytes\} \[{weekday}$", "[pid: 7] 192.0.2.1 () {30 vars in 500 bytes} [Sat "),
     (r"Started [A-Z]+ \S+ for \S+ at $", r#"Started GET "/" for 192.0.2.1 at "#),

@@ -12,6 +12,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::formats::without_colors;
+use super::request::{find_time_after, read_request};
 use super::script::{JOURNAL_DENIED, MARK};
 use super::severity::is_inside_trace;
 use super::time::split_time;
@@ -277,7 +278,7 @@ impl LineParser {
         let now =
             self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
 
-        let stamp = split_time(text, now, zone);
+        let stamp = split_time(text, now, zone).or_else(|| Some((request_time(text)?, text)));
         let (at, content) = match stamp {
             Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
                 self.previous = Some(StampedLine { at, arrival });
@@ -320,6 +321,13 @@ impl LineParser {
             text: printable(text),
         }
     }
+}
+
+/// A format of one's own can have the time anywhere. Without it, an old request would look new.
+fn request_time(line: &str) -> Option<Timestamp> {
+    let at = find_time_after('[', line)?;
+    let request = read_request(line)?;
+    (request.has_server_format || request.has_custom_format).then_some(at)
 }
 
 pub fn message(text: &str) -> LogNotice {
@@ -390,6 +398,15 @@ mod tests {
         let expected =
             ["7 app Error ERROR x", "7 app Info   at y", "600 other Info due 1999-01-01 00:00:00"];
         assert_eq!(parse(LogSource::Files(Vec::new()), output), expected);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_keeps_its_time_whatever_stands_before_it() {
+        for start in [" - - ", "- - ", "shop.example|192.0.2.1|", "unix: "] {
+            let line = format!(r#"{start}[01/Jan/1970:00:00:07 +0000] "GET / HTTP/1.0" 500 5"#);
+            let parsed = parse(LogSource::Command(String::new()), &line);
+            assert!(parsed[0].starts_with("7 "), "{parsed:?}");
+        }
     }
 
     #[test]
