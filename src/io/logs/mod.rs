@@ -16,6 +16,7 @@ mod digest;
 mod facts;
 mod final_logs;
 mod formats;
+mod long_line;
 mod merge;
 mod notice;
 mod notices;

@@ -12,6 +12,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::formats::without_colors;
+use super::long_line::{self, LongLine, MAX_LINE_CHARS};
 use super::request::{find_time_after, read_request};
 use super::script::{JOURNAL_DENIED, MARK};
 use super::severity::is_inside_trace;
@@ -20,9 +21,6 @@ use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
 use crate::util::text::escape;
 use crate::util::zone::split_offset;
-
-/// Longer lines are cut off.
-const MAX_LINE_CHARS: usize = 4000;
 
 /// A line without a time continues one that arrived at most this long ago, as in a stack trace.
 const CONTINUATION: Duration = Duration::from_secs(1);
@@ -256,7 +254,7 @@ impl LineParser {
         split_time(line, self.connected_at, zone).map(|(at, _)| at.as_second())
     }
 
-    fn parse_journal(&self, text: &str) -> Option<Vec<LogLine>> {
+    fn parse_journal(&mut self, text: &str) -> Option<Vec<LogLine>> {
         let fields: JournalFields = serde_json::from_str(text).ok()?;
         let at = Timestamp::from_microsecond(fields.microseconds.parse().ok()?).ok()?;
         let colored_message = field_text(&fields.message);
@@ -268,7 +266,13 @@ impl LineParser {
         if !is_inside_trace(&message) {
             severity = severity.max(Severity::of_text(&message));
         }
-        Some(message.lines().map(|text| self.line(at, &program, severity, text)).collect())
+
+        let mut lines = Vec::new();
+        for text in message.lines() {
+            let text = self.keep_status(text);
+            lines.push(self.line(at, &program, severity, &text));
+        }
+        Some(lines)
     }
 
     fn parse_text(&mut self, path: Option<&str>, text: &str) -> LogLine {
@@ -290,6 +294,7 @@ impl LineParser {
         let severity =
             if is_inside_trace(content) { Severity::Info } else { Severity::of_text(text) };
 
+        let content = self.keep_status(content);
         let path = path.unwrap_or(&self.file);
         match self.has_times.get_mut(path) {
             Some(has_times) => *has_times |= stamp.is_some(),
@@ -299,7 +304,22 @@ impl LineParser {
             Purpose::Lines => path.rsplit('/').next().unwrap_or(path),
             Purpose::Summary => path,
         };
-        self.line(at, source, severity, content)
+        self.line(at, source, severity, &content)
+    }
+
+    /// Makes sure that the summary can count a long request, or says that it cannot.
+    fn keep_status<'a>(&mut self, text: &'a str) -> Cow<'a, str> {
+        if self.purpose != Purpose::Summary || text.len() <= MAX_LINE_CHARS {
+            return text.into();
+        }
+        match long_line::shorten(text) {
+            LongLine::Shortened(shorter) => return shorter.into(),
+            LongLine::LosesStatus => {
+                self.notices.push(message("some requests are too long, and are not counted"));
+            }
+            LongLine::SafeToCut => {}
+        }
+        text.into()
     }
 
     /// A line without a time continues the last one that had a time, unless it comes too late.
