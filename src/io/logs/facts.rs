@@ -18,8 +18,13 @@ const CHECKER_WORDS: [&str; 5] = ["health", "check", "digitalocean", "envoy", "h
 const APPLICATIONS: [&str; 6] = ["gunicorn", "uwsgi", "puma", "unicorn", "node", "tomcat"];
 
 /// Lines that all of Python's stack traces have, which would otherwise be the most frequent errors.
-const PYTHON_TRACE_STARTS: [&str; 4] =
-    ["Traceback (most", "  File \"", "During handling of the above", "The above exception was"];
+const PYTHON_TRACE_STARTS: [&str; 5] = [
+    "Traceback (most",
+    "File \"",
+    "raise ",
+    "During handling of the above",
+    "The above exception was",
+];
 
 const NO_MESSAGE: &str = "an error without a message";
 
@@ -116,14 +121,13 @@ fn layer(source: &str, request: &Request) -> Layer {
 }
 
 fn error_facts(line: &str) -> LineFacts {
+    let unwrapped = wrapped_line(line);
+    let line = unwrapped.as_deref().unwrap_or(line);
     // The journal gives all lines of a stack trace the priority of their entry.
-    let is_of_python = PYTHON_TRACE_STARTS.iter().any(|start| line.starts_with(start));
-    if line.trim().is_empty() || is_of_python || is_inside_trace(line) {
+    if line.trim().is_empty() || is_inside_python_trace(line) || is_inside_trace(line) {
         return LineFacts::default();
     }
 
-    let unwrapped = wrapped_line(line);
-    let line = unwrapped.as_deref().unwrap_or(line);
     let of_record = message_of_record(line);
     let message = without_record(of_record.as_deref().unwrap_or_else(|| message_of_text(line)));
     LineFacts {
@@ -131,6 +135,15 @@ fn error_facts(line: &str) -> LineFacts {
         error: Some(fold::message(&message)),
         ..LineFacts::default()
     }
+}
+
+/// Python quotes each line of code with four spaces before it, and that code often names errors.
+fn is_inside_python_trace(line: &str) -> bool {
+    if PYTHON_TRACE_STARTS.iter().any(|start| line.trim_start().starts_with(start)) {
+        return true;
+    }
+    let is_indented = line.strip_prefix("    ").is_some_and(|code| !code.starts_with([' ', '|']));
+    is_indented && !Severity::states_error(line)
 }
 
 /// Returns the message of a record in JSON, followed by its cause.
@@ -245,7 +258,16 @@ mod tests {
 
     #[test]
     fn of_a_stack_trace_only_the_exception_is_listed() {
-        assert_eq!(facts("Traceback (most recent call last):", "/").error, None);
+        for line in [
+            "Traceback (most recent call last):",
+            r#"    raise KeyError("cart")"#,
+            "    except KeyError:",
+        ] {
+            assert_eq!(facts(line, "/").error, None, "{line}");
+        }
+        for line in ["    ERROR no stock", "      System.IOException: no stock"] {
+            assert!(facts(line, "/").error.is_some(), "{line}");
+        }
         assert_eq!(facts("KeyError: 7", "/").error.unwrap().pattern, "KeyError: *");
     }
 

@@ -1,5 +1,6 @@
 //! Gives the same name to paths, agents and messages that only differ in their variable parts.
 
+use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 
 use super::ErrorMessage;
@@ -116,14 +117,47 @@ pub fn public_address(text: &str) -> Option<IpAddr> {
 /// Masks the words with a digit, `/` or `@`, and joins runs of them.
 pub fn message(text: &str) -> ErrorMessage {
     let words: Vec<&str> = text.split_whitespace().map(without_query).collect();
-    let is_variable = |c: char| c.is_ascii_digit() || c == '/' || c == '@';
-    let mut masked: Vec<&str> =
-        words.iter().map(|word| if word.contains(is_variable) { "*" } else { word }).collect();
-    masked.dedup_by(|next, previous| *next == "*" && *previous == "*");
+    let mut masked = Vec::new();
+    for run in words.chunk_by(|word, next| is_variable(word) && is_variable(next)) {
+        masked.push(if is_variable(run[0]) { mask(run) } else { Cow::Borrowed(run[0]) });
+    }
 
     ErrorMessage {
         pattern: printable(&masked.join(" "), MAX_PATTERN_CHARS),
         example: printable(&words.join(" "), MAX_EXAMPLE_CHARS),
+    }
+}
+
+fn is_variable(word: &str) -> bool {
+    word == "*"
+        || without_error_number(word).contains(|c: char| c.is_ascii_digit() || c == '/' || c == '@')
+}
+
+/// nginx writes `(111: Connection refused)`, and Apache `(111)Connection refused`. That number never
+/// varies.
+fn without_error_number(word: &str) -> &str {
+    let Some(inside) = word.strip_prefix('(') else { return word };
+    let rest = inside.trim_start_matches(|c: char| c.is_ascii_digit());
+    let starts_words = rest.strip_prefix(')').is_some_and(|it| it.starts_with(char::is_alphabetic));
+    if rest == ":" || starts_words { rest } else { word }
+}
+
+/// Returns `*`, with the brackets whose other half is outside of these words.
+fn mask(words: &[&str]) -> Cow<'static, str> {
+    let mut closed = String::new();
+    let mut opened = String::new();
+    for c in words.iter().flat_map(|word| word.chars()) {
+        match c {
+            '(' | '[' => opened.push(c),
+            ')' | ']' if opened.pop().is_none() => closed.push(c),
+            _ => {}
+        }
+    }
+
+    match (opened.is_empty(), closed.is_empty()) {
+        (true, true) => "*".into(),
+        (false, false) => format!("*{closed} {opened}*").into(),
+        _ => format!("{opened}*{closed}").into(),
     }
 }
 

@@ -242,12 +242,24 @@ fn variable_parts_are_folded() {
     ] {
         assert_eq!(fold::agent(agent), name);
     }
-    assert_eq!(fold::message("no mail to a@b /x after 31 ms").pattern, "no mail to * after * ms");
     assert_eq!(
         ["10.0.0.2", "::ffff:127.0.0.1", "fd00::1", "-"].map(fold::public_address),
         [None; 4]
     );
     assert_eq!(fold::public_address("192.0.2.1:80"), "192.0.2.1".parse().ok());
+}
+
+#[test]
+fn a_masked_message_stays_readable() {
+    for (message, pattern) in [
+        ("no mail to a@b /x after 31 ms", "no mail to * after * ms"),
+        ("connect() failed (111: Connection refused) while", ""),
+        ("(111)Connection refused", ""),
+        ("no order (7) in [shop 12] (3 tries)", "no order * in [shop *] (* tries)"),
+    ] {
+        let expected = if pattern.is_empty() { message } else { pattern };
+        assert_eq!(fold::message(message).pattern, expected);
+    }
 }
 
 proptest! {
