@@ -33,6 +33,7 @@ impl DropletList {
     pub fn draw_rows(&mut self, frame: &mut Frame, area: Rect, table: &DropletTable) {
         self.grid = None;
         table.draw(frame, area, &mut self.selection);
+        self.choose_by_filter(table);
     }
 
     /// Draws a table from [`DropletTable::steady`] as panels.
@@ -45,6 +46,14 @@ impl DropletList {
     ) {
         self.grid = Some(grid);
         table.draw_panels(frame, area, grid, &mut self.selection);
+        self.choose_by_filter(table);
+    }
+
+    /// A person who has searched for a droplet has chosen it.
+    fn choose_by_filter(&mut self, table: &DropletTable) {
+        if table.is_filtered() {
+            self.chosen = self.selection.id();
+        }
     }
 
     pub fn has_panels(&self) -> bool {

@@ -223,6 +223,15 @@ fn only_a_droplet_that_the_person_has_chosen_narrows_the_logs() {
 }
 
 #[test]
+fn a_filter_chooses_its_droplet() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys("p/web002");
+    screen.press(KeyCode::Enter);
+    screen.keys("T");
+    screen.expect("Logs of web002");
+}
+
+#[test]
 fn the_demo_asks_for_no_login() {
     let mut screen = Screen::new(Fixture::new(3).demo());
     for _ in TABS {

@@ -114,7 +114,7 @@ impl<'a> DropletTable<'a> {
         u16::try_from(count).unwrap_or(u16::MAX).saturating_add(around)
     }
 
-    fn is_filtered(&self) -> bool {
+    pub fn is_filtered(&self) -> bool {
         !self.context.filter.trim().is_empty()
     }
 
