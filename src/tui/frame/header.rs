@@ -43,14 +43,16 @@ pub struct Location {
 enum TabForm {
     Spaced,
     Tight,
+    /// One space separates the tabs, which leaves room for an ordinary name in 80 columns.
+    Dense,
     WithoutKeys,
     /// Only the open tab is named.
     Hidden,
 }
 
 /// Each form, with the columns that it has to leave for the health and for autoscaling.
-const TAB_FORMS: [(TabForm, usize); 3] =
-    [(TabForm::Spaced, 50), (TabForm::Tight, 15), (TabForm::WithoutKeys, 18)];
+const TAB_FORMS: [(TabForm, usize); 4] =
+    [(TabForm::Spaced, 50), (TabForm::Tight, 15), (TabForm::Dense, 15), (TabForm::WithoutKeys, 18)];
 
 /// How much is said about autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -207,7 +209,7 @@ fn draw_links(frame: &mut Frame, mut area: Rect, context: &Context, links: Vec<L
 fn room_for_name(context: &Context, location: &Location, width: u16) -> usize {
     const PADDING: usize = 2;
     for (form, beside) in TAB_FORMS {
-        if form == TabForm::Spaced {
+        if matches!(form, TabForm::Spaced | TabForm::Tight) {
             continue;
         }
         let used = total_width(&tab_links(context, location, form)) + beside + PADDING;
@@ -268,8 +270,13 @@ fn tab_line(context: &Context, tab: Tab, form: TabForm, is_open: bool) -> Line<'
     if form != TabForm::WithoutKeys {
         key = format!(" {}", context.first_key(KeyContext::Page, tab.key_action()));
     }
-    let title = format!(" {} ", tab.title());
+    let padding = if form == TabForm::Dense { "" } else { " " };
+    let title = format!(" {}{padding}", tab.title());
 
+    if is_open && form == TabForm::Dense {
+        let text = key.trim_start().to_owned() + &title;
+        return Line::from(vec![" ".into(), Span::styled(text, theme.selected.bold())]);
+    }
     if is_open {
         return Line::from(vec![gap.into(), Span::styled(key + &title, theme.selected.bold())]);
     }

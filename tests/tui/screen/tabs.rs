@@ -155,16 +155,18 @@ fn keys_act_on_what_is_selected_on_the_screen() {
 fn a_long_name_is_shortened_before_the_tabs_lose_their_keys() {
     let mut state = Fixture::new(3).build();
     "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
-    for (width, name) in [(80, " s…ction "), (100, " shop-production ")] {
+    for (width, name) in [(80, " sho…roduction "), (100, " shop-production ")] {
         let screen = Screen::with(state.clone(), fixtures::options(), (width, 24));
         assert!(screen.text().starts_with(name), "{}", screen.text());
-        screen.expect("p Live  T Logs  e Events  R Release  w Why");
+        for tab in ["i Overview", "p Live", "T Logs", "e Events", "R Release", "w Why"] {
+            screen.expect(tab);
+        }
     }
 }
 
 #[test]
 fn the_footer_leads_to_the_tabs_if_the_header_has_no_room_for_their_keys() {
-    let screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (70, 24));
+    let screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (68, 24));
     screen.expect("Live  Logs  Events");
     screen.expect("< > tabs");
 }
