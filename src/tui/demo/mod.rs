@@ -115,9 +115,12 @@ impl App {
             return Some(id);
         }
 
-        let serving = observation.serving();
-        let oldest =
-            serving.min_by_key(|member| (member.role == Role::Base, member.droplet.created_at))?;
+        // A second fault on the same droplet would hide the first.
+        let oldest = observation.serving().min_by_key(|member| {
+            let id = &member.droplet.id;
+            let has_fault = self.demo.failing.contains(id) || self.demo.runaways.contains(id);
+            (has_fault, member.role == Role::Base, member.droplet.created_at)
+        })?;
         Some(oldest.droplet.id)
     }
 

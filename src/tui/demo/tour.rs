@@ -46,9 +46,8 @@ impl Demo {
         let observation = cluster.observation.as_deref()?;
         let started_at = *self.tour.started_at.get_or_insert(context.now);
 
-        let mut members = observation.members.iter();
         if let Some(failing) =
-            members.find(|it| it.attached && self.failing.contains(&it.droplet.id))
+            observation.serving().find(|it| self.failing.contains(&it.droplet.id))
         {
             return remedy(failing, context, tab);
         }
