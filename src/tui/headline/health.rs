@@ -104,8 +104,19 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
     // After a jump of cheap requests, the estimate can lag behind a cluster that copes well.
     if let Some(capacity) = context.capacity()
         && capacity.fit(capacity.traffic.rate, capacity.serving) != Fit::Overloaded
+        && !is_overtaken(capacity.total() / capacity.traffic.rate, context)
     {
         row.continue_with(Priority::High, format!(", with {}", capacity.describe_spare_room()));
     }
     row
+}
+
+/// Returns true if the live CPU usage already rules out this many times the traffic. The load
+/// balancer's count is older.
+fn is_overtaken(factor: f64, context: &Context) -> bool {
+    /// A part of the CPU usage does not grow with the traffic.
+    const TOLERANCE: f64 = 1.2;
+
+    let live_percent = Value::live_mean(context, Metric::Cpu).and_then(|cpu| cpu.get());
+    live_percent.is_some_and(|percent| percent * factor > 100.0 * TOLERANCE)
 }
