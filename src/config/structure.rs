@@ -57,6 +57,20 @@ fn plain_word(name: &str) -> String {
     name.to_lowercase().replace(['_', '-'], "")
 }
 
+/// Names a setting of a cluster, as it has to be written in the table with this path.
+fn advise_own_name(own: &str, path: &str) -> String {
+    let subtable = path.splitn(3, '.').nth(2);
+    match own.split_once('.') {
+        Some((table, name)) if subtable == Some(table) => {
+            format!(". In dropscale, this is `{name}`")
+        }
+        _ if subtable.is_none() && path.starts_with("clusters.") => {
+            format!(". In dropscale, this is `{own}`")
+        }
+        _ => format!(". In dropscale, this is `{own}` in the table of the cluster"),
+    }
+}
+
 /// The table of key bindings.
 const KEYS: &str = "keys";
 
@@ -173,7 +187,7 @@ impl Checker<'_, '_> {
         if let Some((_, own)) =
             FOREIGN_NAMES.iter().find(|(words, _)| words.contains(&&*plain_word(name)))
         {
-            return format!(". In dropscale, this is `{own}`");
+            return advise_own_name(own, path);
         }
         did_you_mean(name, self.valid_names(path))
     }

@@ -638,9 +638,14 @@ fn the_library_still_names_pages_and_operations_by_words() {
 
 #[test]
 fn the_words_of_other_autoscalers_lead_to_our_names() {
-    for (line, own) in [("cooldown = 120", "scaling_interval"), ("minReplicas = 2", "min")] {
+    for (line, own) in [
+        ("cooldown = 120", "`scaling_interval`"),
+        ("minReplicas = 2", "`min`"),
+        ("target.cpu_target = 50", "`cpu`"),
+        ("scale_down.cooldown = 120", "`scaling_interval` in the table of the cluster"),
+    ] {
         let text = format!("[clusters.web]\ntag = \"web\"\n{line}\n");
         let error = dropscale::config::parse_str(&text, "c.toml").unwrap_err().to_string();
-        assert!(error.contains(&format!("In dropscale, this is `{own}`")), "{error}");
+        assert!(error.contains(&format!("In dropscale, this is {own}")), "{error}");
     }
 }
