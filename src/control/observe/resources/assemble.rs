@@ -44,10 +44,14 @@ fn suggest_balancer(observation: &Observation, resolved: &mut Resolved) {
     let has_member = |balancer: &&LoadBalancer| {
         observation.members.iter().any(|member| balancer.sends_to(&member.droplet))
     };
-    let Some(in_use) = resolved.other_balancers.iter().find(has_member) else { return };
+    let in_use: Vec<&String> =
+        resolved.other_balancers.iter().filter(has_member).map(|it| &it.name).collect();
     for problem in &mut resolved.problems {
-        if let Problem::NoLoadBalancer { closest, .. } = problem {
-            *closest = Some(in_use.name.clone());
+        if let Problem::NoLoadBalancer { closest, .. } = problem
+            && let Some(first) = in_use.first()
+            && closest.as_ref().is_none_or(|similar| !in_use.contains(&similar))
+        {
+            *closest = Some((*first).clone());
         }
     }
 }
