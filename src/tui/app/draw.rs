@@ -52,8 +52,15 @@ impl App {
     }
 
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
-        let rows = [Constraint::Length(1), Constraint::Fill(1), Constraint::Length(1)];
-        let [header, body, footer] = Layout::vertical(rows).areas(area);
+        let has_long_toast =
+            self.toasts.last().is_some_and(|it| frame::needs_own_row(it, area.width));
+        let rows = [
+            Constraint::Length(1),
+            Constraint::Fill(1),
+            Constraint::Length(has_long_toast.into()),
+            Constraint::Length(1),
+        ];
+        let [header, body, toast_row, footer] = Layout::vertical(rows).areas(area);
         let last = self.pages.len() - 1;
         let location = self.location();
         let mut hints = self.page_hints();
@@ -86,6 +93,10 @@ impl App {
         }
 
         let hint_area = match self.toasts.last() {
+            Some(toast) if has_long_toast => {
+                frame::draw_toast(frame, toast_row, &context, toast);
+                footer
+            }
             Some(toast) => frame::draw_toast(frame, footer, &context, toast),
             None => footer,
         };

@@ -16,10 +16,13 @@ use super::widgets::{key_hint, shorten};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::model::findings::Level;
 use crate::util::text::{clean, is_safe, to_ascii};
-use ratatui::widgets::Clear;
+use unicode_width::UnicodeWidthStr;
 
 /// The smallest terminal in which pages are readable.
 pub const MIN_SIZE: (u16, u16) = (50, 12);
+
+/// The symbol of a message, and the spaces around it.
+const TOAST_PADDING: usize = 4;
 
 /// A message leaves this many columns of the footer: enough for two keys, help and quit.
 const MIN_WIDTH_OF_KEYS: u16 = 40;
@@ -125,27 +128,26 @@ fn draw_hints(frame: &mut Frame, area: Rect, context: &Context, hints: Vec<Foote
     }
 }
 
-/// Draws a message at the end of the footer, where it hides no data. A message that would take the
-/// place of the important keys goes into the row above. Returns the room that is left for keys.
-pub fn draw_toast(frame: &mut Frame, footer: Rect, context: &Context, toast: &Toast) -> Rect {
+/// Returns true if a message needs a row above the footer, because it would take the place of the
+/// important keys.
+pub fn needs_own_row(toast: &Toast, width: u16) -> bool {
+    let text_width = toast.text.replace('`', "").width();
+    usize::from(width).saturating_sub(text_width + TOAST_PADDING) < usize::from(MIN_WIDTH_OF_KEYS)
+}
+
+/// Draws a message at the end of a row. Returns the room that is left before it.
+pub fn draw_toast(frame: &mut Frame, row: Rect, context: &Context, toast: &Toast) -> Rect {
     let (symbol, style) = context.theme().level(toast.level);
     let text = context.highlight(clean(&toast.text).into_owned());
-    let mut line = shorten(text, usize::from(footer.width).saturating_sub(4), context.theme());
+    let room = usize::from(row.width).saturating_sub(TOAST_PADDING);
+    let mut line = shorten(text, room, context.theme());
     line.spans.insert(0, format!(" {symbol} ").into());
     line.push_span(" ");
     let line = line.style(style).bold();
 
-    let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(footer.width);
-    let place = Rect { x: footer.right() - width, width, ..footer };
-    if footer.width - width >= MIN_WIDTH_OF_KEYS {
-        frame.render_widget(line, place);
-        return Rect { width: footer.width - width, ..footer };
-    }
-
-    let row_above = Rect { y: footer.y.saturating_sub(1), ..footer };
-    frame.render_widget(Clear, row_above);
-    frame.render_widget(line, Rect { y: row_above.y, ..place });
-    footer
+    let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(row.width);
+    frame.render_widget(line, Rect { x: row.right() - width, width, ..row });
+    Rect { width: row.width - width, ..row }
 }
 
 /// Draws the next step of the demo at the start of the footer. Returns the room that is left for keys.

@@ -137,3 +137,12 @@ fn without_requests_the_only_panel_appears_with_the_first_error() {
     screen.expect("web002  Order *");
     screen.expect_absent("Droplets");
 }
+
+#[test]
+fn a_long_notice_hides_no_line() {
+    let mut screen = page();
+    screen.resize(80, 24);
+    screen.keys("2");
+    screen.expect("Digits select a cluster");
+    screen.expect("Order 99.");
+}
