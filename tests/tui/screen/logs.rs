@@ -146,3 +146,24 @@ fn a_long_notice_hides_no_line() {
     screen.expect("Digits select a cluster");
     screen.expect("Order 99.");
 }
+
+#[test]
+fn an_opened_line_scrolls_with_the_usual_keys() {
+    let mut screen = page();
+    screen.resize(80, 24);
+    let text = format!("Start. {}Finish.", "word ".repeat(400));
+    let at = fixtures::now() + Duration::from_secs(100);
+    let line =
+        LogLine { at, origin: origin(1), source: String::new(), severity: Severity::Info, text };
+    screen.app.add_logs(LogBatch { lines: vec![line], ..LogBatch::default() });
+    screen.press(KeyCode::Enter);
+
+    for keys in [&[KeyCode::End][..], &[KeyCode::Char('G')], &[KeyCode::PageDown; 3]] {
+        screen.expect_absent("Finish.");
+        for key in keys {
+            screen.press(*key);
+        }
+        screen.expect("Finish.");
+        screen.press(KeyCode::Home);
+    }
+}
