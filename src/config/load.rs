@@ -314,7 +314,7 @@ fn cluster_tables<'a>(
     tables
 }
 
-fn cluster_variables() -> impl Iterator<Item = FieldInfo> {
+pub(super) fn cluster_variables() -> impl Iterator<Item = FieldInfo> {
     fields().into_iter().filter(|field| field.section.in_cluster && field.variable.is_some())
 }
 

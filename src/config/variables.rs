@@ -1,7 +1,8 @@
 //! Advice for settings that come from environment variables. A variable overrides the file, and a
 //! user of `scale.go` has no file at all, so editing the configuration would not help.
 
-use super::{ClusterConfig, Origin};
+use super::load::cluster_variables;
+use super::{ClusterConfig, Environment, Origin};
 
 /// The settings of a cluster that come from variables.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,6 +22,19 @@ impl VariableSettings {
             }
         }
         Self { cluster: cluster.spec.name.clone(), variables }
+    }
+
+    /// Returns the settings whose variables are set, for a caller that has no configuration.
+    pub fn in_environment(environment: &Environment) -> Self {
+        let mut variables = Vec::new();
+        for field in cluster_variables() {
+            if let Some(variable) = field.variable
+                && environment.variable(&variable).is_some()
+            {
+                variables.push((field.name.to_owned(), variable));
+            }
+        }
+        Self { cluster: String::new(), variables }
     }
 
     /// Names the variable where a message names its setting in the configuration. The library's types

@@ -125,7 +125,7 @@ pub fn run(cli: &Cli) -> Exit {
     let exit = match invocation.run_logged(cli.command.as_ref()) {
         Ok(exit) => exit,
         Err(failure) => {
-            let flags = ClusterFlags::as_given(global);
+            let flags = ClusterFlags::as_given(global).with_variables(environment);
             let message = failure.message.map(|message| flags.complete(&message));
             console.fail(&Failure { message, ..failure })
         }

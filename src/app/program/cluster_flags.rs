@@ -32,6 +32,11 @@ impl ClusterFlags {
         Self::with_cluster(global, global.flags.cluster.clone())
     }
 
+    /// Also names the variables that are set, where advice names their settings.
+    pub(crate) fn with_variables(self, environment: &Environment) -> Self {
+        Self { variables: VariableSettings::in_environment(environment), ..self }
+    }
+
     /// The flags that this command was called with, but for this cluster.
     pub fn with_cluster(global: &Global, cluster: Option<String>) -> Self {
         let path = |path: &Path| path.display().to_string();

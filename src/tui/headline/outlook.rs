@@ -109,7 +109,7 @@ impl Outlook {
         let steady = Self {
             title: "No change".to_owned(),
             style: theme.label,
-            reason: context.sentence(&explanation.cause),
+            reason: context.sentence(&context.complete(&explanation.cause)),
             obstacles: Vec::new(),
             key: None,
             is_addition: false,

@@ -104,6 +104,41 @@ fn an_unreachable_api_is_one_message_and_exit_code_1() {
 }
 
 #[test]
+fn someone_with_only_variables_is_never_sent_to_a_configuration() {
+    let server = Api::new(1, 0.25);
+    let home = tempfile::tempdir().unwrap();
+    for command in [&["status"][..], &["up", "--dry-run"]] {
+        let mut dropscale = program(home.path(), &server.url, command);
+        let output = dropscale.args(["-o", "text"]).env("LOAD_BALANCER", "nope").output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(text.contains("the variable LOAD_BALANCER to \"lb\""), "{text}");
+        assert!(!text.contains("configuration") && !text.contains("detached"), "{text}");
+    }
+}
+
+#[test]
+fn a_test_of_notifications_without_a_receiver_asks_the_api_nothing() {
+    let home = tempfile::tempdir().unwrap();
+    // This listener never answers, so a request would fail with another code.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let output = program(home.path(), &url, &["doctor", "--notify"]).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    listener.set_nonblocking(true).unwrap();
+    assert!(listener.accept().is_err());
+}
+
+#[test]
+fn a_dry_run_without_requests_says_so() {
+    let server = Api::new(1, 0.25);
+    let home = tempfile::tempdir().unwrap();
+    let command = ["resume", "--dry-run", "-o", "text"];
+    let output = program(home.path(), &server.url, &command).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(text.contains("Nothing would change in the account"), "{text}");
+}
+
+#[test]
 fn names_that_do_not_exist_are_exit_code_2_with_the_closest_match() {
     let server = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
@@ -177,7 +212,10 @@ fn info_and_status_report_a_missing_base_droplet() {
     let (code, document, _) = run(&server.url, &["up", "--yes"]);
     assert_eq!(code, 2);
     assert!(
-        document["error"].as_str().unwrap().contains("name another droplet as `base_droplet`"),
+        document["error"]
+            .as_str()
+            .unwrap()
+            .contains("name another droplet as the variable BASE_DROPLET"),
         "{document}"
     );
     assert!(server.is_unchanged());

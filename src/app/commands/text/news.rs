@@ -83,7 +83,8 @@ impl News<'_> {
     fn add_decision_and_problems(&mut self) {
         let StatusValues { evaluation, spec, .. } = self.values;
         let decision = &evaluation.decision;
-        let explanation = evaluation.explanation();
+        let mut explanation = evaluation.explanation();
+        explanation.cause = self.values.command_flags.complete(&explanation.cause);
         let mut rank = rank_of(decision, self.assessment.harm);
         let mut text = self.style.wrap(&decision::sentence(decision, &explanation, self.style));
         let situation = evaluation.situation(spec);
