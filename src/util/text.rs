@@ -153,7 +153,7 @@ pub fn fit_name(name: &str, width: usize) -> String {
 
 /// Returns true if a text contains `lowercase` in any case.
 pub fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
-    if text.is_ascii() {
+    if lowercase.is_empty() || text.is_ascii() {
         find_ignoring_ascii_case(text, lowercase).is_some()
     } else {
         text.to_lowercase().contains(lowercase)

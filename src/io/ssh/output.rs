@@ -115,7 +115,7 @@ impl LineReader {
                 return None;
             }
 
-            if let Some(newline) = bytes.iter().position(|byte| *byte == b'\n') {
+            if let Some(newline) = find_newline(bytes) {
                 self.line.push(&bytes[..newline]);
                 self.input.consume(newline + 1);
                 return Some(self.take_line());
@@ -131,9 +131,11 @@ impl LineReader {
     }
 
     fn take_line(&mut self) -> String {
-        let line = mem::take(&mut self.line).bytes;
-        let text = line.strip_suffix(b"\r").unwrap_or(&line);
-        String::from_utf8_lossy(text).into_owned()
+        let mut line = mem::take(&mut self.line).bytes;
+        line.pop_if(|last| *last == b'\r');
+        // The strict conversion is several times quicker.
+        String::from_utf8(line)
+            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
     }
 
     /// Reads the rest of the output.
@@ -144,6 +146,12 @@ impl LineReader {
             self.input.consume(length);
         }
     }
+}
+
+/// The standard library's search compares many bytes at once, which matters for a million lines.
+fn find_newline(bytes: &[u8]) -> Option<usize> {
+    let length = std::io::BufRead::skip_until(&mut &*bytes, b'\n').ok()?;
+    bytes[..length].ends_with(b"\n").then(|| length - 1)
 }
 
 #[cfg(test)]
