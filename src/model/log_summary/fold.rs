@@ -13,7 +13,7 @@ pub const NO_AGENT: &str = "no agent";
 /// The servers whose folders are read without a setting.
 pub const WEB_SERVERS: [&str; 4] = ["nginx", "apache2", "httpd", "caddy"];
 
-const MAX_SEGMENTS: usize = 3;
+pub(super) const MAX_SEGMENTS: usize = 3;
 const MAX_PATH_CHARS: usize = 80;
 const MAX_AGENT_CHARS: usize = 40;
 const MAX_PATTERN_CHARS: usize = 200;
@@ -37,7 +37,8 @@ pub fn program(log: &str) -> &str {
 
 /// Returns the path of a target, without host and query.
 pub fn bare_path(target: &str) -> &str {
-    let path = target.split(['?', '#', ';']).next().unwrap_or_default();
+    let end = target.bytes().position(|byte| matches!(byte, b'?' | b'#' | b';'));
+    let path = &target[..end.unwrap_or(target.len())];
     match path.strip_prefix("https://").or_else(|| path.strip_prefix("http://")) {
         Some(with_host) => with_host.find('/').map_or("/", |start| &with_host[start..]),
         None => path,
@@ -56,14 +57,53 @@ pub fn path(method: Option<&str>, target: &str) -> String {
     let mut name = method.map(|method| [method, " "].concat()).unwrap_or_default();
     let start = name.len();
     for segment in path.split('/').filter(|segment| !segment.is_empty()).take(MAX_SEGMENTS) {
-        let digits = segment.bytes().filter(u8::is_ascii_digit).count();
         name.push('/');
-        name.push_str(if digits == segment.len() || digits >= 3 { "*" } else { segment });
+        name.push_str(&fold_segment(segment));
     }
     if name.len() == start {
         name.push('/');
     }
     printable(&name, MAX_PATH_CHARS)
+}
+
+/// Returns `*` for a number or an id. Letters outside of ASCII are decoded, and the digits of their
+/// codes don't count.
+fn fold_segment(segment: &str) -> Cow<'_, str> {
+    let is_id = |digits: usize| digits == segment.len() || digits >= 3;
+    if !segment.contains(['%', '\\']) {
+        let digits = segment.bytes().filter(u8::is_ascii_digit).count();
+        return if is_id(digits) { "*" } else { segment }.into();
+    }
+
+    let mut digits = 0;
+    let mut decoded = Vec::new();
+    let mut rest = segment.as_bytes();
+    while let [first, after @ ..] = rest {
+        let Some((byte, after_code)) = split_code(rest) else {
+            digits += usize::from(first.is_ascii_digit());
+            decoded.push(*first);
+            rest = after;
+            continue;
+        };
+        // A decoded `/` or `?` would change the path.
+        let code = &rest[..rest.len() - after_code.len()];
+        decoded.extend_from_slice(if byte.is_ascii() { code } else { std::slice::from_ref(&byte) });
+        rest = after_code;
+    }
+
+    if is_id(digits) {
+        return "*".into();
+    }
+    String::from_utf8(decoded).map_or(segment.into(), Cow::Owned)
+}
+
+/// Splits off a byte that is written as `%D0`, or as `\xD0` by nginx and Apache.
+fn split_code(text: &[u8]) -> Option<(u8, &[u8])> {
+    let ([b'%', high, low, rest @ ..] | [b'\\', b'x', high, low, rest @ ..]) = text else {
+        return None;
+    };
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    Some((u8::try_from(digit(high)? * 16 + digit(low)?).ok()?, rest))
 }
 
 /// Returns the name of the program behind a user agent, or [`BROWSERS`].
@@ -77,7 +117,8 @@ pub fn agent(text: &str) -> String {
     };
 
     match program.split(['/', ';', '(', ')', ',', '?']).map(str::trim).find(|it| !it.is_empty()) {
-        None | Some("-") => NO_AGENT.to_owned(),
+        // Traefik can hide the agents of all requests.
+        None | Some("-" | "REDACTED") => NO_AGENT.to_owned(),
         Some(name) => printable(name, MAX_AGENT_CHARS),
     }
 }
