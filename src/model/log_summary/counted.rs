@@ -1,0 +1,170 @@
+//! Chooses the requests that count. A request can be in several logs, and health checks are no
+//! visitors.
+
+use std::ops::Range;
+
+use super::copies::remove_copies;
+use super::names::{NameId, Names};
+use super::paths::{Detail, PathRows};
+use super::silence::find_silences;
+use super::tally::{Field, Record, Tally};
+use super::{Counts, Layer, LayerCounts, Period, RequestFacts, fold};
+use crate::model::cluster::DropletId;
+
+/// What one droplet has logged in the period.
+#[derive(Clone)]
+pub(super) struct DropletLog<'a> {
+    pub id: DropletId,
+    pub name: &'a str,
+    records: &'a [Record],
+    /// The records of the requests that count.
+    requests: Vec<&'a Record>,
+    /// The seconds in which it has logged no request, although the other droplets predict some.
+    pub silences: Vec<Range<i64>>,
+}
+
+impl DropletLog<'_> {
+    pub fn requests(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
+        self.requests.iter().filter_map(|record| Some((*record, record.request?)))
+    }
+
+    pub fn errors(&self) -> impl Iterator<Item = &Record> {
+        self.records.iter().filter(|record| record.name(Field::Error) > 0)
+    }
+
+    pub fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
+    pub fn is_silent_at(&self, second: i64) -> bool {
+        self.silences.iter().any(|silence| silence.contains(&second))
+    }
+
+    pub fn retain_requests(&mut self, counts: impl Fn(&Record) -> bool) {
+        self.requests.retain(|record| counts(record));
+    }
+}
+
+/// The logs of all droplets, with each request once.
+#[derive(Clone)]
+pub(super) struct Counted<'a> {
+    tally: &'a Tally,
+    paths: PathRows,
+    pub period: Period,
+    pub droplets: Vec<DropletLog<'a>>,
+}
+
+impl<'a> Counted<'a> {
+    pub fn new(tally: &'a Tally, period: Period) -> Self {
+        let mut droplets = choose_requests(tally);
+        remove_copies(&mut droplets);
+        let silences = find_silences(&droplets, period);
+        for (droplet, silences) in droplets.iter_mut().zip(silences) {
+            droplet.silences = silences;
+        }
+
+        let paths = fold_paths(tally, &droplets, Detail::BusyValues);
+        Self { tally, paths, period, droplets }
+    }
+
+    /// Returns the same requests, but even the busy values of a folded segment have no row.
+    pub fn with_families_of_paths(&self) -> Self {
+        Self { paths: fold_paths(self.tally, &self.droplets, Detail::Families), ..self.clone() }
+    }
+
+    /// Returns the requests of one log.
+    pub fn of_log(&self, log: NameId) -> Self {
+        let mut narrowed = self.clone();
+        for droplet in &mut narrowed.droplets {
+            droplet.retain_requests(|record| record.name(Field::Log) == log);
+        }
+        narrowed
+    }
+
+    pub fn names(&self, field: Field) -> &Names {
+        if field == Field::Path { &self.paths.names } else { self.tally.names(field) }
+    }
+
+    /// Returns the index of a record's name in [`Self::names`], which is 0 if it has none.
+    pub fn index(&self, record: &Record, field: Field) -> usize {
+        let name = record.name(field);
+        usize::from(if field == Field::Path { self.paths.row_of(name) } else { name })
+    }
+
+    pub fn requests(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
+        self.droplets.iter().flat_map(DropletLog::requests)
+    }
+
+    /// Returns the requests that are not for static files. Those work while the application is down.
+    pub fn pages(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
+        let static_files = self.tally.names(Field::Path).find(fold::STATIC_FILES);
+        self.requests().filter(move |(record, _)| Some(record.name(Field::Path)) != static_files)
+    }
+
+    /// Counts these requests by the index of one of their names.
+    pub fn count_by<'r>(
+        &self,
+        field: Field,
+        requests: impl Iterator<Item = (&'r Record, RequestFacts)>,
+    ) -> Vec<Counts> {
+        let mut counts = vec![Counts::default(); self.names(field).count()];
+        for (record, request) in requests {
+            counts[self.index(record, field)].count(request.outcome);
+        }
+        counts
+    }
+}
+
+fn fold_paths(tally: &Tally, droplets: &[DropletLog], detail: Detail) -> PathRows {
+    let records = droplets.iter().flat_map(|droplet| droplet.requests.iter().copied());
+    PathRows::new(tally.names(Field::Path), records, detail)
+}
+
+/// Returns for each droplet the requests of visitors in the layer that is nearest to them.
+fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
+    let has_application_log = has_application_log(tally);
+    let hides_agents = find_logs_that_hide_agents(tally);
+
+    let mut droplets = Vec::new();
+    for (id, name, records) in tally.droplets() {
+        let mut layers = LayerCounts::default();
+        let mut requests = Vec::new();
+        for record in records {
+            let Some(request) = record.request else { continue };
+            let is_check =
+                request.may_be_check && !hides_agents[usize::from(record.name(Field::Log))];
+            if !is_check && (has_application_log || request.layer != Layer::Application) {
+                layers.add(request.layer);
+                requests.push(record);
+            }
+        }
+
+        let layer = layers.choose();
+        requests.retain(|record| record.request.map(|request| request.layer) == layer);
+        droplets.push(DropletLog { id, name, records, requests, silences: Vec::new() });
+    }
+    droplets
+}
+
+/// Returns false if the application only names requests in error messages. Those can be its own
+/// calls, and give no share in any case. All droplets count, since one may fail every request.
+fn has_application_log(tally: &Tally) -> bool {
+    let mut requests = tally.records().filter_map(|record| record.request);
+    requests.any(|request| request.layer == Layer::Application && !request.is_in_error_message)
+}
+
+/// Returns for each log whether it has visitors, but no agent for any of them. A missing agent is no
+/// sign of a health check then. A log that only has successful checks has no visitors.
+fn find_logs_that_hide_agents(tally: &Tally) -> Vec<bool> {
+    let no_agent = tally.names(Field::Agent).find(fold::NO_AGENT);
+    let mut has_agents = vec![false; tally.names(Field::Log).count()];
+    let mut has_visitors = has_agents.clone();
+    for record in tally.records() {
+        let Some(request) = record.request else { continue };
+        let log = usize::from(record.name(Field::Log));
+        let agent = record.name(Field::Agent);
+        has_agents[log] |= agent > 0 && Some(agent) != no_agent;
+        has_visitors[log] |= !request.may_be_check || request.outcome.is_bad();
+    }
+    has_agents.into_iter().zip(has_visitors).map(|(agents, visitors)| visitors && !agents).collect()
+}
