@@ -1,0 +1,124 @@
+//! The notes below the sentences of a summary, with what to do about each.
+
+use std::collections::BTreeMap;
+
+use jiff::tz::TimeZone;
+
+use super::LogOrigin;
+use super::notices::{Caveat, Notices};
+use crate::model::cluster::{Observation, Role, elapsed, short_list};
+use crate::model::findings::Level;
+use crate::model::log_summary::{Shortfall, Summary, Suspect};
+use std::time::Duration;
+
+const FIND_THE_LOG: &str = "If your access log is elsewhere, name it in the setting logs.files. \
+                            Caddy only writes one with the word \"log\" in the site's block";
+const FIND_THE_ERRORS: &str = "The other errors can be in a log that was not read or on a removed \
+                               droplet, or the load balancer has not reached a droplet";
+const CHECK_THE_SERVER: &str = "Check the health and the web server";
+
+/// The first requests of a clone that has just joined are counted within this time.
+const FIRST_LINES_DELAY: Duration = Duration::from_secs(10);
+
+impl Caveat {
+    fn new(level: Level, text: impl Into<String>) -> Self {
+        Self { level, text: text.into() }
+    }
+
+    /// Returns the doubt that sticky sessions cast on a summary.
+    pub fn of_sticky_sessions(summary: &Summary) -> Option<Self> {
+        let Some(Suspect::Droplets { .. }) = summary.suspect else { return None };
+        let text = "Sessions are sticky, so one visitor may be the cause, and not the droplet";
+        Some(Self::new(Level::Warning, text))
+    }
+
+    pub fn of_slowness(summary: &Summary) -> Option<Self> {
+        summary.slowness_note().map(|text| Self::new(Level::Warning, text))
+    }
+
+    /// Explains the requests that are missing on droplets that were read.
+    pub(crate) fn of_gaps(
+        summary: &Summary,
+        notices: &Notices,
+        observation: &Observation,
+        zone: &TimeZone,
+    ) -> Vec<Self> {
+        let mut caveats = Vec::new();
+        match summary.gaps.shortfall {
+            Some(Shortfall::Requests { .. }) => {
+                caveats.push(Self::new(Level::Warning, FIND_THE_LOG));
+            }
+            Some(Shortfall::Errors { .. }) => {
+                caveats.push(Self::new(Level::Warning, FIND_THE_ERRORS));
+            }
+            None => {}
+        }
+        caveats.extend(Self::of_empty_logs(summary, notices, observation));
+        caveats.extend(Self::of_silences(summary, zone));
+        caveats
+    }
+
+    /// Names the droplets that have logged no request in the whole period.
+    fn of_empty_logs(
+        summary: &Summary,
+        notices: &Notices,
+        observation: &Observation,
+    ) -> Option<Self> {
+        let readable = summary.silent.iter().filter(|id| !notices.lacks_lines(**id));
+        let mut silent: Vec<_> = readable.filter_map(|id| observation.member(*id)).collect();
+        if silent.is_empty() {
+            return None;
+        }
+        if summary.total.requests == 0 && summary.gaps.shortfall.is_none() {
+            let text = format!("No access log has requests in this period. {FIND_THE_LOG}");
+            return Some(Self::new(Level::Info, text));
+        }
+
+        // A new clone only gets requests once it has passed its check.
+        silent.retain(|member| member.attached && !member.is_pending());
+        silent.retain(|member| member.droplet.created_at < summary.period.until);
+        if observation
+            .last_scaled_at()
+            .is_some_and(|at| elapsed(at, summary.period.until) < FIRST_LINES_DELAY)
+        {
+            silent.retain(|member| member.role != Role::Clone);
+        }
+        if silent.is_empty() {
+            return None;
+        }
+        let names = short_list(&silent, |member| LogOrigin::new(&member.droplet).name.clone());
+        Some(Self::new(Level::Warning, format!("{names}: no requests logged. {CHECK_THE_SERVER}")))
+    }
+
+    /// Names the droplets that have logged no request for a part of the period.
+    fn of_silences(summary: &Summary, zone: &TimeZone) -> Vec<Self> {
+        let mut names_by_text = BTreeMap::<(bool, String), Vec<&str>>::new();
+        for silence in &summary.gaps.silences {
+            if silence.since.is_some() || silence.until.is_some() {
+                let has_ended = silence.until.is_some();
+                names_by_text
+                    .entry((has_ended, silence.describe(zone)))
+                    .or_default()
+                    .push(&silence.droplet);
+            }
+        }
+
+        let mut caveats = Vec::new();
+        if let Some(at) = summary.gaps.all_silent_since {
+            let time = zone.to_datetime(at).strftime("%H:%M:%S");
+            caveats.push(Self::new(
+                Level::Warning,
+                format!("No droplet has logged a request since {time}"),
+            ));
+        }
+        for ((has_ended, text), names) in names_by_text {
+            let text = format!("{}: {text}", short_list(&names, |name| *name));
+            caveats.push(if has_ended {
+                Self::new(Level::Info, text)
+            } else {
+                Self::new(Level::Warning, format!("{text}. {CHECK_THE_SERVER}"))
+            });
+        }
+        caveats
+    }
+}

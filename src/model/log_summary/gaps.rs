@@ -1,0 +1,202 @@
+//! Finds what the logs lack. A log can be the wrong one, cut, unreadable or silent, and "0 failed" is
+//! worse than no answer then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::counted::{Counted, DropletLog};
+use super::silence::{MIN_SILENCE_S, find_common_end};
+use super::{Counts, MIN_FAILURES};
+use crate::model::cluster::{DropletId, Responses};
+
+/// Static files are often not logged, so only a gap of this many times counts.
+const MAX_REQUESTS_PER_LINE: f64 = 10.0;
+
+/// With fewer requests, chance decides which droplet gets them.
+const MIN_EXPECTED_REQUESTS: f64 = 60.0;
+
+/// A load balancer always has a few errors of its own.
+const MIN_MISSING_ERROR_SHARE: f64 = 0.01;
+
+/// What the logs should have. The default expects nothing, as is right for a search.
+#[derive(Clone, Default)]
+pub struct Expected {
+    /// The droplets that get requests, with the time from which on they should have.
+    pub serving: BTreeMap<DropletId, Timestamp>,
+    /// The droplets of which lines could not be read.
+    pub unread: BTreeSet<DropletId>,
+    /// Until then, all logs were read. A droplet that was read early lacks the lines after it.
+    pub read_until: Option<Timestamp>,
+    pub balancer: Option<BalancerCounts>,
+}
+
+/// What the load balancer has counted for all of its droplets together.
+#[derive(Clone)]
+pub struct BalancerCounts {
+    pub droplets: usize,
+    /// Those that get no requests, because they fail the health check.
+    pub unhealthy: BTreeSet<DropletId>,
+    pub steps: Vec<Responses>,
+    pub step: Duration,
+}
+
+/// How much less the logs have than the load balancer, in the time for which both have counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shortfall {
+    Requests { logged: usize, expected: usize },
+    Errors { logged: usize, expected: usize },
+}
+
+/// A time in which a serving droplet has logged no request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Silence {
+    pub droplet: String,
+    /// `None` if it began before the period.
+    pub since: Option<Timestamp>,
+    /// `None` if it lasts.
+    pub until: Option<Timestamp>,
+}
+
+/// What the summary has not seen.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Gaps {
+    pub shortfall: Option<Shortfall>,
+    /// The names of the serving droplets of which lines could not be read.
+    pub unread: Vec<String>,
+    /// At most one for each droplet: the one that lasts, or else the longest.
+    pub silences: Vec<Silence>,
+    /// The time of the last request, if all droplets have been silent since then.
+    pub all_silent_since: Option<Timestamp>,
+}
+
+impl Gaps {
+    pub(super) fn find(counted: &Counted, expected: &Expected) -> Self {
+        let mut gaps = Self::default();
+        let mut read = Vec::new();
+        for droplet in &counted.droplets {
+            let Some(serving_since) = expected.serving.get(&droplet.id) else { continue };
+            if expected.unread.contains(&droplet.id) {
+                gaps.unread.push(droplet.name.to_owned());
+            } else {
+                let due = serving_since.as_second()..read_until_s(counted, expected);
+                gaps.silences.extend(find_silence(droplet, &due, counted));
+                read.push(droplet);
+            }
+        }
+
+        if !read.is_empty() && gaps.unread.is_empty() {
+            let last_s = find_common_end(&counted.droplets, read_until_s(counted, expected));
+            gaps.all_silent_since = last_s.and_then(|second| Timestamp::from_second(second).ok());
+        }
+        if let Some(balancer) = &expected.balancer {
+            gaps.shortfall = find_shortfall(&read, balancer, counted);
+        }
+        gaps
+    }
+
+    pub fn lacks_requests(&self) -> bool {
+        matches!(self.shortfall, Some(Shortfall::Requests { .. }))
+    }
+}
+
+fn read_until_s(counted: &Counted, expected: &Expected) -> i64 {
+    let until = counted.period.until;
+    expected.read_until.map_or(until, |at| at.min(until)).as_second()
+}
+
+/// `due` has the seconds in which the droplet has served and was read.
+fn find_silence(droplet: &DropletLog, due: &Range<i64>, counted: &Counted) -> Option<Silence> {
+    let start_s = counted.period.since.as_second();
+    let end_s = counted.period.until.as_second();
+    let has_served_before = |silence: &Range<i64>| silence.start > start_s;
+    let is_due = |silence: &&Range<i64>| {
+        (has_served_before(silence) || due.start <= start_s)
+            && due.end - silence.start >= MIN_SILENCE_S
+    };
+
+    let silences = droplet.silences.iter().filter(is_due);
+    let silence = silences.max_by_key(|it| (it.end > end_s, it.end - it.start))?;
+    let time = |second| Timestamp::from_second(second).ok();
+    Some(Silence {
+        droplet: droplet.name.to_owned(),
+        since: if has_served_before(silence) { time(silence.start - 1) } else { None },
+        until: if silence.end > end_s { None } else { time(silence.end) },
+    })
+}
+
+fn find_shortfall(
+    read: &[&DropletLog],
+    balancer: &BalancerCounts,
+    counted: &Counted,
+) -> Option<Shortfall> {
+    let period = counted.period;
+    let step_s = balancer.step.as_secs().cast_signed();
+    let mut steps = balancer.steps.clone();
+    steps.retain(|it| {
+        it.at.as_second() - step_s >= period.since.as_second() && it.at <= period.until
+    });
+    let whole = Comparison::of(&steps, read, step_s)?;
+    // A log that only starts late is the right one.
+    let newest = Comparison::of(&steps[steps.len() * 2 / 3..], read, step_s)?;
+
+    let receiving = read.iter().filter(|droplet| !balancer.unhealthy.contains(&droplet.id)).count();
+    let read_share = (receiving as f64 / balancer.droplets.max(1) as f64).min(1.0);
+    let lacks_requests = |it: &Comparison| {
+        it.logged_requests as f64 * MAX_REQUESTS_PER_LINE < it.responses.all * read_share
+    };
+    let expected = whole.responses.all * read_share;
+    if expected >= MIN_EXPECTED_REQUESTS && lacks_requests(&whole) && lacks_requests(&newest) {
+        return Some(Shortfall::Requests {
+            logged: whole.logged_requests,
+            expected: round(expected),
+        });
+    }
+
+    // Errors are not spread evenly, so a droplet that was not read can have all of them.
+    let are_all_read = !read.is_empty() && read.len() >= balancer.droplets;
+    let Comparison { responses, logged_errors, .. } = whole;
+    let missing = responses.server_errors - logged_errors as f64;
+    let are_many = missing >= (MIN_FAILURES as f64).max(MIN_MISSING_ERROR_SHARE * responses.all);
+    if are_all_read && are_many && missing > logged_errors as f64 {
+        return Some(Shortfall::Errors {
+            logged: logged_errors,
+            expected: round(responses.server_errors),
+        });
+    }
+    None
+}
+
+/// What the load balancer and the logs have for the same time.
+struct Comparison {
+    responses: Responses,
+    logged_requests: usize,
+    logged_errors: usize,
+}
+
+impl Comparison {
+    /// The steps of the API need not line up with the times in a log. So the logs are also counted a
+    /// step earlier and later, and their highest counts apply.
+    fn of(steps: &[Responses], droplets: &[&DropletLog], step_s: i64) -> Option<Self> {
+        let responses = Responses::sum(steps)?;
+        let seconds = steps.first()?.at.as_second() - step_s..responses.at.as_second();
+
+        let mut comparison = Self { responses, logged_requests: 0, logged_errors: 0 };
+        for shift_s in [-step_s, 0, step_s] {
+            let requests = droplets.iter().flat_map(|droplet| droplet.requests());
+            let counts =
+                Counts::of(requests.filter(|(it, _)| seconds.contains(&(it.second + shift_s))));
+            comparison.logged_requests = comparison.logged_requests.max(counts.requests);
+            comparison.logged_errors =
+                comparison.logged_errors.max(counts.failed + counts.unanswered);
+        }
+        Some(comparison)
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts are positive")]
+fn round(count: f64) -> usize {
+    count.round() as usize
+}
