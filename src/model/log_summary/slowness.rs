@@ -1,0 +1,78 @@
+//! Finds droplets that take several times as long as the others, if the log has durations.
+
+use super::counted::{Counted, DropletLog};
+use super::outliers::find_outliers;
+use super::{Outcome, RequestFacts};
+use crate::model::cluster::DropletId;
+use crate::util::sort::Sort;
+
+const TIMES_THE_USUAL: f32 = 3.0;
+
+/// Nobody notices a request that is quicker, however long the others take.
+const MIN_SLOW_MS: f32 = 100.0;
+
+/// The figure by which droplets are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Percentile {
+    /// A delay in all requests disappears in the 95th percentile if some paths are always slow.
+    Median = 50,
+    P95 = 95,
+}
+
+impl Percentile {
+    pub(super) fn of(self, durations_ms: &mut [f32]) -> Option<f32> {
+        let rank = (durations_ms.len() * self as usize).div_ceil(100).checked_sub(1)?;
+        Some(*durations_ms.select_nth_unstable_by(rank, f32::total_cmp).1)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct SlowDroplets {
+    pub names: Vec<String>,
+    pub percentile: Percentile,
+    /// The figure of the quickest of them.
+    pub own_ms: f32,
+    pub usual_ms: f32,
+}
+
+/// Leaves out the `failing` droplets, which are named anyway.
+pub(super) fn find_slow_droplets(counted: &Counted, failing: &[DropletId]) -> Option<SlowDroplets> {
+    find_by(Percentile::P95, counted, failing)
+        .or_else(|| find_by(Percentile::Median, counted, failing))
+}
+
+fn find_by(
+    percentile: Percentile,
+    counted: &Counted,
+    failing: &[DropletId],
+) -> Option<SlowDroplets> {
+    let figure_ms = |droplet: &DropletLog| {
+        let requests = droplet.requests();
+        percentile.of(&mut requests.filter_map(|(_, it)| answered_in_ms(it)).collect::<Vec<_>>())
+    };
+    let mut figures_ms: Vec<f32> = counted.droplets.iter().filter_map(figure_ms).collect();
+    figures_ms.stable_sort_by(f32::total_cmp);
+    let usual_ms = Percentile::Median.of(&mut figures_ms.clone())?;
+    let slow_ms = MIN_SLOW_MS.max(usual_ms * TIMES_THE_USUAL);
+    if *figures_ms.last()? <= slow_ms {
+        return None;
+    }
+
+    let mut names = Vec::new();
+    let mut own_ms = f32::MAX;
+    for droplet in find_outliers(counted, &|request| Some(answered_in_ms(request)? > slow_ms)) {
+        if let Some(ms) = figure_ms(droplet)
+            && ms > slow_ms
+            && !failing.contains(&droplet.id)
+        {
+            names.push(droplet.name.to_owned());
+            own_ms = own_ms.min(ms);
+        }
+    }
+    if names.is_empty() { None } else { Some(SlowDroplets { names, percentile, own_ms, usual_ms }) }
+}
+
+/// Failures are often much quicker or slower than answers.
+fn answered_in_ms(request: RequestFacts) -> Option<f32> {
+    if request.outcome == Outcome::Answered { request.duration_ms } else { None }
+}
