@@ -35,6 +35,7 @@ use jiff::Timestamp;
 use metrics::memory::MemoryTotals;
 pub use metrics::samples::Samples;
 pub(crate) use past::imbalance::Imbalance;
+pub(crate) use past::responses::read_recent_responses;
 pub use past::{Capacity, PastTraffic};
 pub(crate) use past::{PastLoad, read_traffic};
 use release::rebuild::RebuildCheck;

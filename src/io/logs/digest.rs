@@ -1,16 +1,20 @@
-//! Turns batches of lines into a summary and its caveats, for the Logs tab and `logs --summary`.
+//! Turns batches of lines into a summary, for the Logs tab and `logs --summary`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::facts::{BalancerTraits, read_facts};
-use super::notices::{Caveat, Notices};
+use super::author::split_log;
+use super::facts::{LineRules, read_facts};
+use super::notices::Notices;
 use super::{LogBatch, LogLine, LogNotice, LogOrigin};
-use crate::model::cluster::{DropletId, Observation, short_list};
-use crate::model::findings::Level;
-use crate::model::log_summary::{LineFacts, RowKey, Summary, Suspect, Tally};
+use crate::model::cluster::{DropletId, Health, Observation, Responses};
+use crate::model::log_summary::{BalancerCounts, Expected, LineFacts, RowKey, Summary, Tally};
+
+/// A new clone can take this long to get its first request.
+const TIME_TO_JOIN: Duration = Duration::from_secs(600);
 
 /// A line, and what it means for the summary.
 pub struct ParsedLine {
@@ -30,7 +34,7 @@ pub struct ParsedBatch {
 
 impl ParsedBatch {
     /// Parses a batch in parts, which are small enough to be handled between two keys.
-    pub(crate) fn parts(batch: LogBatch, balancer: BalancerTraits) -> impl Iterator<Item = Self> {
+    pub(crate) fn parts(batch: LogBatch, rules: LineRules) -> impl Iterator<Item = Self> {
         const MAX_LINES: usize = 10_000;
 
         let LogBatch { lines, mut notices, pending, left_out } = batch;
@@ -38,7 +42,7 @@ impl ParsedBatch {
         notices.retain(|(_, notice)| notice.complete_since_s().is_none());
 
         let count = lines.len().div_ceil(MAX_LINES).max(1);
-        let parse = move |line| ParsedLine { facts: read_facts(&line, &balancer), line };
+        let parse = move |line| ParsedLine { facts: read_facts(&line, &rules), line };
         let mut lines = lines.into_iter().map(parse);
         (0..count).map(move |_| Self {
             lines: lines.by_ref().take(MAX_LINES).collect(),
@@ -76,49 +80,56 @@ impl Digest {
 
         for ParsedLine { line, facts } in &batch.lines {
             self.tally.add_droplet(line.origin.id, &line.origin.name);
-            self.tally.add(line.origin.id, line.at, facts);
+            self.tally.add(line.origin.id, line.at, split_log(line).0, facts);
         }
     }
 
-    pub fn summarise(&mut self, since: Timestamp, until: Timestamp, chosen: &[RowKey]) -> Summary {
+    pub fn summarise(
+        &mut self,
+        since: Timestamp,
+        until: Timestamp,
+        chosen: &[RowKey],
+        expected: &Expected,
+    ) -> Summary {
         self.removed.retain(|id| !self.tally.remove_if_empty(*id));
-        self.tally.summarise(since, until, chosen)
+        self.tally.summarise(since, until, chosen, expected)
     }
 
     pub fn tally(&self) -> &Tally {
         &self.tally
     }
 
-    /// Names the droplets that were read and should have logged requests, but have not.
-    pub fn explain_silence(&self, summary: &Summary, observation: &Observation) -> Option<Caveat> {
-        let readable = summary.silent.iter().filter(|id| !self.notices.lacks_lines(**id));
-        let mut silent: Vec<_> = readable.filter_map(|id| observation.member(*id)).collect();
-        if silent.is_empty() {
-            return None;
-        }
-        if summary.total.requests == 0 {
-            let text = "No access log has requests in this period. If yours is elsewhere, name it \
-                        in the setting logs.files";
-            return Some(Caveat { level: Level::Info, text: text.to_owned() });
+    /// Returns what unfiltered logs should have, given the load balancer's responses in each `step`.
+    pub fn expected(
+        &self,
+        observation: &Observation,
+        responses: &[Responses],
+        step: Duration,
+    ) -> Expected {
+        let mut expected = Expected::default();
+        let mut unhealthy = BTreeSet::new();
+        for member in &observation.members {
+            let id = member.droplet.id;
+            if self.notices.lacks_lines(id) {
+                expected.unread.insert(id);
+            }
+            if member.health == Health::Unhealthy {
+                unhealthy.insert(id);
+            }
+            if member.attached && !member.is_pending() {
+                let booted_at = observation.booted_at(member);
+                expected
+                    .serving
+                    .insert(id, booted_at.checked_add(TIME_TO_JOIN).unwrap_or(booted_at));
+            }
         }
 
-        // A new clone only gets requests once it has passed its check.
-        silent.retain(|member| member.attached && !member.is_pending());
-        silent.retain(|member| member.droplet.created_at < summary.period.until);
-        if silent.is_empty() {
-            return None;
-        }
-        let names = short_list(&silent, |member| LogOrigin::new(&member.droplet).name.clone());
-        let text = format!("{names}: no requests logged. Check the health and the web server");
-        Some(Caveat { level: Level::Warning, text })
-    }
-}
-
-impl Caveat {
-    /// Returns the doubt that sticky sessions cast on a summary.
-    pub fn of_sticky_sessions(summary: &Summary) -> Option<Self> {
-        let Some(Suspect::Droplets { .. }) = summary.suspect else { return None };
-        let text = "Sessions are sticky, so one visitor may be the cause, and not the droplet";
-        Some(Self { level: Level::Warning, text: text.to_owned() })
+        expected.balancer = observation.load_balancer.as_ref().map(|balancer| BalancerCounts {
+            droplets: balancer.members.len(),
+            unhealthy,
+            steps: responses.to_vec(),
+            step,
+        });
+        expected
     }
 }

@@ -1,21 +1,21 @@
 //! Finds what the summary needs in a line: its request, or its error message.
 
-use std::net::IpAddr;
+use std::hash::Hasher;
 
+use fnv::FnvHasher;
 use serde_json::Value;
 
+use super::author::{layer, split_log};
+use super::clients::{BalancerTraits, Sender};
 use super::formats::{MESSAGE_FIELDS, MESSAGE_STARTS};
 use super::request::{Request, find_target, read_request};
 use super::severity::{is_inside_trace, wrapped_line};
 use super::{LogLine, Severity};
-use crate::model::cluster::Observation;
-use crate::model::log_summary::{Layer, LineFacts, Outcome, RequestFacts, fold};
+use crate::model::cluster::{LogSource, Observation};
+use crate::model::log_summary::{LineFacts, Outcome, RequestFacts, fold};
 
-/// Parts of the agents of health checks. DigitalOcean does not document its own.
-const CHECKER_WORDS: [&str; 5] = ["health", "check", "digitalocean", "envoy", "haproxy"];
-
-/// Words in the names of programs and files that use a web server's format behind one.
-const APPLICATIONS: [&str; 6] = ["gunicorn", "uwsgi", "puma", "unicorn", "node", "tomcat"];
+/// Strangers try to log in to every droplet all day, and these programs log that as errors.
+const SSH_SERVER: [&str; 3] = ["sshd", "sshd-session", "sshd-auth"];
 
 /// Lines that all of Python's stack traces have, which would otherwise be the most frequent errors.
 const PYTHON_TRACE_STARTS: [&str; 5] = [
@@ -28,74 +28,65 @@ const PYTHON_TRACE_STARTS: [&str; 5] = [
 
 const NO_MESSAGE: &str = "an error without a message";
 
-/// What tells the load balancer's own requests from those of visitors.
+/// Which lines the summary leaves out.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct BalancerTraits {
-    check_path: Option<String>,
-    address: Option<IpAddr>,
+pub(crate) struct LineRules {
+    balancer: BalancerTraits,
+    hides_logins: bool,
 }
 
-impl BalancerTraits {
-    pub fn of(observation: Option<&Observation>) -> Self {
-        let Some(balancer) = observation.and_then(|seen| seen.load_balancer.as_ref()) else {
-            return Self::default();
-        };
-        let check = balancer.health_check.as_ref().filter(|check| check.protocol != "tcp");
+impl LineRules {
+    pub fn new(source: &LogSource, observation: Option<&Observation>) -> Self {
         Self {
-            check_path: check.map(|check| fold::bare_path(&check.path).to_owned()),
-            address: balancer.ip.as_ref().and_then(|ip| ip.parse().ok()),
+            balancer: BalancerTraits::of(observation),
+            hides_logins: *source == LogSource::default(),
         }
-    }
-
-    fn is_health_check(&self, request: &Request, agent: Option<&str>) -> bool {
-        let Some(path) = request.target.as_deref().map(fold::bare_path) else { return false };
-        if self.check_path.as_deref() != Some(path) {
-            return false;
-        }
-        if path != "/" {
-            return agent != Some(fold::BROWSERS);
-        }
-
-        // Everybody requests the front page, so it takes a sign that this is no visitor.
-        let Some(agent) = agent.map(str::to_lowercase) else { return false };
-        let is_checker = CHECKER_WORDS.iter().any(|word| agent.contains(word));
-        (agent == fold::NO_AGENT || is_checker) && self.client_address(request).is_none()
-    }
-
-    /// A visitor can forge all forwarded addresses but the last, so the search starts at the end.
-    fn client_address(&self, request: &Request) -> Option<IpAddr> {
-        let forwarded = request.forwarded_for.as_deref().unwrap_or_default().rsplit(',');
-        let hops = request.address.as_deref().into_iter().chain(forwarded);
-        hops.filter_map(fold::public_address).find(|address| Some(*address) != self.address)
     }
 }
 
-pub(super) fn read_facts(line: &LogLine, balancer: &BalancerTraits) -> LineFacts {
-    let is_error = line.severity == Severity::Error;
-    let Some(request) = read_request(&line.text).filter(|it| is_served(it, is_error)) else {
-        return if is_error { error_facts(&line.text) } else { LineFacts::default() };
-    };
-
-    let agent = request.agent.as_deref().map(fold::agent);
-    if balancer.is_health_check(&request, agent.as_deref()) {
+pub(super) fn read_facts(line: &LogLine, rules: &LineRules) -> LineFacts {
+    if rules.hides_logins && SSH_SERVER.contains(&&*line.source) {
         return LineFacts::default();
     }
 
+    let is_error = line.severity == Severity::Error;
+    let message = || error_facts(split_log(line).1);
+    let Some(request) = read_request(&line.text).filter(|it| is_served(it, is_error)) else {
+        return if is_error { message() } else { LineFacts::default() };
+    };
+
+    let agent = request.agent.as_deref().map(fold::agent);
+    let sender = rules.balancer.sender(&request, agent.as_deref());
+    if sender == Sender::HealthCheck {
+        return LineFacts::default();
+    }
+
+    let client = rules.balancer.client_address(&request);
     let has_message = is_error && request.has_error_message(&line.text);
     #[expect(clippy::cast_possible_truncation, reason = "seven digits are enough")]
     let duration_ms = request.duration_ms.map(|ms| ms as f32);
     LineFacts {
         request: Some(RequestFacts {
-            layer: layer(line.short_source(), &request),
+            layer: layer(line, &request),
             outcome: Outcome::of_status(request.status),
             duration_ms,
             is_in_error_message: has_message && !request.has_server_format,
+            may_be_check: sender == Sender::Unsure,
+            is_forwarded: client.as_ref().is_some_and(|client| client.forwards),
+            path_hash: hash_path(request.target.as_deref().unwrap_or_default()),
         }),
         path: request.target.as_ref().map(|target| fold::path(request.method.as_deref(), target)),
         agent,
-        address: balancer.client_address(&request).map(|address| address.to_string()),
-        error: if has_message { error_facts(&line.text).error } else { None },
+        address: client.map(|client| client.address.to_string()),
+        error: if has_message { message().error } else { None },
     }
+}
+
+fn hash_path(target: &str) -> u16 {
+    let mut hasher = FnvHasher::default();
+    hasher.write(fold::bare_path(target).as_bytes());
+    let [low, high, ..] = hasher.finish().to_le_bytes();
+    u16::from_le_bytes([low, high])
 }
 
 /// Messages also have statuses: of a process that has exited, or of a call to another service.
@@ -105,19 +96,6 @@ fn is_served(request: &Request, is_error: bool) -> bool {
     }
     let has_details = request.target.is_some() || request.duration_ms.is_some();
     has_details && (!is_error || request.status >= Some(500))
-}
-
-fn layer(source: &str, request: &Request) -> Layer {
-    match source {
-        "nginx" if request.has_custom_format => Layer::Proxy,
-        _ if !request.has_server_format => Layer::Application,
-        "nginx" | "caddy" | "traefik" | "haproxy" => Layer::Proxy,
-        "apache2" | "httpd" => Layer::Apache,
-        _ if source.split(['.', '-', '_']).any(|word| APPLICATIONS.contains(&word)) => {
-            Layer::Application
-        }
-        _ => Layer::OtherServer,
-    }
 }
 
 fn error_facts(line: &str) -> LineFacts {
@@ -204,7 +182,8 @@ mod tests {
             text: text.to_owned(),
         };
         let address = "192.0.2.9".parse().ok();
-        read_facts(&line, &BalancerTraits { check_path: Some(check_path.to_owned()), address })
+        let balancer = BalancerTraits { check_path: Some(check_path.to_owned()), address };
+        read_facts(&line, &LineRules { balancer, hides_logins: true })
     }
 
     fn access(path: &str, end: &str) -> String {
@@ -221,7 +200,8 @@ mod tests {
             ("/up", r#""-" "unheard-of/1""#, false),
             ("/up", r#""-" "Mozilla/5.0""#, true),
         ] {
-            assert_eq!(facts(&access(path, end), path).request.is_some(), counts, "{path} {end}");
+            let request = facts(&access(path, end), path).request;
+            assert_eq!(request.is_some_and(|it| !it.may_be_check), counts, "{path} {end}");
         }
     }
 
@@ -230,6 +210,10 @@ mod tests {
         let address = |end| facts(&access("/a", end), "/").address;
         assert_eq!(address(r#""-" "a""#), None);
         assert_eq!(address(r#""-" "a" "192.0.2.1, 192.0.2.2""#).as_deref(), Some("192.0.2.2"));
+        for cloudflare in ["172.70.34.9", "2606:4700::1"] {
+            let end = format!(r#""-" "a" "192.0.2.1, 192.0.2.2, {cloudflare}""#);
+            assert_eq!(facts(&access("/a", &end), "/").address.as_deref(), Some("192.0.2.2"));
+        }
     }
 
     #[test]

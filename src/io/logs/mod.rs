@@ -5,12 +5,16 @@
 //! tables in `formats`. The [`Collector`] has a reader for each droplet, and `merge` puts their
 //! lines in order. A `notice` explains every line that is missing.
 //!
-//! For the summary, `request` and `facts` find what a line reports, and `digest` adds that up.
+//! For the summary, `facts` finds what a line reports: its `request`, with one of the `clients`, and
+//! its `author`. `digest` adds that up, and `caveats` words the notes.
 //!
 //! The script exits when its input closes, so nothing stays behind if dropscale is killed. Every
 //! queue is bounded: a frozen terminal stops the readers, and excess lines are then skipped and
 //! counted.
 
+mod author;
+mod caveats;
+mod clients;
 mod collector;
 mod digest;
 mod facts;
@@ -26,6 +30,8 @@ mod request;
 mod script;
 mod severity;
 mod stream;
+#[cfg(test)]
+mod summary_tests;
 mod time;
 
 use std::collections::BTreeSet;
@@ -34,7 +40,7 @@ use std::time::Duration;
 
 pub use collector::{Collector, LogBatch};
 pub(crate) use digest::{Digest, ParsedBatch, ParsedLine};
-pub(crate) use facts::BalancerTraits;
+pub(crate) use facts::LineRules;
 pub(crate) use final_logs::{FetchedFinalLogs, fetch_final_logs};
 use futures::future::BoxFuture;
 use jiff::Timestamp;

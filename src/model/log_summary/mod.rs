@@ -2,28 +2,60 @@
 //! and which errors are frequent. The summary is only shown. No decision or verdict reads it,
 //! because strangers write much of what is in a log.
 //!
-//! `fold` gives similar paths, agents and messages the same name. A [`Tally`] keeps a few bytes for
-//! each line, with the numbers that `names` gives to those names. `rows` counts them for a period,
-//! `suspect` finds what stands out, and `text` has the words.
+//! A line takes this way:
+//!
+//! 1. `fold` gives similar paths, agents and messages the same name. A [`Tally`] keeps a few bytes for
+//!    each line, with the numbers that `names` gives to those names.
+//! 2. `counted` chooses the requests that count, without their `copies`, and `paths` finds their rows.
+//! 3. `gaps` says what the logs lack, such as a droplet's `silence`.
+//! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date them.
+//!    `traffic` finds a busy client, and `slowness` a slow droplet.
+//! 5. `rows` counts the tables, and `text` has the words.
 
+mod copies;
+mod counted;
 pub mod fold;
+mod gaps;
 mod names;
+mod outage;
+mod outliers;
+mod paths;
 mod rows;
+mod silence;
+mod slowness;
 mod suspect;
 mod tally;
 #[cfg(test)]
 mod tests;
 mod text;
+mod traffic;
 
 use std::time::Duration;
 
+use counted::Counted;
+pub use gaps::{BalancerCounts, Expected, Gaps, Shortfall};
 use jiff::Timestamp;
+pub use paths::is_in_row;
 pub use rows::{ErrorRow, Row};
+use slowness::SlowDroplets;
 pub use suspect::Suspect;
+use tally::Record;
 pub use tally::Tally;
-pub use text::format_share;
+pub use text::{Sentence, Topic, format_share};
+use traffic::BusyClient;
 
 use super::cluster::{DropletId, elapsed};
+
+/// Fewer failures, or a smaller share of them, are stray errors.
+const MIN_FAILURES: usize = 10;
+const MIN_FAILING_SHARE: f64 = 0.05;
+
+/// How many times as often as the others a suspect fails.
+const MIN_RATIO: f64 = 5.0;
+
+fn is_notable(failures: usize, requests: usize) -> bool {
+    failures >= MIN_FAILURES && failures as f64 >= MIN_FAILING_SHARE * requests as f64
+}
 
 /// What the summary needs to know about a line. All names are folded.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -42,6 +74,18 @@ pub struct RequestFacts {
     pub outcome: Outcome,
     pub duration_ms: Option<f32>,
     pub is_in_error_message: bool,
+    /// Whether it looks like a health check, but only because it has no agent.
+    pub may_be_check: bool,
+    /// Whether its client names another public address as the source, as proxies do.
+    pub is_forwarded: bool,
+    /// Tells the same request in another log, by its path before folding.
+    pub path_hash: u16,
+}
+
+impl LineFacts {
+    pub fn is_unanswered(&self) -> bool {
+        self.request.is_some_and(|request| request.outcome == Outcome::Unanswered)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -104,6 +148,10 @@ impl Outcome {
             Some(_) => Self::Answered,
         }
     }
+
+    fn is_bad(self) -> bool {
+        matches!(self, Self::Failed | Self::Unanswered)
+    }
 }
 
 /// A number of requests, and how they ended.
@@ -116,6 +164,24 @@ pub struct Counts {
 }
 
 impl Counts {
+    fn of<'a>(requests: impl Iterator<Item = (&'a Record, RequestFacts)>) -> Self {
+        let mut counts = Self::default();
+        for (_, request) in requests {
+            counts.count(request.outcome);
+        }
+        counts
+    }
+
+    /// Returns how many requests are unanswered, or else how many have failed.
+    fn with(self, outcome: Outcome) -> usize {
+        if outcome == Outcome::Unanswered { self.unanswered } else { self.failed }
+    }
+
+    /// Returns true if this many failures among the requests are worth a look.
+    pub fn is_notable(self, failures: usize) -> bool {
+        is_notable(failures, self.with_status)
+    }
+
     fn count(&mut self, outcome: Outcome) {
         self.requests += 1;
         match outcome {
@@ -177,11 +243,12 @@ impl RowKey {
         }
     }
 
-    /// Returns true if a line of this droplet belongs to the row.
+    /// Returns true if a line of this droplet belongs to the row. A path with `*` also has the lines of
+    /// the paths that [`Summary::paths_inside`] returns.
     pub fn matches(&self, droplet: DropletId, facts: &LineFacts) -> bool {
         match self {
             Self::Droplet(id) => *id == droplet,
-            Self::Path(name) => facts.path.as_ref() == Some(name),
+            Self::Path(name) => facts.path.as_ref().is_some_and(|path| is_in_row(path, name)),
             Self::Agent(name) => facts.agent.as_ref() == Some(name),
             Self::Address(name) => facts.address.as_ref() == Some(name),
             Self::Error(name) => facts.error.as_ref().is_some_and(|error| error.pattern == *name),
@@ -214,6 +281,8 @@ pub struct Place {
     pub names: Vec<String>,
     /// The number of all droplets, including those that could not be read.
     out_of: usize,
+    /// How many of the others have no log of the time in question.
+    without_logs: usize,
 }
 
 /// The logs of a period. Only the tables are narrowed, and the rest describes all droplets.
@@ -221,7 +290,11 @@ pub struct Place {
 pub struct Summary {
     pub period: Period,
     pub total: Counts,
+    /// What explains the failures, or else a busy client.
     pub suspect: Option<Suspect>,
+    busy_client: Option<BusyClient>,
+    slow: Option<SlowDroplets>,
+    pub gaps: Gaps,
     /// The time of the suspect's last failure, if the next one is long overdue.
     pub failed_until: Option<Timestamp>,
     /// The droplets that have logged no request.
@@ -230,4 +303,50 @@ pub struct Summary {
     pub paths: Vec<Row>,
     pub clients: Vec<Row>,
     pub errors: Vec<ErrorRow>,
+}
+
+impl Summary {
+    fn of(counted: &Counted, chosen: &[RowKey], expected: &Expected) -> Self {
+        let silent = counted.droplets.iter().filter(|droplet| !droplet.has_requests());
+        let mut summary = Self {
+            period: counted.period,
+            total: Counts::of(counted.requests()),
+            gaps: Gaps::find(counted, expected),
+            silent: silent.map(|droplet| droplet.id).collect(),
+            ..Self::default()
+        };
+
+        // The few requests of a wrong log say nothing about the site's traffic.
+        if !summary.gaps.lacks_requests() {
+            summary.busy_client = traffic::find_busy_client(counted);
+        }
+        if let Some(failures) = suspect::find_failures(counted, summary.total, &expected.unread) {
+            summary.suspect = Some(failures.suspect);
+            summary.failed_until = failures.ended_at;
+        } else if let Some(client) = &summary.busy_client
+            && !client.forwards
+        {
+            summary.suspect = Some(Suspect::Client(client.clone()));
+        }
+
+        let failing = match &summary.suspect {
+            Some(Suspect::Droplets { ids, .. }) => ids.as_slice(),
+            _ => &[],
+        };
+        summary.slow = slowness::find_slow_droplets(counted, failing);
+        rows::fill_tables(&mut summary, counted, chosen);
+        summary
+    }
+
+    /// Returns the paths that fit the name of a chosen row, but have rows of their own.
+    pub fn paths_inside(&self, chosen: &[RowKey]) -> Vec<String> {
+        let mut names = Vec::new();
+        for key in chosen {
+            let RowKey::Path(outer) = key else { continue };
+            let inside =
+                self.paths.iter().filter(|row| row.name != *outer && is_in_row(&row.name, outer));
+            names.extend(inside.map(|row| row.name.clone()));
+        }
+        names
+    }
 }

@@ -4,8 +4,10 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use super::tally::{DropletLog, Field, Record, Tally};
-use super::{Counts, Period, Place, RequestFacts, RowKey, Summary, Table};
+use super::counted::{Counted, DropletLog};
+use super::slowness::Percentile;
+use super::tally::{Field, Record};
+use super::{Counts, Period, Place, RequestFacts, RowKey, Summary, Table, fold};
 use crate::model::cluster::elapsed;
 use crate::util::sort::Sort;
 use crate::util::text::group_digits;
@@ -15,6 +17,9 @@ const MAX_ROWS: usize = 100;
 
 /// An address has a row if it sends one in this many requests, and at least this many.
 const ADDRESS_THRESHOLD: usize = 20;
+
+/// The most rows that come first only because they are slow.
+const MAX_SLOW_ROWS: usize = 3;
 
 /// The parts of the period in which an error is counted.
 const STEPS: usize = 12;
@@ -27,6 +32,8 @@ pub struct Row {
     pub name: String,
     pub counts: Counts,
     pub p95_ms: Option<f32>,
+    /// Whether it is an address that names other addresses as the sources of its requests.
+    pub(super) forwards: bool,
     /// How many names it stands for, if that is known.
     names: Option<usize>,
 }
@@ -36,10 +43,14 @@ pub struct Row {
 pub struct ErrorRow {
     pub pattern: String,
     pub example: String,
+    /// The program or file that has logged it last. Empty if that is unknown.
+    pub program: String,
     pub count: usize,
     pub place: Place,
     pub first_at: Timestamp,
     pub last_at: Timestamp,
+    /// `None` if it may have begun before the logs that were read.
+    pub started_at: Option<Timestamp>,
     /// The counts in equal parts of the period.
     pub steps: [usize; STEPS],
 }
@@ -68,18 +79,19 @@ impl Row {
             Some(count @ 2..) => format!("{} others", group_digits(count)),
             _ => "others".to_owned(),
         };
-        Self { key: None, name, counts, p95_ms: None, names }
+        Self { key: None, name, counts, p95_ms: None, forwards: false, names }
     }
 }
 
 impl Field {
-    pub(super) fn key(self, name: &str) -> RowKey {
+    pub(super) fn key(self, name: &str) -> Option<RowKey> {
         let name = name.to_owned();
         match self {
-            Self::Path => RowKey::Path(name),
-            Self::Agent => RowKey::Agent(name),
-            Self::Address => RowKey::Address(name),
-            Self::Error => RowKey::Error(name),
+            Self::Path => Some(RowKey::Path(name)),
+            Self::Agent => Some(RowKey::Agent(name)),
+            Self::Address => Some(RowKey::Address(name)),
+            Self::Error => Some(RowKey::Error(name)),
+            Self::Log => None,
         }
     }
 }
@@ -87,36 +99,44 @@ impl Field {
 #[derive(Clone, Default)]
 struct Counter {
     counts: Counts,
+    forwarded: usize,
     durations_ms: Vec<f32>,
 }
 
 impl Counter {
     fn count(&mut self, request: RequestFacts) {
         self.counts.count(request.outcome);
+        self.forwarded += usize::from(request.is_forwarded);
         if let Some(duration_ms) = request.duration_ms {
             self.durations_ms.push(duration_ms);
         }
     }
 
-    fn into_row(mut self, key: RowKey, name: &str) -> Row {
-        let rank = (self.durations_ms.len() * 95).div_ceil(100).checked_sub(1);
-        let p95_ms = rank.map(|it| *self.durations_ms.select_nth_unstable_by(it, f32::total_cmp).1);
-        Row { key: Some(key), name: name.to_owned(), counts: self.counts, p95_ms, names: Some(1) }
+    fn into_row(mut self, key: Option<RowKey>, name: &str) -> Row {
+        Row {
+            name: name.to_owned(),
+            counts: self.counts,
+            p95_ms: Percentile::P95.of(&mut self.durations_ms),
+            forwards: matches!(key, Some(RowKey::Address(_)))
+                && self.forwarded * 2 > self.counts.requests,
+            names: Some(1),
+            key,
+        }
     }
 }
 
 /// What one table counts, given the chosen rows of the others.
 struct Scope<'a> {
-    tally: &'a Tally,
+    counted: &'a Counted<'a>,
     logs: Vec<&'a DropletLog<'a>>,
     /// The indices that a record must have. `None` is a name that no record has any more.
     required: Vec<(Field, Option<usize>)>,
 }
 
 impl<'a> Scope<'a> {
-    fn new(table: Table, logs: &'a [DropletLog], tally: &'a Tally, chosen: &[RowKey]) -> Self {
-        let find = |field, name| (field, tally.names(field).find(name).map(usize::from));
-        let mut logs: Vec<&DropletLog> = logs.iter().collect();
+    fn new(table: Table, counted: &'a Counted, chosen: &[RowKey]) -> Self {
+        let find = |field, name| (field, counted.names(field).find(name).map(usize::from));
+        let mut logs: Vec<&DropletLog> = counted.droplets.iter().collect();
         let mut required = Vec::new();
         for key in chosen.iter().filter(|key| key.table() != table) {
             match key {
@@ -127,15 +147,19 @@ impl<'a> Scope<'a> {
                 // A message does not say which request it belongs to, only which droplet.
                 RowKey::Error(name) => {
                     let (field, index) = find(Field::Error, name);
-                    logs.retain(|log| log.errors().any(|it| Some(it.index(field)) == index));
+                    logs.retain(|log| {
+                        log.errors().any(|it| Some(counted.index(it, field)) == index)
+                    });
                 }
             }
         }
-        Self { tally, logs, required }
+        Self { counted, logs, required }
     }
 
     fn contains(&self, record: &Record) -> bool {
-        self.required.iter().all(|(field, index)| Some(record.index(*field)) == *index)
+        self.required
+            .iter()
+            .all(|(field, index)| Some(self.counted.index(record, *field)) == *index)
     }
 
     fn droplet_rows(&self) -> Vec<Row> {
@@ -145,14 +169,14 @@ impl<'a> Scope<'a> {
             for (_, request) in log.requests().filter(|(record, _)| self.contains(record)) {
                 counter.count(request);
             }
-            rows.push(counter.into_row(RowKey::Droplet(log.id), log.name));
+            rows.push(counter.into_row(Some(RowKey::Droplet(log.id)), log.name));
         }
         rows
     }
 
     /// Returns a row for each name, and one for the requests without a name.
     fn named_rows(&self, field: Field) -> Vec<Row> {
-        let names = self.tally.names(field);
+        let names = self.counted.names(field);
         if names.count() == 1 {
             return Vec::new();
         }
@@ -160,7 +184,7 @@ impl<'a> Scope<'a> {
         let mut counters = vec![Counter::default(); names.count()];
         for log in &self.logs {
             for (record, request) in log.requests().filter(|(record, _)| self.contains(record)) {
-                counters[record.index(field)].count(request);
+                counters[self.counted.index(record, field)].count(request);
             }
         }
 
@@ -181,14 +205,17 @@ impl<'a> Scope<'a> {
         rows
     }
 
-    fn error_rows(&self, period: Period, droplet_count: usize) -> Vec<ErrorRow> {
-        let names = self.tally.names(Field::Error);
+    fn error_rows(&self) -> Vec<ErrorRow> {
+        let period = self.counted.period;
+        let names = self.counted.names(Field::Error);
         let mut rows = vec![ErrorRow::default(); names.count()];
+        let mut sources = vec![0; names.count()];
         for log in &self.logs {
             let mut is_listed = vec![false; names.count()];
             for record in log.errors().filter(|record| self.contains(record)) {
-                let index = record.index(Field::Error);
+                let index = self.counted.index(record, Field::Error);
                 rows[index].count_at(record.second, period);
+                sources[index] = self.counted.index(record, Field::Log);
                 if !is_listed[index] {
                     is_listed[index] = true;
                     rows[index].place.names.push(log.name.to_owned());
@@ -199,7 +226,10 @@ impl<'a> Scope<'a> {
         for (index, row) in rows.iter_mut().enumerate().filter(|(_, row)| row.count > 0) {
             names.name(index).clone_into(&mut row.pattern);
             names.example(index).clone_into(&mut row.example);
-            row.place.out_of = droplet_count;
+            fold::program(self.counted.names(Field::Log).name(sources[index]))
+                .clone_into(&mut row.program);
+            row.place.out_of = self.counted.droplets.len();
+            row.started_at = if row.may_predate(period) { None } else { Some(row.first_at) };
         }
         rows.retain(|row| row.count > 0);
         rows.stable_sort_by_key(|row| Reverse(row.count));
@@ -210,7 +240,7 @@ impl<'a> Scope<'a> {
 
 impl ErrorRow {
     /// Returns true if it recurs from the start of the period on, so that its real start is unknown.
-    pub fn may_predate(&self, period: Period) -> bool {
+    fn may_predate(&self, period: Period) -> bool {
         const USUAL_INTERVALS: f64 = 3.0;
 
         let interval_s = elapsed(self.first_at, self.last_at).as_secs_f64() / self.count as f64;
@@ -230,14 +260,9 @@ impl ErrorRow {
     }
 }
 
-pub(super) fn fill_tables(
-    summary: &mut Summary,
-    logs: &[DropletLog],
-    tally: &Tally,
-    chosen: &[RowKey],
-) {
-    let scope = |table| Scope::new(table, logs, tally, chosen);
-    summary.errors = scope(Table::Errors).error_rows(summary.period, logs.len());
+pub(super) fn fill_tables(summary: &mut Summary, counted: &Counted, chosen: &[RowKey]) {
+    let scope = |table| Scope::new(table, counted, chosen);
+    summary.errors = scope(Table::Errors).error_rows();
     summary.droplets = rank(scope(Table::Droplets).droplet_rows(), summary);
     summary.paths = rank(scope(Table::Paths).named_rows(Field::Path), summary);
     summary.clients = rank(scope(Table::Clients).client_rows(), summary);
@@ -246,15 +271,26 @@ pub(super) fn fill_tables(
 /// Puts the suspect first, then rows that fail or are slow, and then the busiest ones. Droplets have
 /// nearly the same number of requests, so they keep their order instead of swapping places.
 fn rank(mut rows: Vec<Row>, summary: &Summary) -> Vec<Row> {
+    let are_droplets = rows.iter().any(|row| matches!(row.key, Some(RowKey::Droplet(_))));
+    if !are_droplets {
+        rows.stable_sort_by_key(|row| Reverse((row.key.is_some(), row.counts.requests)));
+    }
+    let busiest = rows.first().and_then(|row| row.key.clone());
+
     let slow_ms = Row::slow_threshold_ms(&rows);
+    let slow = rows.iter().filter(|row| row.is_slower_than(slow_ms));
+    let slow: Vec<_> = slow.take(MAX_SLOW_ROWS).map(|row| row.key.clone()).collect();
     rows.stable_sort_by_key(|row| {
         let key = row.key.as_ref();
         let is_suspect = summary.suspect.as_ref().zip(key).is_some_and(|(it, key)| it.has_row(key));
         let is_failing = row.counts.is_notable(row.counts.failed + row.counts.unanswered);
-        let requests =
-            if matches!(key, Some(RowKey::Droplet(_))) { 0 } else { row.counts.requests };
-        Reverse((key.is_some(), is_suspect, is_failing, row.is_slower_than(slow_ms), requests))
+        Reverse((key.is_some(), is_suspect, is_failing, slow.contains(&row.key)))
     });
+
+    // Even the smallest panel shows two rows, so a flood is always among them.
+    if !are_droplets && let Some(place @ 2..) = rows.iter().position(|row| row.key == busiest) {
+        rows[1..=place].rotate_right(1);
+    }
     Row::shorten(&rows, MAX_ROWS)
 }
 

@@ -1,23 +1,27 @@
-//! Finds what stands out. Small sites always have a droplet or a path with more errors than the
-//! others, so each rule needs much more than a difference.
+//! Finds what explains the failures. Small sites always have a droplet or a path with more errors than
+//! the others, so each rule needs much more than a difference.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use super::fold::{BROWSERS, NO_AGENT, STATIC_FILES};
-use super::tally::{DropletLog, Field, Tally};
-use super::{Counts, Outcome, Period, Place, RowKey, Summary};
+use super::counted::{Counted, DropletLog};
+use super::outage::{Attempt, Outage};
+use super::outliers::find_outliers;
+use super::tally::{Field, Record};
+use super::traffic::{BusyClient, is_one_client};
+use super::{Counts, MIN_FAILURES, MIN_RATIO, Outcome, Place, RequestFacts, RowKey, fold};
 use crate::model::cluster::DropletId;
 use crate::util::sort::Sort;
 
-const MIN_FAILURES: usize = 10;
-const MIN_FAILING_SHARE: f64 = 0.05;
-/// How many times as often as the others a suspect fails.
-const MIN_RATIO: f64 = 5.0;
 const MIN_PATH_SHARE_OF_FAILURES: f64 = 0.8;
-const MIN_CLIENT_SHARE: f64 = 0.5;
-const MIN_CLIENT_PER_SECOND: f64 = 1.0;
-/// Failures count as past after this many of their usual intervals, of a second or more.
-const QUIET_INTERVALS: i64 = 8;
+
+/// The most logs that are searched for a failing droplet on their own.
+const MAX_SINGLE_LOGS: usize = 3;
+
+/// A visitor who leaves a page can abort many requests, but only for a moment.
+const MIN_HANG_S: i64 = 10;
 
 /// What stands out in the logs.
 #[derive(Debug, Clone, PartialEq)]
@@ -28,23 +32,20 @@ pub enum Suspect {
         names: Vec<String>,
         own: Counts,
         others: Counts,
+        /// The log that the counts are from, if the logs of other sites would hide the failures.
+        log: Option<String>,
     },
     Path {
         name: String,
         own: Counts,
         place: Place,
     },
-    /// Requests fail, and no droplet or path explains that.
+    /// Requests have this outcome, and no droplet or path explains that.
     Widespread {
+        outcome: Outcome,
         place: Place,
     },
-    /// A client sends this share of the requests that are not for static files.
-    Client {
-        key: RowKey,
-        name: String,
-        share: f64,
-        has_static_files: bool,
-    },
+    Client(BusyClient),
 }
 
 impl Suspect {
@@ -52,207 +53,217 @@ impl Suspect {
         match (self, row) {
             (Self::Droplets { ids, .. }, RowKey::Droplet(id)) => ids.contains(id),
             (Self::Path { name, .. }, RowKey::Path(path)) => name == path,
-            (Self::Client { key, .. }, _) => key == row,
+            (Self::Client(client), _) => client.key == *row,
             _ => false,
         }
     }
-}
 
-impl Counts {
-    /// Returns true if this many failures among the requests are worth a look.
-    pub fn is_notable(self, failures: usize) -> bool {
-        failures >= MIN_FAILURES && self.share(failures) >= Some(MIN_FAILING_SHARE)
-    }
-}
-
-struct DropletPaths<'a> {
-    log: &'a DropletLog<'a>,
-    total: Counts,
-    /// By the index of the path.
-    paths: Vec<Counts>,
-}
-
-/// Sets the total, and the suspect of the first rule that applies.
-pub(super) fn assess(summary: &mut Summary, logs: &[DropletLog], tally: &Tally) {
-    let mut droplets = Vec::new();
-    for log in logs {
-        let mut paths = vec![Counts::default(); tally.names(Field::Path).count()];
-        for (record, request) in log.requests() {
-            paths[record.index(Field::Path)].count(request.outcome);
+    /// Returns true if its requests are mostly left unanswered, rather than failed.
+    pub fn is_hanging(&self) -> bool {
+        match self {
+            Self::Droplets { own, .. } => own.unanswered > own.failed,
+            Self::Widespread { outcome, .. } => *outcome == Outcome::Unanswered,
+            Self::Path { .. } | Self::Client(_) => false,
         }
-        droplets.push(DropletPaths { log, total: Counts::sum(paths.iter().copied()), paths });
-    }
-
-    summary.total = Counts::sum(droplets.iter().map(|droplet| droplet.total));
-    summary.suspect = find_failures(&droplets, summary.total, tally);
-    match &summary.suspect {
-        Some(suspect) => summary.failed_until = find_end(suspect, logs, tally, summary.period),
-        None => summary.suspect = find_client(logs, tally, summary),
     }
 }
 
-fn find_failures(droplets: &[DropletPaths], total: Counts, tally: &Tally) -> Option<Suspect> {
+/// A suspect, and the time of its last failure if the next one is long overdue.
+pub(super) struct Failures {
+    pub suspect: Suspect,
+    pub ended_at: Option<Timestamp>,
+}
+
+/// The requests that a rule is about.
+type Requests<'a> = Vec<(&'a Record, RequestFacts)>;
+
+/// Returns the suspect of the first rule that applies. Nothing is known about the `unread` droplets.
+pub(super) fn find_failures(
+    counted: &Counted,
+    total: Counts,
+    unread: &BTreeSet<DropletId>,
+) -> Option<Failures> {
+    if total.failed + total.unanswered < MIN_FAILURES {
+        return None;
+    }
+    let rules = Rules { counted, total, unread };
+    if let Some(failures) = find_droplets(counted, None) {
+        return Some(failures);
+    }
+    if let Some(failures) = rules.find_droplets_in_one_log() {
+        return Some(failures);
+    }
+    if total.unanswered > total.failed && rules.is_hanging() {
+        return Some(rules.widespread(Outcome::Unanswered));
+    }
+    if let Some(failures) = rules.find_path() {
+        return Some(failures);
+    }
+
+    // The most popular products have rows of their own, and still fail with all the others.
+    let families = counted.with_families_of_paths();
+    if let Some(failures) = (Rules { counted: &families, ..rules }).find_path() {
+        return Some(failures);
+    }
+    total.is_notable(total.failed).then(|| rules.widespread(Outcome::Failed))
+}
+
+fn find_droplets(counted: &Counted, log: Option<&str>) -> Option<Failures> {
     // Long polls and crawlers leave requests unanswered on all droplets alike. So those requests
     // only count against a droplet, and must not hide one that answers with errors.
-    if let Some(suspect) = find_droplets(droplets, |counts| counts.failed + counts.unanswered) {
-        return Some(suspect);
-    }
-    if let Some(suspect) = find_droplets(droplets, |counts| counts.failed) {
-        return Some(suspect);
-    }
-    if let Some(suspect) = find_path(droplets, total, tally) {
-        return Some(suspect);
-    }
-    if total.is_notable(total.failed) {
-        return Some(Suspect::Widespread { place: place(droplets, |droplet| droplet.total) });
+    let rules: [fn(Outcome) -> bool; 2] = [Outcome::is_bad, |outcome| outcome == Outcome::Failed];
+    for is_wrong in rules {
+        let judge =
+            |it: RequestFacts| (it.outcome != Outcome::Unknown).then(|| is_wrong(it.outcome));
+        let suspects = find_outliers(counted, &judge);
+        if suspects.is_empty() {
+            continue;
+        }
+
+        let ids: Vec<DropletId> = suspects.iter().map(|droplet| droplet.id).collect();
+        let others = counted.droplets.iter().filter(|droplet| !ids.contains(&droplet.id));
+        let requests = || suspects.iter().flat_map(|droplet| droplet.requests());
+        let suspect = Suspect::Droplets {
+            names: suspects.iter().map(|droplet| droplet.name.to_owned()).collect(),
+            own: Counts::of(requests()),
+            others: Counts::of(others.flat_map(DropletLog::requests)),
+            log: log.map(str::to_owned),
+            ids,
+        };
+        let outage = find_outage(&requests().collect(), &is_wrong);
+        return Some(Failures {
+            suspect,
+            ended_at: outage.and_then(|it| it.ended_at(counted.period)),
+        });
     }
     None
 }
 
-/// Starts with all droplets as suspects, and clears the best one until the rest stand out.
-fn find_droplets(droplets: &[DropletPaths], failures: fn(Counts) -> usize) -> Option<Suspect> {
-    let share = |it: &DropletPaths| {
-        let count = failures(it.total);
-        if it.total.is_notable(count) { it.total.share(count).unwrap_or(0.0) } else { 0.0 }
-    };
-    let mut suspects: Vec<&DropletPaths> = droplets.iter().collect();
-    suspects.stable_sort_by(|a, b| share(b).total_cmp(&share(a)));
+fn find_outage(requests: &Requests, is_wrong: &dyn Fn(Outcome) -> bool) -> Option<Outage> {
+    let attempts = requests.iter().map(|(record, request)| Attempt {
+        second: record.second,
+        has_failed: is_wrong(request.outcome),
+    });
+    Outage::find(attempts.collect())
+}
 
-    let mut others = vec![Counts::default(); droplets.first()?.paths.len()];
-    while let Some(cleared) = suspects.pop()
-        && !suspects.is_empty()
-    {
-        add_paths(&mut others, cleared);
-        if suspects.iter().rev().all(|suspect| stands_out(suspect, &others, failures)) {
-            return Some(Suspect::Droplets {
-                ids: suspects.iter().map(|it| it.log.id).collect(),
-                names: suspects.iter().map(|it| it.log.name.to_owned()).collect(),
-                own: Counts::sum(suspects.iter().map(|it| it.total)),
-                others: Counts::sum(others),
-            });
+#[derive(Clone, Copy)]
+struct Rules<'a> {
+    counted: &'a Counted<'a>,
+    total: Counts,
+    unread: &'a BTreeSet<DropletId>,
+}
+
+impl Rules<'_> {
+    /// The requests or the errors of a busier site can hide a droplet on which another site is down.
+    fn find_droplets_in_one_log(self) -> Option<Failures> {
+        let counts = self.counted.count_by(Field::Log, self.counted.requests());
+        let mut logs: Vec<_> = (0..).zip(counts).filter(|(_, it)| it.requests > 0).collect();
+        if logs.len() < 2 {
+            return None;
         }
-    }
-    None
-}
 
-/// Compares path by path, because a droplet that alone gets a broken path is not at fault.
-fn stands_out(droplet: &DropletPaths, others: &[Counts], failures: fn(Counts) -> usize) -> bool {
-    if !droplet.total.is_notable(failures(droplet.total)) {
-        return false;
+        logs.retain(|(_, counts)| counts.failed + counts.unanswered >= MIN_FAILURES);
+        logs.stable_sort_by_key(|(_, counts)| Reverse(counts.failed + counts.unanswered));
+        logs.into_iter().take(MAX_SINGLE_LOGS).find_map(|(log, _)| {
+            let name = self.counted.names(Field::Log).name(log.into());
+            find_droplets(&self.counted.of_log(log), Some(name))
+        })
     }
 
-    let mut observed = 0;
-    let mut expected_here = 0.0;
-    let mut expected_on_others = 0.0;
-    for (&own, &other) in droplet.paths.iter().zip(others) {
-        if let Some(own_share) = own.share(failures(own))
-            && let Some(other_share) = other.share(failures(other))
-        {
-            observed += failures(own);
-            expected_here += other_share * own.with_status as f64;
-            expected_on_others += own_share * other.with_status as f64;
+    /// Returns true if most pages were left unanswered for a while, and not only those of one path or
+    /// client, such as long polls or a crawler's.
+    fn is_hanging(self) -> bool {
+        let mut pages: Requests = self.counted.pages().collect();
+        let all = Counts::of(pages.iter().copied());
+        let Some(outage) = find_outage(&pages, &|outcome| outcome == Outcome::Unanswered) else {
+            return false;
+        };
+        let is_mostly_unanswered = |counts: Counts| counts.unanswered * 2 >= counts.with_status;
+        let has_lasted = outage.length_s() >= MIN_HANG_S || is_mostly_unanswered(all);
+
+        pages.retain(|(record, _)| outage.seconds.contains(&record.second));
+        let during = Counts::of(pages.iter().copied());
+        all.is_notable(all.unanswered)
+            && has_lasted
+            && is_mostly_unanswered(during)
+            && ![Field::Path, Field::Agent, Field::Address]
+                .into_iter()
+                .any(|field| self.one_explains(field, &pages))
+    }
+
+    /// Returns true if the requests are answered, apart from those with one name.
+    fn one_explains(self, field: Field, pages: &Requests) -> bool {
+        let names = self.counted.names(field);
+        let mut counts = self.counted.count_by(field, pages.iter().copied());
+        let single = (0..counts.len()).filter(|index| is_one_client(names.name(*index)));
+        let Some(worst) = single.max_by_key(|index| counts[*index].unanswered) else {
+            return false;
+        };
+
+        counts.remove(worst);
+        let rest = Counts::sum(counts);
+        rest.with_status >= MIN_FAILURES
+            && rest.unanswered as f64 * MIN_RATIO < rest.with_status as f64
+    }
+
+    fn find_path(self) -> Option<Failures> {
+        let names = self.counted.names(Field::Path);
+        let paths = self.counted.count_by(Field::Path, self.counted.requests());
+        let worst = (1..paths.len()).max_by_key(|index| paths[*index].failed)?;
+        let own = paths[worst];
+        // Static files work while the application is down, so they prove nothing.
+        let is_other_page =
+            |index: &usize| *index != worst && names.name(*index) != fold::STATIC_FILES;
+        let others = Counts::sum((0..paths.len()).filter(is_other_page).map(|index| paths[index]));
+
+        let stands_out = own.is_notable(own.failed)
+            && own.failed as f64 >= MIN_PATH_SHARE_OF_FAILURES * self.total.failed as f64
+            && own.share(own.failed)? >= MIN_RATIO * others.share(others.failed)?;
+        if !stands_out {
+            return None;
         }
-    }
-    droplet.total.is_notable(observed)
-        && observed as f64 >= MIN_RATIO * expected_here
-        && expected_on_others >= MIN_FAILURES as f64
-}
 
-fn find_path(droplets: &[DropletPaths], total: Counts, tally: &Tally) -> Option<Suspect> {
-    let names = tally.names(Field::Path);
-    let mut paths = vec![Counts::default(); names.count()];
-    for droplet in droplets {
-        add_paths(&mut paths, droplet);
+        let is_of_path = |record: &Record| self.counted.index(record, Field::Path) == worst;
+        let (place, ended_at) = self.locate(&is_of_path, Outcome::Failed);
+        let suspect = Suspect::Path { name: names.name(worst).to_owned(), own, place };
+        Some(Failures { suspect, ended_at })
     }
 
-    let worst = (1..paths.len()).max_by_key(|index| paths[*index].failed)?;
-    let own = paths[worst];
-    // Static files work while the application is down, so they prove nothing.
-    let is_other_page = |index: &usize| *index != worst && names.name(*index) != STATIC_FILES;
-    let others = Counts::sum((0..paths.len()).filter(is_other_page).map(|index| paths[index]));
-
-    let stands_out = own.is_notable(own.failed)
-        && own.failed as f64 >= MIN_PATH_SHARE_OF_FAILURES * total.failed as f64
-        && own.share(own.failed)? >= MIN_RATIO * others.share(others.failed)?;
-    if !stands_out {
-        return None;
+    fn widespread(self, outcome: Outcome) -> Failures {
+        let (place, ended_at) = self.locate(&|_| true, outcome);
+        Failures { suspect: Suspect::Widespread { outcome, place }, ended_at }
     }
-    let place = place(droplets, |droplet| droplet.paths[worst]);
-    Some(Suspect::Path { name: names.name(worst).to_owned(), own, place })
-}
 
-fn find_client(logs: &[DropletLog], tally: &Tally, summary: &Summary) -> Option<Suspect> {
-    let static_files = tally.names(Field::Path).find(STATIC_FILES).map(usize::from);
+    /// Returns where these requests have an outcome, and until when if that has ended.
+    fn locate(
+        self,
+        is_meant: &dyn Fn(&Record) -> bool,
+        outcome: Outcome,
+    ) -> (Place, Option<Timestamp>) {
+        let requests: Requests = self.counted.requests().filter(|(it, _)| is_meant(it)).collect();
+        let outage = find_outage(&requests, &|other| other == outcome);
+        let overall = Counts::of(requests.into_iter());
 
-    for field in [Field::Agent, Field::Address] {
-        let names = tally.names(field);
-        let mut pages = vec![0; names.count()];
-        for (record, _) in logs.iter().flat_map(DropletLog::requests) {
-            if Some(record.index(Field::Path)) != static_files {
-                pages[record.index(field)] += 1;
+        let mut place = Place { out_of: self.counted.droplets.len(), ..Place::default() };
+        for droplet in &self.counted.droplets {
+            let own = Counts::of(droplet.requests().filter(|(record, _)| is_meant(record)));
+            // Stray errors place nothing.
+            let share = own.share(own.with(outcome)).map(|share| share * MIN_RATIO);
+            if own.with(outcome) > 0 && share >= overall.share(overall.with(outcome)) {
+                place.names.push(droplet.name.to_owned());
+            } else if self.lacks_log(droplet, outage.as_ref()) {
+                place.without_logs += 1;
             }
         }
-
-        // Traefik logs no agent for anybody by default.
-        let clients = (1..pages.len()).filter(|it| !matches!(names.name(*it), BROWSERS | NO_AGENT));
-        let Some(busiest) = clients.max_by_key(|index| pages[*index]) else { continue };
-        let all_pages: usize = pages.iter().sum();
-        let share = pages[busiest] as f64 / all_pages.max(1) as f64;
-        if share >= MIN_CLIENT_SHARE
-            && summary.period.per_second(pages[busiest]) >= MIN_CLIENT_PER_SECOND
-        {
-            let name = names.name(busiest).to_owned();
-            let has_static_files = all_pages < summary.total.requests;
-            return Some(Suspect::Client { key: field.key(&name), name, share, has_static_files });
-        }
-    }
-    None
-}
-
-/// Returns the time of the suspect's last failure, if the next one is long overdue.
-fn find_end(
-    suspect: &Suspect,
-    logs: &[DropletLog],
-    tally: &Tally,
-    period: Period,
-) -> Option<Timestamp> {
-    let mut seconds = Vec::new();
-    for log in logs {
-        for (record, request) in log.requests() {
-            let is_of_suspect = match (suspect, request.outcome) {
-                (Suspect::Droplets { ids, .. }, Outcome::Failed | Outcome::Unanswered) => {
-                    ids.contains(&log.id)
-                }
-                (Suspect::Path { name, .. }, Outcome::Failed) => {
-                    tally.names(Field::Path).name(record.index(Field::Path)) == name
-                }
-                (_, outcome) => outcome == Outcome::Failed,
-            };
-            if is_of_suspect {
-                seconds.push(record.second);
-            }
-        }
+        (place, outage.and_then(|outage| outage.ended_at(self.counted.period)))
     }
 
-    let first = *seconds.iter().min()?;
-    let last = *seconds.iter().max()?;
-    let interval_s = (last - first) / i64::try_from(seconds.len()).ok()? + 1;
-    // A request that hangs is logged late, and Apache gives it the time of its start.
-    let quiet_s = (QUIET_INTERVALS * interval_s).max(period.length().as_secs().cast_signed() / 4);
-    if period.until.as_second() - last < quiet_s {
-        return None;
+    /// Returns true if nothing shows how a droplet has fared during an outage.
+    fn lacks_log(self, droplet: &DropletLog, outage: Option<&Outage>) -> bool {
+        let middle_s = outage.map(|outage| outage.seconds.start() + outage.length_s() / 2);
+        !droplet.has_requests()
+            || self.unread.contains(&droplet.id)
+            || middle_s.is_some_and(|second| droplet.is_silent_at(second))
     }
-    Timestamp::from_second(last).ok()
-}
-
-fn add_paths(sums: &mut [Counts], droplet: &DropletPaths) {
-    for (sum, counts) in sums.iter_mut().zip(&droplet.paths) {
-        sum.include(*counts);
-    }
-}
-
-/// Returns the droplets on which some of these requests fail.
-fn place(droplets: &[DropletPaths], requests: impl Fn(&DropletPaths) -> Counts) -> Place {
-    let failing = droplets.iter().filter(|droplet| requests(droplet).failed > 0);
-    Place { names: failing.map(|it| it.log.name.to_owned()).collect(), out_of: droplets.len() }
 }

@@ -5,34 +5,38 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+use super::counted::Counted;
+use super::gaps::Expected;
 use super::names::{MAX_NAMES, NameId, Names, UNNAMED};
-use super::{Layer, LayerCounts, LineFacts, Period, RequestFacts, RowKey, Summary, rows, suspect};
+use super::paths::{Detail, PathRows};
+use super::{ErrorRow, LineFacts, Period, RequestFacts, RowKey, Summary, Table};
 use crate::model::cluster::DropletId;
 
 /// Enough for five minutes of ten droplets that each log 200 lines a second.
 const MAX_RECORDS: usize = 750_000;
 
 /// A kind of name.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Field {
     Path,
     Agent,
     Address,
     Error,
+    /// The file, the program or the container.
+    Log,
 }
 
 /// A line that reports a request, an error, or both.
 #[derive(Clone)]
 pub(super) struct Record {
     pub second: i64,
-    request: Option<RequestFacts>,
-    names: [NameId; 4],
+    pub request: Option<RequestFacts>,
+    names: [NameId; 5],
 }
 
 impl Record {
-    /// Returns the index of one of its names, which is 0 if it has none.
-    pub fn index(&self, field: Field) -> usize {
-        self.names[field as usize].into()
+    pub fn name(&self, field: Field) -> NameId {
+        self.names[field as usize]
     }
 }
 
@@ -44,35 +48,23 @@ struct DropletRecords {
     is_cut: bool,
 }
 
-/// The records of one droplet in the period.
-pub(super) struct DropletLog<'a> {
-    pub id: DropletId,
-    pub name: &'a str,
-    records: &'a [Record],
-    layer: Option<Layer>,
-}
-
-impl DropletLog<'_> {
-    pub fn requests(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
-        self.records.iter().filter_map(|record| match record.request {
-            Some(request) if Some(request.layer) == self.layer => Some((record, request)),
-            _ => None,
-        })
-    }
-
-    pub fn errors(&self) -> impl Iterator<Item = &Record> {
-        self.records.iter().filter(|record| record.index(Field::Error) > 0)
-    }
-}
-
 /// The requests and errors of all droplets.
 #[derive(Clone, Default)]
 pub struct Tally {
     droplets: BTreeMap<DropletId, DropletRecords>,
-    names: [Names; 4],
+    names: [Names; 5],
     record_count: usize,
     /// The first second from which on no log was cut.
     complete_since_s: i64,
+    /// For each listed error, when it began. That can be before the period.
+    error_starts: BTreeMap<String, ErrorStart>,
+}
+
+#[derive(Clone, Copy)]
+struct ErrorStart {
+    first_seen_at: Timestamp,
+    /// Whether that was its first occurrence, as far as the logs tell.
+    is_known: bool,
 }
 
 impl Tally {
@@ -100,7 +92,7 @@ impl Tally {
         self.complete_since_s = self.complete_since_s.max(second);
     }
 
-    pub fn add(&mut self, id: DropletId, at: Timestamp, facts: &LineFacts) {
+    pub fn add(&mut self, id: DropletId, at: Timestamp, log: &str, facts: &LineFacts) {
         let second = at.as_second();
         let droplet = self.droplets.entry(id).or_default();
         if droplet.is_cut {
@@ -118,6 +110,7 @@ impl Tally {
             self.number(Field::Agent, facts.agent.as_deref(), ""),
             self.number(Field::Address, facts.address.as_deref(), ""),
             self.number(Field::Error, facts.error.as_ref().map(|it| &*it.pattern), example),
+            self.number(Field::Log, Some(log), ""),
         ];
         let record = Record { second, request: facts.request, names };
         self.droplets.entry(id).or_default().records.push(record);
@@ -130,7 +123,13 @@ impl Tally {
 
     /// Summarises the lines since a time, and forgets earlier ones. Each table is narrowed to the
     /// `chosen` rows of the other tables.
-    pub fn summarise(&mut self, since: Timestamp, until: Timestamp, chosen: &[RowKey]) -> Summary {
+    pub fn summarise(
+        &mut self,
+        since: Timestamp,
+        until: Timestamp,
+        chosen: &[RowKey],
+        expected: &Expected,
+    ) -> Summary {
         let since_s = since.as_second().max(self.complete_since_s.min(until.as_second()));
         self.forget_before(since_s);
         let period = Period {
@@ -139,26 +138,40 @@ impl Tally {
             is_shortened: since_s > since.as_second(),
         };
 
-        let has_application_log = self.has_application_log();
-        let mut logs = Vec::new();
-        for (id, DropletRecords { name, records, .. }) in &self.droplets {
-            let layer = choose_layer(records, has_application_log);
-            logs.push(DropletLog { id: *id, name, records, layer });
-        }
-        let silent = logs.iter().filter(|log| log.layer.is_none()).map(|log| log.id).collect();
+        // A log that was cut before any line of the period has none of it.
+        let mut expected = expected.clone();
+        expected.unread.extend(self.droplets.iter().filter(|(_, it)| it.is_cut).map(|(id, _)| *id));
 
-        let mut summary = Summary { period, silent, ..Summary::default() };
-        suspect::assess(&mut summary, &logs, self);
-        rows::fill_tables(&mut summary, &logs, self, chosen);
+        let mut summary = Summary::of(&Counted::new(self, period), chosen, &expected);
+        if chosen.iter().all(|key| key.table() == Table::Errors) {
+            self.remember_starts(&mut summary.errors);
+        }
         summary
     }
 
-    /// Returns false if the application only names requests in error messages. Those can be its own
-    /// calls, and give no share in any case. All droplets count, since one may fail every request.
-    fn has_application_log(&self) -> bool {
-        let records = self.droplets.values().flat_map(|droplet| &droplet.records);
-        let mut requests = records.filter_map(|record| record.request);
-        requests.any(|request| request.layer == Layer::Application && !request.is_in_error_message)
+    /// Keeps the start of an error while the period moves past it.
+    fn remember_starts(&mut self, errors: &mut [ErrorRow]) {
+        let earlier = std::mem::take(&mut self.error_starts);
+        for error in errors {
+            let start = match earlier.get(&error.pattern) {
+                Some(start) if start.first_seen_at < error.first_at => *start,
+                Some(start) if start.first_seen_at == error.first_at && start.is_known => *start,
+                _ => ErrorStart {
+                    first_seen_at: error.first_at,
+                    is_known: error.started_at.is_some(),
+                },
+            };
+            error.started_at = start.is_known.then_some(start.first_seen_at);
+            self.error_starts.insert(error.pattern.clone(), start);
+        }
+    }
+
+    pub(super) fn droplets(&self) -> impl Iterator<Item = (DropletId, &str, &[Record])> {
+        self.droplets.iter().map(|(id, droplet)| (*id, &*droplet.name, &*droplet.records))
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &Record> {
+        self.droplets.values().flat_map(|droplet| &droplet.records)
     }
 
     pub(super) fn names(&self, field: Field) -> &Names {
@@ -168,27 +181,40 @@ impl Tally {
     fn number(&mut self, field: Field, name: Option<&str>, example: &str) -> NameId {
         let Some(name) = name else { return UNNAMED };
         if self.names(field).count() >= MAX_NAMES {
+            if field == Field::Path {
+                self.fold_rare_paths();
+            }
             self.forget_rare_names(field);
         }
         self.names[field as usize].insert(name, example)
     }
 
+    /// Keeps the requests for rare products under the name of their row.
+    fn fold_rare_paths(&mut self) {
+        let rows = PathRows::new(self.names(Field::Path), self.records(), Detail::BusyValues);
+        self.renumber(Field::Path, |path| rows.row_of(path));
+        self.names[Field::Path as usize] = rows.names;
+    }
+
     /// Makes room, so that a scanner's paths cannot hide one that starts to fail later.
     fn forget_rare_names(&mut self, field: Field) {
         let mut uses = vec![0; self.names(field).count()];
-        for record in self.droplets.values().flat_map(|droplet| &droplet.records) {
-            uses[record.index(field)] += 1;
+        for record in self.records() {
+            uses[usize::from(record.name(field))] += 1;
         }
 
         let new_ids = self.names[field as usize].forget_rare(&uses);
+        self.renumber(field, |name| new_ids[usize::from(name)]);
+    }
+
+    fn renumber(&mut self, field: Field, new_id: impl Fn(NameId) -> NameId) {
         for record in self.droplets.values_mut().flat_map(|droplet| &mut droplet.records) {
-            record.names[field as usize] = new_ids[record.index(field)];
+            record.names[field as usize] = new_id(record.name(field));
         }
     }
 
     fn forget_oldest_tenth(&mut self) {
-        let records = self.droplets.values().flat_map(|droplet| &droplet.records);
-        let mut seconds: Vec<i64> = records.map(|record| record.second).collect();
+        let mut seconds: Vec<i64> = self.records().map(|record| record.second).collect();
         let (_, last_forgotten, _) = seconds.select_nth_unstable(MAX_RECORDS / 10);
         self.cut_before(*last_forgotten + 1);
         self.forget_before(self.complete_since_s);
@@ -201,14 +227,4 @@ impl Tally {
             self.record_count += droplet.records.len();
         }
     }
-}
-
-fn choose_layer(records: &[Record], has_application_log: bool) -> Option<Layer> {
-    let mut counts = LayerCounts::default();
-    for request in records.iter().filter_map(|record| record.request) {
-        if has_application_log || request.layer != Layer::Application {
-            counts.add(request.layer);
-        }
-    }
-    counts.choose()
 }

@@ -1,9 +1,13 @@
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use jiff::tz::TimeZone;
 use proptest::prelude::*;
 
 use super::names::MAX_NAMES;
 use super::tally::Field;
 use super::*;
+use crate::model::cluster::Responses;
 use crate::util::text::is_safe;
 
 const END_S: i64 = 100;
@@ -20,6 +24,9 @@ fn request(target: &str, status: u16) -> LineFacts {
             outcome,
             duration_ms: None,
             is_in_error_message: false,
+            may_be_check: false,
+            is_forwarded: false,
+            path_hash: 0,
         }),
         path: Some(fold::path(Some("GET"), target)),
         agent: Some(fold::BROWSERS.to_owned()),
@@ -32,7 +39,7 @@ fn add(tally: &mut Tally, droplets: &[u64], count: i64, facts: &LineFacts) {
     for &id in droplets {
         tally.add_droplet(DropletId(id), &format!("web{id}"));
         for index in 0..count {
-            tally.add(DropletId(id), at(index * END_S / count), facts);
+            tally.add(DropletId(id), at(index * END_S / count), "nginx", facts);
         }
     }
 }
@@ -50,12 +57,12 @@ fn site(further: &[(&[u64], i64, &str, u16)]) -> Tally {
 const ALL: &[u64] = &[1, 2, 3];
 
 fn summarise(tally: &mut Tally) -> Summary {
-    tally.summarise(at(0), at(END_S), &[])
+    tally.summarise(at(0), at(END_S), &[], &Expected::default())
 }
 
 #[track_caller]
 fn expect(mut tally: Tally, sentence: &str) {
-    assert_eq!(summarise(&mut tally).sentence(&TimeZone::UTC).to_string(), sentence);
+    assert_eq!(summarise(&mut tally).sentences(&TimeZone::UTC)[0].to_string(), sentence);
 }
 
 #[test]
@@ -121,7 +128,7 @@ fn a_client_needs_half_of_the_pages_and_one_a_second() {
 fn failures_that_have_stopped_are_in_the_past() {
     let mut tally = site(&[]);
     for second in 0..25 {
-        tally.add(DropletId(3), at(second), &request("/", 500));
+        tally.add(DropletId(3), at(second), "nginx", &request("/", 500));
     }
     expect(tally, "web3 failed 20% of its requests, the others 0%, until 00:00:24");
 }
@@ -132,23 +139,22 @@ fn the_start_of_the_period_is_not_taken_for_that_of_an_error() {
     for (seconds, may_predate) in [(1..END_S, true), (6..END_S, false), (1..2, false)] {
         let mut tally = Tally::default();
         for second in seconds {
-            tally.add(DropletId(1), at(second), &facts);
+            tally.add(DropletId(1), at(second), "nginx", &facts);
         }
-        let Summary { errors, period, .. } = summarise(&mut tally);
-        assert_eq!(errors[0].may_predate(period), may_predate);
+        assert_eq!(summarise(&mut tally).errors[0].started_at.is_none(), may_predate);
     }
 }
 
 #[test]
 fn only_a_cut_log_shortens_the_period() {
     let mut tally = site(&[]);
-    tally.add(DropletId(4), at(95), &request("/", 200));
+    tally.add(DropletId(4), at(95), "nginx", &request("/", 200));
     tally.add_droplet(DropletId(5), "dead");
     let summary = summarise(&mut tally);
     assert_eq!((summary.period.since, summary.silent), (at(0), vec![DropletId(5)]));
 
     tally.cut(DropletId(6));
-    tally.add(DropletId(6), at(89), &request("/", 200));
+    tally.add(DropletId(6), at(89), "nginx", &request("/", 200));
     let summary = summarise(&mut tally);
     assert_eq!(summary.period, Period { since: at(90), until: at(END_S), is_shortened: true });
     assert_eq!(summary.total.requests, 31);
@@ -212,7 +218,7 @@ fn endless_different_paths_neither_add_up_nor_hide_a_later_one() {
     let mut facts = request("/", 404);
     for number in 0..MAX_NAMES * 2 {
         facts.path = Some(number.to_string());
-        tally.add(DropletId(1), at(0), &facts);
+        tally.add(DropletId(1), at(0), "nginx", &facts);
     }
     add(&mut tally, ALL, 20, &request("/pay", 500));
 
@@ -220,6 +226,292 @@ fn endless_different_paths_neither_add_up_nor_hide_a_later_one() {
     let Summary { paths, total, .. } = summarise(&mut tally);
     assert_eq!((&*paths[0].name, paths[1].counts.requests), ("GET /pay", 300));
     assert_eq!(Counts::sum(paths.iter().map(|row| row.counts)), total);
+}
+
+/// Returns a different word for each number.
+fn word(number: i64) -> String {
+    number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect()
+}
+
+/// Adds requests for this many different words below a prefix to each droplet.
+fn add_words(tally: &mut Tally, prefix: &str, count: i64, status: u16) {
+    for number in 0..count * 3 {
+        let facts = request(&format!("{prefix}/{}", word(number)), status);
+        tally.add(
+            DropletId(ALL[0] + number.unsigned_abs() % 3),
+            at(number % END_S),
+            "nginx",
+            &facts,
+        );
+    }
+}
+
+fn path_names(tally: &mut Tally) -> Vec<String> {
+    summarise(tally).paths.into_iter().map(|row| row.name).collect()
+}
+
+#[test]
+fn rare_words_are_folded_but_busy_and_failing_ones_keep_their_rows() {
+    let mut tally =
+        site(&[(ALL, 5, "/cart", 200), (ALL, 1, "/pay", 500), (ALL, 1, "/help/a", 200)]);
+    add_words(&mut tally, "", 50, 404);
+    assert_eq!(path_names(&mut tally), ["GET /", "GET /*", "GET /cart", "GET /pay", "GET /*/a"]);
+
+    let mut few = site(&[]);
+    add_words(&mut few, "", 10, 200);
+    assert_eq!(path_names(&mut few).len(), 31);
+}
+
+#[test]
+fn a_family_of_paths_fails_together_with_its_popular_members() {
+    let mut tally = site(&[(ALL, 30, "/products/kettle", 500), (ALL, 30, "/products/pan", 500)]);
+    add_words(&mut tally, "/products", 50, 500);
+    expect(tally, "GET /products/* fails on all droplets, in 100% of its requests");
+}
+
+#[test]
+fn more_words_than_names_stay_in_their_row() {
+    let mut tally = site(&[]);
+    add_words(&mut tally, "/products", 5000, 200);
+    let first = summarise(&mut tally).paths.remove(0);
+    assert_eq!((&*first.name, first.counts.requests), ("GET /products/*", 15_000));
+}
+
+#[test]
+fn stray_errors_place_and_date_nothing() {
+    let mut ended = site(&[(ALL, 200, "/", 200)]);
+    for second in (0..25).chain([60, 95]) {
+        ended.add(DropletId(3), at(second), "nginx", &request("/", 500));
+    }
+    expect(ended, "web3 failed 8.3% of its requests, the others 0%, until 00:00:24");
+
+    let strays =
+        site(&[(&[3], 100, "/pay", 500), (&[1], 1, "/pay", 500), (&[1, 2], 8, "/pay", 200)]);
+    expect(strays, "web3 fails 50% of its requests, the others 0.5%");
+}
+
+#[test]
+fn failures_that_go_on_at_a_lower_rate_are_not_over() {
+    let mut tally = site(&[(&[3], 100, "/", 200), (&[3], 20, "/", 500)]);
+    for _ in 0..200 {
+        tally.add(DropletId(3), at(1), "nginx", &request("/", 500));
+    }
+    expect(tally, "web3 fails 52% of its requests, the others 0%");
+}
+
+#[test]
+fn a_droplet_is_not_accused_of_a_time_that_the_others_have_not_logged() {
+    let mut tally = Tally::default();
+    add(&mut tally, &[3], 100, &request("/", 200));
+    tally.add_droplet(DropletId(1), "web1");
+    for second in 0..50 {
+        tally.add(DropletId(3), at(second), "nginx", &request("/", 500));
+        tally.add(DropletId(1), at(second + 50), "nginx", &request("/", 200));
+    }
+    expect(tally, "25% of the requests failed, on all droplets with logs, until 00:00:49");
+}
+
+#[test]
+fn a_droplet_is_not_accused_of_its_scanner_or_its_further_site() {
+    let mut scanned = site(&[]);
+    add(
+        &mut scanned,
+        &[3],
+        50,
+        &LineFacts { agent: Some("zgrab".to_owned()), ..request("/", 500) },
+    );
+    let mut with_staging = site(&[]);
+    for second in 0..50 {
+        with_staging.add(DropletId(3), at(second * 2), "staging.log", &request("/", 500));
+    }
+    for mut tally in [scanned, with_staging] {
+        assert!(matches!(summarise(&mut tally).suspect, Some(Suspect::Widespread { .. })));
+    }
+}
+
+#[test]
+fn a_busier_site_hides_no_droplet() {
+    let mut tally = site(&[(ALL, 2000, "/", 200)]);
+    for (id, status) in [(1, 200), (2, 200), (3, 502)] {
+        for second in 0..50 {
+            tally.add(DropletId(id), at(second * 2), "shop.log", &request("/", status));
+        }
+    }
+    expect(tally, "web3 fails 100% of its requests in shop.log, the others 0%");
+}
+
+fn sentences(tally: &mut Tally, expected: &Expected) -> Vec<String> {
+    let summary = tally.summarise(at(0), at(END_S), &[], expected);
+    summary.sentences(&TimeZone::UTC).iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn failures_and_traffic_each_have_a_sentence() {
+    let mut tally = site(&[(ALL, 10, "/socket", 502)]);
+    add(&mut tally, ALL, 330, &LineFacts { agent: Some("Bot".to_owned()), ..request("/", 200) });
+    assert_eq!(
+        sentences(&mut tally, &Expected::default()),
+        [
+            "GET /socket fails on all droplets, in 100% of its requests",
+            "Bot sends 75% of the requests"
+        ]
+    );
+}
+
+#[test]
+fn a_hang_is_named_unless_one_path_or_client_explains_it() {
+    let mut hanging = site(&[(ALL, 200, "/", 499), (ALL, 200, "/cart", 499)]);
+    expect(hanging.clone(), "80% of the requests are unanswered, on all droplets");
+    assert!(summarise(&mut hanging).suspect.unwrap().is_hanging());
+
+    expect(site(&[(ALL, 400, "/poll", 499)]), "1,500 requests, 0 failed, 1,200 unanswered");
+    let mut crawled = site(&[]);
+    add(&mut crawled, ALL, 400, &LineFacts { agent: Some("Bot".to_owned()), ..request("/", 499) });
+    assert_eq!(
+        sentences(&mut crawled, &Expected::default()),
+        ["1,500 requests, 0 failed, 1,200 unanswered", "Bot sends 80% of the requests"]
+    );
+}
+
+#[test]
+fn an_address_that_forwards_is_no_suspect() {
+    let mut facts = LineFacts { address: Some("192.0.2.1".to_owned()), ..request("/", 200) };
+    facts.request.as_mut().unwrap().is_forwarded = true;
+    let mut tally = site(&[]);
+    add(&mut tally, ALL, 300, &facts);
+
+    let warning = "192.0.2.1 forwards 75% of the requests. Don't block it if it is your proxy";
+    assert_eq!(sentences(&mut tally, &Expected::default()), ["1,200 requests, 0 failed", warning]);
+    let summary = summarise(&mut tally);
+    assert_eq!(
+        (summary.clients[1].label(), summary.suspect),
+        ("192.0.2.1 (proxy)".to_owned(), None)
+    );
+}
+
+#[test]
+fn a_missing_agent_only_marks_a_check_if_visitors_have_one() {
+    let without_agent =
+        |target| LineFacts { agent: Some(fold::NO_AGENT.to_owned()), ..request(target, 200) };
+    let mut front_page = without_agent("/");
+    front_page.request.as_mut().unwrap().may_be_check = true;
+
+    for (visitor, visits, counted) in
+        [(request("/cart", 200), 5, 5), (without_agent("/cart"), 5, 25), (request("/", 200), 0, 0)]
+    {
+        let mut tally = Tally::default();
+        add(&mut tally, &[1], 20, &front_page);
+        add(&mut tally, &[1], visits, &visitor);
+        assert_eq!(summarise(&mut tally).total.requests, counted);
+    }
+}
+
+fn add_timed(tally: &mut Tally, droplets: &[u64], count: i64, target: &str, duration_ms: f32) {
+    let mut facts = request(target, 200);
+    facts.request.as_mut().unwrap().duration_ms = Some(duration_ms);
+    add(tally, droplets, count, &facts);
+}
+
+#[test]
+fn a_droplet_is_only_slow_on_paths_that_are_quick_elsewhere() {
+    let slow = "web3: slow, with a p95 of 1.5s where the others have 40 ms";
+    for (target, ms, note) in
+        [("/", 1500.0, Some(slow)), ("/report", 1500.0, None), ("/", 90.0, None)]
+    {
+        let mut tally = Tally::default();
+        add_timed(&mut tally, ALL, 100, "/", 40.0);
+        add_timed(&mut tally, &[3], 50, target, ms);
+        let summary = summarise(&mut tally);
+        assert_eq!((summary.slowness_note().as_deref(), &summary.suspect), (note, &None));
+    }
+}
+
+#[test]
+fn the_busiest_path_is_among_the_first_two() {
+    let mut tally = Tally::default();
+    add_timed(&mut tally, ALL, 500, "/login", 40.0);
+    for number in 0..12 {
+        add_timed(&mut tally, ALL, 10, &format!("/report-{}", word(number)), 1000.0);
+        add_timed(&mut tally, ALL, 20, &format!("/page-{}", word(number)), 40.0);
+    }
+    assert_eq!(path_names(&mut tally)[1], "GET /login");
+}
+
+#[test]
+fn an_error_keeps_its_start_while_the_period_moves_on() {
+    let facts = LineFacts { error: Some(fold::message("no stock")), ..LineFacts::default() };
+    let mut tally = Tally::default();
+    for second in 30..300 {
+        tally.add(DropletId(1), at(second), "shop", &facts);
+        if second >= END_S {
+            let summary =
+                tally.summarise(at(second - END_S), at(second), &[], &Expected::default());
+            assert_eq!(summary.errors[0].started_at, Some(at(30)));
+        }
+    }
+}
+
+/// Expects all three droplets to serve, and the load balancer to have these responses.
+fn expected(all: f64, server_errors: f64) -> Expected {
+    let step = Responses { at: at(END_S), all, server_errors, ..Responses::default() };
+    Expected {
+        serving: ALL.iter().map(|id| (DropletId(*id), at(0))).collect(),
+        balancer: Some(BalancerCounts {
+            droplets: ALL.len(),
+            unhealthy: BTreeSet::new(),
+            steps: vec![step],
+            step: Duration::from_secs(END_S.unsigned_abs()),
+        }),
+        ..Expected::default()
+    }
+}
+
+#[test]
+fn logs_that_lack_what_the_load_balancer_counts_say_so_first() {
+    for (all, errors, sentence) in [
+        (2900.0, 0.0, "300 requests, 0 failed"),
+        (3100.0, 0.0, "The logs lack most requests: 300 of about 3,100 at the load balancer"),
+        (2900.0, 20.0, "300 requests, 0 failed"),
+        (400.0, 100.0, "The logs lack most errors: 0 of about 100 at the load balancer"),
+    ] {
+        assert_eq!(sentences(&mut site(&[]), &expected(all, errors)), [sentence]);
+    }
+
+    let mut hanging = site(&[(&[3], 100, "/", 499)]);
+    assert!(sentences(&mut hanging, &expected(400.0, 100.0))[0].starts_with("web3 leaves"));
+
+    let mut one_of_three = Tally::default();
+    add(&mut one_of_three, &[1], 100, &request("/", 200));
+    assert_eq!(sentences(&mut one_of_three, &expected(2900.0, 900.0)), ["100 requests, 0 failed"]);
+}
+
+#[test]
+fn a_droplet_that_is_silent_or_unread_is_no_success() {
+    let site_with = |seconds: Range<i64>| {
+        let mut tally = Tally::default();
+        add(&mut tally, &[1, 2], 100, &request("/", 200));
+        tally.add_droplet(DropletId(3), "web3");
+        for second in seconds {
+            tally.add(DropletId(3), at(second), "nginx", &request("/", 200));
+        }
+        tally
+    };
+    let all_serve = expected(300.0, 0.0);
+    let mut detached = all_serve.clone();
+    detached.serving.remove(&DropletId(3));
+    let read_early = Expected { read_until: Some(at(65)), ..all_serve.clone() };
+    let unread = Expected { unread: [DropletId(3)].into(), ..all_serve.clone() };
+
+    for (seconds, expected, sentence) in [
+        (0..60, &all_serve, "No requests are logged on web3. The rest has 260 requests, 0 failed"),
+        (0..0, &unread, "Logs of web3 are missing. The rest has 200 requests, 0 failed"),
+        (0..90, &all_serve, "290 requests, 0 failed"),
+        (40..100, &all_serve, "260 requests, 0 failed"),
+        (0..60, &detached, "260 requests, 0 failed"),
+        (0..60, &read_early, "260 requests, 0 failed"),
+    ] {
+        assert_eq!(sentences(&mut site_with(seconds), expected), [sentence]);
+    }
 }
 
 #[test]
@@ -230,6 +522,8 @@ fn variable_parts_are_folded() {
         ("https://shop.example/u/a1b2c3/", "/u/*"),
         ("/app.CSS?v=1", "static files"),
         ("/`reboot`", "/'reboot'"),
+        (r"/%D1%87%D0%B0%D0%B9/\xE8\x8C\xB6/a%20b%2Fc", "/чай/茶/a%20b%2Fc"),
+        ("/%E2%80%AE/%83%65/%D1%87-2026", r"/\u{202e}/%83%65/*"),
     ] {
         assert_eq!(fold::path(None, target), name);
     }

@@ -2,18 +2,36 @@
 
 use std::fmt;
 
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::{Counts, Period, Place, Row, Summary, Suspect};
+use super::gaps::{Shortfall, Silence};
+use super::slowness::{Percentile, SlowDroplets};
+use super::traffic::BusyClient;
+use super::{Counts, Outcome, Period, Place, Row, RowKey, Summary, Suspect};
 use crate::model::cluster::short_list;
 use crate::util::text::group_digits;
 
-/// The first line of a summary.
+/// An address that sends this share may be a proxy, even if the log cannot show that.
+const NEARLY_ALL: f64 = 0.95;
+
+/// One of the first lines of a summary.
 pub struct Sentence {
+    pub topic: Topic,
     /// What stands out, or else the number of requests.
     pub claim: String,
     /// The rest, which starts with its punctuation.
     pub detail: String,
+}
+
+/// What a sentence is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Topic {
+    /// What the logs lack.
+    Gap,
+    Failures,
+    Total,
+    Traffic,
 }
 
 impl fmt::Display for Sentence {
@@ -23,74 +41,182 @@ impl fmt::Display for Sentence {
 }
 
 impl Summary {
-    pub fn sentence(&self, zone: &TimeZone) -> Sentence {
-        let mut sentence = match &self.suspect {
-            None => self.total.sentence(),
-            Some(Suspect::Droplets { names, own, others, .. }) => {
-                self.describe_droplets(names, *own, *others)
-            }
-            Some(Suspect::Path { name, own, place }) => Sentence {
-                claim: format!("{name} {} on {place}", self.tense("fails", "failed")),
-                detail: format!(", in {} of its requests", share(*own, own.failed)),
-            },
-            Some(Suspect::Widespread { place }) => {
-                let share = share(self.total, self.total.failed);
-                let claim = format!("{share} of the requests {}", self.tense("fail", "failed"));
-                Sentence { claim, detail: format!(", on {place}") }
-            }
-            Some(Suspect::Client { name, share, has_static_files, .. }) => Sentence {
-                claim: format!("{name} sends {} of the requests", format_share(*share)),
-                detail: if *has_static_files { ", apart from static files" } else { "" }.to_owned(),
-            },
-        };
-        if let Some(at) = self.failed_until {
-            let time = zone.to_datetime(at).strftime("%H:%M:%S");
-            sentence.detail = format!("{}, until {time}", sentence.detail);
+    /// Returns one to three sentences, the most important first.
+    pub fn sentences(&self, zone: &TimeZone) -> Vec<Sentence> {
+        let mut sentences = Vec::from_iter(self.gaps.shortfall.map(Shortfall::sentence));
+        if let Some(failures) = self.failure_sentence(zone) {
+            sentences.push(failures);
+        } else if sentences.is_empty() {
+            sentences.extend(self.sentence_without_failures());
         }
-        sentence
+        sentences.extend(self.busy_client.as_ref().map(BusyClient::sentence));
+        sentences
     }
 
-    fn describe_droplets(&self, names: &[String], own: Counts, others: Counts) -> Sentence {
+    /// Returns the sentence about the suspect.
+    pub fn suspect_sentence(&self, zone: &TimeZone) -> Option<Sentence> {
+        match &self.suspect {
+            Some(Suspect::Client(client)) => Some(client.sentence()),
+            _ => self.failure_sentence(zone),
+        }
+    }
+
+    fn failure_sentence(&self, zone: &TimeZone) -> Option<Sentence> {
+        let (claim, mut detail) = match self.suspect.as_ref()? {
+            Suspect::Droplets { names, own, others, log, .. } => {
+                let (claim, detail) = self.describe_droplets(names, *own, *others);
+                let place = log.as_ref().map(|log| format!(" in {log}")).unwrap_or_default();
+                (claim, place + &detail)
+            }
+            Suspect::Path { name, own, place } => (
+                format!("{name} {} on {place}", self.tense("fails", "failed")),
+                format!(", in {} of its requests", share(*own, own.failed)),
+            ),
+            Suspect::Widespread { outcome, place } => {
+                let share = share(self.total, self.total.with(*outcome));
+                let verb = if *outcome == Outcome::Unanswered {
+                    self.tense("are unanswered", "were unanswered")
+                } else {
+                    self.tense("fail", "failed")
+                };
+                (format!("{share} of the requests {verb}"), format!(", on {place}"))
+            }
+            Suspect::Client(_) => return None,
+        };
+        if let Some(at) = self.failed_until {
+            detail = format!("{detail}, until {}", clock(at, zone));
+        }
+        Some(Sentence { topic: Topic::Failures, claim, detail })
+    }
+
+    /// Returns the number of requests, unless a busy client says more. Without the logs of some
+    /// droplets, that number is no all-clear.
+    fn sentence_without_failures(&self) -> Option<Sentence> {
+        let total = self.total.sentence();
+        let lasting: Vec<_> = self.gaps.silences.iter().filter(|it| it.until.is_none()).collect();
+        let claim = if self.total.requests == 0 {
+            return Some(total);
+        } else if !lasting.is_empty() {
+            format!("No requests are logged on {}", short_list(&lasting, |it| it.droplet.clone()))
+        } else if !self.gaps.unread.is_empty() {
+            format!("Logs of {} are missing", short_list(&self.gaps.unread, String::clone))
+        } else {
+            let has_client = matches!(self.suspect, Some(Suspect::Client(_)));
+            let has_problem = self.total.is_notable(self.total.unanswered);
+            return if has_client && !has_problem { None } else { Some(total) };
+        };
+        Some(Sentence { topic: Topic::Gap, claim, detail: format!(". The rest has {total}") })
+    }
+
+    /// Returns a claim and its detail.
+    fn describe_droplets(&self, names: &[String], own: Counts, others: Counts) -> (String, String) {
         let subject = short_list(names, String::clone);
         let (fails, leaves, its) =
             if names.len() == 1 { ("fails", "leaves", "its") } else { ("fail", "leave", "their") };
 
         if own.unanswered > own.failed {
             let verb = self.tense(leaves, "left");
-            let own = share(own, own.unanswered);
-            return Sentence {
-                claim: format!("{subject} {verb} {own} of {its} requests unanswered"),
-                detail: format!(", the others {}", share(others, others.unanswered)),
-            };
+            let claim = format!(
+                "{subject} {verb} {} of {its} requests unanswered",
+                share(own, own.unanswered)
+            );
+            return (claim, format!(", the others {}", share(others, others.unanswered)));
         }
         let verb = self.tense(fails, "failed");
-        Sentence {
-            claim: format!("{subject} {verb} {} of {its} requests", share(own, own.failed)),
-            detail: format!(", the others {}", share(others, others.failed)),
-        }
+        let claim = format!("{subject} {verb} {} of {its} requests", share(own, own.failed));
+        (claim, format!(", the others {}", share(others, others.failed)))
     }
 
     fn tense(&self, present: &'static str, past: &'static str) -> &'static str {
         if self.failed_until.is_some() { past } else { present }
     }
+
+    /// Returns a note about the droplets that are several times slower than the others.
+    pub fn slowness_note(&self) -> Option<String> {
+        let SlowDroplets { names, percentile, own_ms, usual_ms } = self.slow.as_ref()?;
+        let figure = if *percentile == Percentile::P95 { "p95" } else { "median" };
+        Some(format!(
+            "{}: slow, with a {figure} of {} where the others have {}",
+            short_list(names, String::clone),
+            format_ms(*own_ms),
+            format_ms(*usual_ms),
+        ))
+    }
+}
+
+impl Shortfall {
+    fn sentence(self) -> Sentence {
+        let (Self::Requests { logged, expected } | Self::Errors { logged, expected }) = self;
+        let claim = match self {
+            Self::Requests { .. } => "The logs lack most requests",
+            Self::Errors { .. } => "The logs lack most errors",
+        };
+        let detail = format!(
+            ": {} of about {} at the load balancer",
+            group_digits(logged),
+            group_digits(expected)
+        );
+        Sentence { topic: Topic::Gap, claim: claim.to_owned(), detail }
+    }
+}
+
+impl Silence {
+    /// Returns the words that follow the name of the droplet.
+    pub fn describe(&self, zone: &TimeZone) -> String {
+        let time = match (self.since, self.until) {
+            (None, None) => String::new(),
+            (Some(since), None) => format!(" since {}", clock(since, zone)),
+            (None, Some(until)) => format!(" before {}", clock(until, zone)),
+            (Some(since), Some(until)) => {
+                format!(" from {} to {}", clock(since, zone), clock(until, zone))
+            }
+        };
+        format!("no requests logged{time}")
+    }
+}
+
+impl BusyClient {
+    fn sentence(&self) -> Sentence {
+        let Self { name, share, .. } = self;
+        let verb = if self.forwards { "forwards" } else { "sends" };
+        let claim = format!("{name} {verb} {} of the requests", format_share(*share));
+
+        let is_address = matches!(self.key, RowKey::Address(_));
+        let detail = if self.forwards {
+            ". Don't block it if it is your proxy"
+        } else if is_address && *share >= NEARLY_ALL {
+            ". Before you block it, check that it is not your proxy"
+        } else if self.has_static_files {
+            ", apart from static files"
+        } else {
+            ""
+        };
+        Sentence { topic: Topic::Traffic, claim, detail: detail.to_owned() }
+    }
+}
+
+fn clock(at: Timestamp, zone: &TimeZone) -> String {
+    zone.to_datetime(at).strftime("%H:%M:%S").to_string()
 }
 
 impl Counts {
     pub fn sentence(self) -> Sentence {
         let claim = match self.requests {
-            0 => return Sentence { claim: "No requests found".to_owned(), detail: String::new() },
+            0 => "No requests found".to_owned(),
             1 => "1 request".to_owned(),
             count => format!("{} requests", group_digits(count)),
         };
         let failed = group_digits(self.failed);
-        let detail = if self.with_status == 0 {
+        let detail = if self.requests == 0 {
+            String::new()
+        } else if self.with_status == 0 {
             ". The log has no statuses, so failures are unknown".to_owned()
         } else if self.unanswered > 0 {
             format!(", {failed} failed, {} unanswered", group_digits(self.unanswered))
         } else {
             format!(", {failed} failed")
         };
-        Sentence { claim, detail }
+        Sentence { topic: Topic::Total, claim, detail }
     }
 }
 
@@ -121,18 +247,27 @@ impl Period {
 }
 
 impl Row {
-    pub fn format_p95(&self) -> Option<String> {
-        Some(match self.p95_ms? {
-            ms @ ..999.5 => format!("{ms:.0} ms"),
-            ms => format!("{:.1}s", ms / 1000.0),
-        })
+    /// Returns the name, with a warning if blocking the address would block its visitors.
+    pub fn label(&self) -> String {
+        if self.forwards { format!("{} (proxy)", self.name) } else { self.name.clone() }
     }
+
+    pub fn format_p95(&self) -> Option<String> {
+        self.p95_ms.map(format_ms)
+    }
+}
+
+fn format_ms(ms: f32) -> String {
+    if ms < 999.5 { format!("{ms:.0} ms") } else { format!("{:.1}s", ms / 1000.0) }
 }
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.names.len() {
             count @ 2.. if count == self.out_of => f.write_str("all droplets"),
+            count if self.without_logs > 0 && count + self.without_logs == self.out_of => {
+                f.write_str("all droplets with logs")
+            }
             count @ 3.. => write!(f, "{count} of {} droplets", self.out_of),
             _ => f.write_str(&self.names.join(", ")),
         }

@@ -3,7 +3,7 @@
 
 use super::{App, Page};
 use crate::config::keymap::KeyAction;
-use crate::io::logs::{BalancerTraits, LogBatch, ParsedBatch};
+use crate::io::logs::{LineRules, LogBatch, ParsedBatch};
 use crate::model::cluster::DropletId;
 use crate::tui::frame::header::Location;
 use crate::tui::pages::{self, FinalLogsPage, LoginPage, LogsPage, Overview};
@@ -202,8 +202,9 @@ impl App {
 
     /// Passes logs to their page.
     pub fn add_logs(&mut self, batch: LogBatch) {
-        let balancer = BalancerTraits::of(self.page_context().cluster.observation.as_deref());
-        for part in ParsedBatch::parts(batch, balancer) {
+        let cluster = self.page_context().cluster;
+        let rules = LineRules::new(&cluster.spec.logs, cluster.observation.as_deref());
+        for part in ParsedBatch::parts(batch, rules) {
             self.add_parsed_logs(part);
         }
     }

@@ -8,7 +8,7 @@ use tokio::runtime::Builder;
 use tokio::sync::{mpsc, watch};
 
 use crate::control::worker::AppState;
-use crate::io::logs::{BalancerTraits, Collector, LogQuery, LogReader, ParsedBatch};
+use crate::io::logs::{Collector, LineRules, LogQuery, LogReader, ParsedBatch};
 use crate::model::cluster::{Droplet, DropletId, Outliers};
 
 /// The logs that the page needs.
@@ -43,7 +43,7 @@ async fn feed(
 ) {
     let mut collector = Collector::new(reader, request.query.clone());
     let mut is_cluster_known = false;
-    let mut balancer = BalancerTraits::default();
+    let mut rules = LineRules::default();
     state.mark_changed();
     loop {
         tokio::select! {
@@ -55,13 +55,13 @@ async fn feed(
                 if let Some(droplets) = choose_droplets(&state, &request) {
                     collector.set_droplets(&droplets);
                     let cluster = state.cluster(request.cluster);
-                    balancer = BalancerTraits::of(cluster.observation.as_deref());
+                    rules = LineRules::new(&request.query.source, cluster.observation.as_deref());
                     is_cluster_known = true;
                 }
             }
             batch = collector.next(), if is_cluster_known => {
                 let Some(batch) = batch else { return };
-                for part in ParsedBatch::parts(batch, balancer.clone()) {
+                for part in ParsedBatch::parts(batch, rules.clone()) {
                     if batches.send(part).await.is_err() {
                         return;
                     }

@@ -30,16 +30,16 @@ impl LogFinding {
             _ if summary.failed_until.is_some() => return None,
             Suspect::Widespread { .. } => return None,
             Suspect::Droplets { ids, .. } => ids.clone(),
-            Suspect::Path { .. } | Suspect::Client { .. } => Vec::new(),
+            Suspect::Path { .. } | Suspect::Client(_) => Vec::new(),
         };
-        let sentence = summary.sentence(&context.options.zone);
+        let sentence = summary.suspect_sentence(&context.options.zone)?;
         Some(Self {
             cluster: context.cluster.spec.name.clone(),
             at: context.now,
             period,
             claim: sentence.claim,
             detail: sentence.detail,
-            is_failure: !matches!(suspect, Suspect::Client { .. }),
+            is_failure: !matches!(suspect, Suspect::Client(_)),
             droplets,
         })
     }

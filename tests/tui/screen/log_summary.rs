@@ -188,3 +188,35 @@ fn a_frozen_page_keeps_its_summary_when_it_is_narrowed() {
     screen.update(|state| state.clock_offset = Some(SignedDuration::from_mins(7)));
     screen.expect_absent("web002 fails");
 }
+
+#[test]
+fn a_hang_has_its_column_and_its_lines_among_the_errors() {
+    let mut screen = page_with(|batch| {
+        batch.lines.retain(|line| line.source == "nginx");
+        for line in &mut batch.lines {
+            line.text = line.text.replace(" 500 ", " 499 ");
+            line.severity = Severity::Info;
+        }
+    });
+    screen.resize(80, 24);
+    screen.keys("E");
+    screen.expect("5xx unanswered");
+    screen.expect("GET / 499");
+    screen.expect_absent(" 200");
+}
+
+#[test]
+fn a_folded_row_has_the_lines_of_its_rare_paths_only() {
+    let mut screen = page_with(|batch| {
+        for (number, line) in batch.lines.iter_mut().enumerate() {
+            let word: String =
+                number.to_string().bytes().map(|digit| char::from(digit + 49)).collect();
+            line.text = line.text.replace("/products/", &format!("/{word}?"));
+        }
+    });
+    screen.keys("ml");
+    screen.press(KeyCode::Enter);
+    screen.expect("› GET /*");
+    screen.expect("?18 200");
+    screen.expect_absent("GET /cart 200");
+}

@@ -134,7 +134,7 @@ fn without_requests_the_only_panel_appears_with_the_first_error() {
     add_lines(&mut screen, 1..10);
     screen.expect_absent("Errors");
     add_lines(&mut screen, 10..11);
-    screen.expect("web002  Order *");
+    screen.expect("web002  shop  Order *");
     screen.expect_absent("Droplets");
 }
 

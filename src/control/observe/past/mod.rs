@@ -2,6 +2,7 @@
 //! cluster, so that the number of requests does not depend on its size.
 
 pub(super) mod imbalance;
+pub(super) mod responses;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::io::logs::{LogLine, LogOrigin, ParsedLine, Severity};
 use crate::model::cluster::DropletId;
-use crate::model::log_summary::{LineFacts, RowKey};
+use crate::model::log_summary::{LineFacts, RowKey, is_in_row};
 use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
@@ -34,13 +34,22 @@ pub struct LineFilter {
     /// A part of the message, the program or the droplet, in lower case.
     pub text: String,
     pub has_only_errors: bool,
+    /// Whether unanswered requests count as errors. Unless the site hangs, they are mostly long polls.
+    pub shows_unanswered: bool,
     /// The rows of the summary that a line belongs to.
     pub rows: Vec<RowKey>,
+    /// The paths that fit the name of a chosen row, but have rows of their own.
+    pub other_paths: Vec<String>,
 }
 
 impl LineFilter {
     fn matches(&self, line: &LogLine, facts: &LineFacts) -> bool {
-        (line.severity == Severity::Error || !self.has_only_errors)
+        let is_error =
+            line.severity == Severity::Error || (self.shows_unanswered && facts.is_unanswered());
+        let is_of_other_row =
+            |path: &String| self.other_paths.iter().any(|row| is_in_row(path, row));
+        (is_error || !self.has_only_errors)
+            && !facts.path.as_ref().is_some_and(is_of_other_row)
             && self.rows.iter().all(|row| row.matches(line.origin.id, facts))
             && [&line.text, line.short_source(), &line.origin.name]
                 .iter()
@@ -135,7 +144,8 @@ enum Kind {
 
 impl Group {
     fn of(line: &LogLine, facts: &LineFacts) -> Self {
-        let kind = if facts.request.is_some() && line.severity == Severity::Info {
+        let is_answered = facts.request.is_some() && !facts.is_unanswered();
+        let kind = if is_answered && line.severity == Severity::Info {
             Kind::SuccessfulRequest
         } else if line.is_of_web_server() {
             Kind::OtherOfWebServer

@@ -24,8 +24,8 @@ pub use tail::LogTail;
 
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::io::logs::{Caveat, Digest, LogEnd, LogLine, LogQuery, ParsedBatch};
-use crate::model::cluster::{DropletId, LogSource, Member, elapsed, plural};
-use crate::model::log_summary::{RowKey, Tally};
+use crate::model::cluster::{DropletId, LogSource, Member, Observation, elapsed, plural};
+use crate::model::log_summary::{Expected, RowKey, Suspect, Tally};
 use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
 use crate::tui::format::{date, fit};
@@ -64,6 +64,7 @@ const MAX_SUBJECT_WIDTH: usize = 30;
 struct FrozenTally {
     tally: Tally,
     until: Timestamp,
+    expected: Expected,
 }
 
 #[derive(Default)]
@@ -119,10 +120,15 @@ impl LogsPage {
     }
 
     fn apply_filter(&mut self, context: &Context) {
+        let summary = &self.panels.summary;
+        let rows = self.panels.chosen_keys();
+        let is_hanging = summary.suspect.as_ref().is_some_and(Suspect::is_hanging);
         let filter = LineFilter {
             text: context.filter.trim().to_lowercase(),
             has_only_errors: self.scope.has_only_errors,
-            rows: self.panels.chosen_keys(),
+            shows_unanswered: self.scope.has_only_errors && is_hanging,
+            other_paths: summary.paths_inside(&rows),
+            rows,
         };
         let has_changed = self.buffer.set_filter(filter);
         if has_changed && self.selection.is_some() {
@@ -150,7 +156,8 @@ impl LogsPage {
             self.frozen = None;
         }
         if is_frozen && self.frozen.is_none() {
-            self.frozen = Some(FrozenTally { tally: self.digest.tally().clone(), until });
+            let expected = self.expected(context);
+            self.frozen = Some(FrozenTally { tally: self.digest.tally().clone(), until, expected });
         } else if !self.panels.needs_refresh(context.now, is_frozen) {
             return;
         }
@@ -159,8 +166,8 @@ impl LogsPage {
         let since = until.checked_sub(length).unwrap_or_default();
         let chosen = self.panels.chosen_keys();
         let summary = match &mut self.frozen {
-            Some(frozen) => frozen.tally.summarise(since, until, &chosen),
-            None => self.digest.summarise(since, until, &chosen),
+            Some(frozen) => frozen.tally.summarise(since, until, &chosen, &frozen.expected),
+            None => self.digest.summarise(since, until, &chosen, &self.expected(context)),
         };
         // Logs that are still being read take nothing back.
         let is_complete = self.pending == Some(0) && summary.total.requests > 0;
@@ -169,6 +176,22 @@ impl LogsPage {
             context.last_log_finding.replace(finding);
         }
         self.panels.set_summary(summary, context.now);
+    }
+
+    /// Returns the cluster once all of its requests should be in the logs. Queue workers get none.
+    fn cluster_with_requests<'a>(&self, context: &Context<'a>) -> Option<&'a Observation> {
+        let cluster = context.cluster;
+        let gets_requests = cluster.group.is_some() || cluster.spec.has_load_balancer();
+        let is_read = self.answered_at.is_some_and(|at| elapsed(at, context.now) >= SILENT_AFTER);
+        if gets_requests && is_read { cluster.observation.as_deref() } else { None }
+    }
+
+    fn expected(&self, context: &Context) -> Expected {
+        let Some(observation) = self.cluster_with_requests(context) else {
+            return Expected::default();
+        };
+        let responses = observation.responses.as_deref().unwrap_or_default();
+        self.digest.expected(observation, responses, context.cluster.spec.timing.metrics_step)
     }
 
     /// Handles the keys of the summary. Returns `None` for all others.
@@ -401,15 +424,11 @@ impl LogsPage {
         }
         caveats.extend(self.digest.notices.caveats());
 
-        // Queue workers get no requests.
-        let cluster = context.cluster;
-        let expects_requests = cluster.group.is_some() || cluster.spec.has_load_balancer();
-        if expects_requests
-            && self.answered_at.is_some_and(|at| elapsed(at, context.now) >= SILENT_AFTER)
-            && let Some(observation) = &cluster.observation
-        {
-            caveats.extend(self.digest.explain_silence(summary, observation));
+        if let Some(observation) = self.cluster_with_requests(context) {
+            let zone = &context.options.zone;
+            caveats.extend(Caveat::of_gaps(summary, &self.digest.notices, observation, zone));
         }
+        caveats.extend(Caveat::of_slowness(summary));
         caveats
     }
 
@@ -436,11 +455,12 @@ impl LogsPage {
     }
 
     /// Draws what the summary says, and returns the rest of the page.
-    fn draw_sentence(&self, frame: &mut Frame, page: Rect, context: &Context) -> Rect {
-        let [row, rest] =
-            Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(page);
-        if let Some(sentence) = self.panels.sentence(self.is_of_present(), context) {
-            let row = indented(row);
+    fn draw_sentences(&self, frame: &mut Frame, page: Rect, context: &Context) -> Rect {
+        let sentences = self.panels.sentences(self.is_of_present(), context);
+        let height = u16::try_from(sentences.len()).unwrap_or(1).min(page.height / 6).max(1);
+        let [top, rest] =
+            Layout::vertical([Constraint::Length(height), Constraint::Fill(1)]).areas(page);
+        for (sentence, row) in sentences.into_iter().zip(indented(top).rows()) {
             frame.render_widget(shorten(sentence, row.width.into(), context.theme()), row);
         }
         rest
@@ -588,9 +608,9 @@ impl View for LogsPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        self.apply_filter(context);
         self.refresh_summary(context);
-        let mut area = self.draw_sentence(frame, area, context);
+        self.apply_filter(context);
+        let mut area = self.draw_sentences(frame, area, context);
 
         let notices = self.notice_lines(context, indented(area));
         if !self.is_enlarged {

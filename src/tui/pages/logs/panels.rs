@@ -14,7 +14,7 @@ use super::tables::TableView;
 use crate::config::keymap::KeyAction;
 use crate::io::logs::Digest;
 use crate::model::cluster::DropletId;
-use crate::model::log_summary::{ErrorRow, Row, RowKey, Summary, Suspect, Table};
+use crate::model::log_summary::{ErrorRow, Row, RowKey, Summary, Suspect, Table, Topic};
 use crate::tui::export::Records;
 use crate::tui::view::Context;
 use crate::tui::widgets::RowSelection;
@@ -159,7 +159,7 @@ impl Panels {
         Some(match self.summary.suspect.as_ref()? {
             Suspect::Droplets { .. } => Table::Droplets,
             Suspect::Path { .. } => Table::Paths,
-            Suspect::Client { .. } => Table::Clients,
+            Suspect::Client(_) => Table::Clients,
             Suspect::Widespread { .. } => Table::Errors,
         })
     }
@@ -180,25 +180,33 @@ impl Panels {
         self.choices(table).iter().map(|choice| row_id(&choice.key)).collect()
     }
 
-    /// Returns the sentence of the summary, if there are requests. While the headline has it, this is
-    /// only their number.
-    pub fn sentence(&self, is_of_present: bool, context: &Context) -> Option<Line<'static>> {
+    /// Returns the sentences of the summary. The number of requests takes the place of the one that the
+    /// headline has.
+    pub fn sentences(&self, is_of_present: bool, context: &Context) -> Vec<Line<'static>> {
         let theme = context.theme();
-        if self.summary.total.requests == 0 {
-            return None;
-        }
-        if is_of_present && context.log_finding().is_some() {
-            return Some(self.summary.total.sentence().to_string().into());
+        let summary = &self.summary;
+        if summary.total.requests == 0 && summary.gaps.shortfall.is_none() {
+            return Vec::new();
         }
 
-        let style = match self.summary.suspect {
-            None => theme.text,
-            Some(Suspect::Client { .. }) => theme.warning,
-            Some(_) if self.summary.failed_until.is_some() => theme.warning,
-            Some(_) => theme.error,
-        };
-        let sentence = self.summary.sentence(&context.options.zone);
-        Some(Line::from(vec![Span::styled(sentence.claim, style).bold(), sentence.detail.into()]))
+        let mut sentences = summary.sentences(&context.options.zone);
+        if is_of_present && let Some(finding) = context.log_finding() {
+            let topic = if finding.is_failure { Topic::Failures } else { Topic::Traffic };
+            sentences.retain(|sentence| sentence.topic != topic);
+            if sentences.is_empty() {
+                return vec![summary.total.sentence().to_string().into()];
+            }
+        }
+
+        let lines = sentences.into_iter().map(|sentence| {
+            let style = match sentence.topic {
+                Topic::Total => theme.text,
+                Topic::Failures if summary.failed_until.is_none() => theme.error,
+                Topic::Failures | Topic::Gap | Topic::Traffic => theme.warning,
+            };
+            Line::from(vec![Span::styled(sentence.claim, style).bold(), sentence.detail.into()])
+        });
+        lines.collect()
     }
 
     /// Returns the droplets that the headline names, as long as they fail and get requests.
@@ -282,7 +290,7 @@ impl Panels {
                 summary: &self.summary,
                 notices: &digest.notices,
                 chosen: &chosen,
-                shows_period: index == 0,
+                shows_period: index == 0 || table == Table::Errors,
                 context,
             };
             view.draw(frame, area, focus.map(|focus| &mut focus.selection));

@@ -20,6 +20,9 @@ use crate::util::text::group_digits;
 const MIN_BAR_WIDTH: usize = 3;
 const MAX_PLACE_WIDTH: usize = 18;
 
+/// In a narrower panel, the unanswered requests need the room of the durations.
+const MIN_WIDTH_WITH_ALL_COLUMNS: usize = 50;
+
 /// In a narrower panel, the message needs the room of the errors' history.
 const MIN_WIDTH_WITH_HISTORY: usize = 90;
 
@@ -47,7 +50,8 @@ struct Column {
 impl Column {
     /// Includes the space before it. The least width keeps changing numbers from moving the bars.
     fn width(&self) -> usize {
-        let least = if self.title == "p95" { "250 ms".len() } else { "100%".len() };
+        let widest = if self.title == "p95" { "250 ms" } else { "100%" };
+        let least = widest.len().max(self.title.len());
         self.cells.iter().map(Span::width).max().unwrap_or(0).max(least) + 1
     }
 }
@@ -113,10 +117,10 @@ impl TableView<'_> {
     /// Returns the titles of the columns, and the rows.
     fn request_lines(&self, rows: &[Row], width: usize) -> (String, Vec<TableLine>) {
         let theme = self.context.theme();
-        let columns = self.columns(rows);
+        let columns = self.columns(rows, width);
         let widths: Vec<usize> = columns.iter().map(Column::width).collect();
         let names: Vec<String> =
-            rows.iter().map(|it| self.mark(it.key.as_ref(), &it.name)).collect();
+            rows.iter().map(|it| self.mark(it.key.as_ref(), &it.label())).collect();
 
         let room = width.saturating_sub(widths.iter().sum());
         let longest_name = names.iter().map(|name| name.width()).max().unwrap_or(0);
@@ -143,7 +147,7 @@ impl TableView<'_> {
         (titles.collect::<Vec<_>>().concat().trim_start().to_owned(), lines)
     }
 
-    fn columns(&self, rows: &[Row]) -> Vec<Column> {
+    fn columns(&self, rows: &[Row], width: usize) -> Vec<Column> {
         let theme = self.context.theme();
         let all_rows = request_rows(self.summary, self.table);
         let column = |title, cell: &dyn Fn(&Row) -> Span<'static>| Column {
@@ -155,10 +159,14 @@ impl TableView<'_> {
             column("", &|row| self.rate(row)),
             column("5xx", &|row| self.share(row.counts, row.counts.failed)),
         ];
-        if all_rows.iter().any(|row| row.counts.is_notable(row.counts.unanswered)) {
-            columns.push(column("499", &|row| self.share(row.counts, row.counts.unanswered)));
+        let has_unanswered =
+            all_rows.iter().any(|row| row.counts.is_notable(row.counts.unanswered));
+        if has_unanswered {
+            columns
+                .push(column("unanswered", &|row| self.share(row.counts, row.counts.unanswered)));
         }
-        if all_rows.iter().any(|row| row.p95_ms.is_some()) {
+        let has_room = !has_unanswered || width >= MIN_WIDTH_WITH_ALL_COLUMNS;
+        if has_room && all_rows.iter().any(|row| row.p95_ms.is_some()) {
             let slow_ms = Row::slow_threshold_ms(all_rows);
             columns.push(column("p95", &|row| {
                 let style = if row.is_slower_than(slow_ms) { theme.warning } else { theme.label };
@@ -214,6 +222,10 @@ impl TableView<'_> {
         let longest_place = errors.iter().map(|error| error.place.to_string().width()).max();
         let place_width = longest_place.unwrap_or(0).min(MAX_PLACE_WIDTH);
 
+        let since_width = "for over 4m 59s ".len();
+        let longest_program = errors.iter().map(|error| error.program.width()).max();
+        let program_width = longest_program.unwrap_or(0).min(width / 8);
+
         let mut lines = Vec::new();
         for error in errors {
             let count = format!("{:>count_width$}", group_digits(error.count));
@@ -221,14 +233,17 @@ impl TableView<'_> {
             if width >= MIN_WIDTH_WITH_HISTORY {
                 spans.push(Span::styled(history(error) + "  ", theme.error));
             }
-            let since = if error.may_predate(self.summary.period) {
-                "from the start".to_owned()
-            } else {
-                format!("since {}", clock(error.first_at, &self.context.options.zone))
+            let since = match error.started_at {
+                Some(at) => format!("since {}", clock(at, &self.context.options.zone)),
+                None => format!("for over {}", format_duration(self.summary.period.length())),
             };
-            spans.push(Span::styled(since + "  ", theme.label));
+            spans.push(Span::styled(pad(&since, since_width), theme.label));
             let place = fit_name(&error.place.to_string(), place_width);
             spans.push(Span::styled(pad(&place, place_width + 2), theme.capacity).bold());
+            if program_width > 0 {
+                let program = fit(&error.program, program_width);
+                spans.push(Span::styled(pad(&program, program_width + 2), theme.label));
+            }
 
             let key = Some(RowKey::Error(error.pattern.clone()));
             let room = width.saturating_sub(spans.iter().map(Span::width).sum());

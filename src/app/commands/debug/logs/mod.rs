@@ -94,7 +94,9 @@ pub async fn run(
 
     let query = query(args, subject, since);
     if args.summary {
-        return summary::run(query, &choice, &observation, subject, console).await;
+        // A search or a single unit is not meant to have all requests.
+        let is_filtered = args.grep.is_some() || !args.unit.is_empty();
+        return summary::run(query, is_filtered, &choice, &observation, subject, console).await;
     }
     print_logs(query, choice, observation, subject, console).await
 }

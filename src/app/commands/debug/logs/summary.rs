@@ -8,28 +8,36 @@ use serde_json::{Value, json};
 
 use crate::app::commands::find::DropletChoice;
 use crate::app::commands::text::{Cell, TextTable, colored, or_unknown, plain};
-use crate::app::program::console::{Console, Ink, Style};
+use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
-use crate::control::observe::has_sticky_sessions;
+use crate::control::observe::{has_sticky_sessions, read_recent_responses};
 use crate::io::logs::{
-    BalancerTraits, Caveat, Collector, Digest, LogQuery, Notices, ParsedBatch, SummaryReader,
+    Caveat, Collector, Digest, LineRules, LogQuery, Notices, ParsedBatch, SummaryReader,
 };
-use crate::model::cluster::{Observation, Outliers, format_duration};
+use crate::model::cluster::{Observation, Outliers, Responses, format_duration};
 use crate::model::findings::Level;
 use crate::model::log_summary::{
-    Counts, ErrorRow, LineFacts, Row, RowKey, Summary, Suspect, format_share,
+    Counts, ErrorRow, Expected, LineFacts, Row, RowKey, Sentence, Summary, Suspect, Topic,
+    format_share,
 };
 use crate::util::text::{contains_ignoring_case, group_digits, wrap_words};
+use futures::future::join;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The most lines of all droplets together.
 const MAX_LINES: usize = 200_000;
+
+/// During an outage, the summary is more urgent than its comparison with the load balancer.
+const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The rows of paths, clients and errors, unless the output is wide.
 const SHOWN_ROWS: usize = 10;
 
 pub async fn run(
     query: LogQuery,
+    is_filtered: bool,
     choice: &DropletChoice,
     observation: &Observation,
     subject: Subject<'_>,
@@ -45,19 +53,40 @@ pub async fn run(
     collector.set_droplets(&members.iter().map(|member| &member.droplet).collect::<Vec<_>>());
 
     console.progress("Reading the logs …");
-    let (mut digest, until) = read(collector, &query.grep, observation).await;
-    let summary = digest.summarise(query.since, until, &[]);
+    let step = subject.spec().timing.metrics_step;
+    let read_responses = async {
+        if is_filtered {
+            Ok(Vec::new())
+        } else {
+            read_responses(query.since, observation, subject).await
+        }
+    };
+    let ((mut digest, until), responses) =
+        join(read(collector, &query, observation), read_responses).await;
+
+    let mut expected = Expected::default();
+    if query.grep.is_empty() {
+        let steps = responses.as_deref().unwrap_or_default();
+        expected = digest.expected(observation, steps, step);
+        expected.read_until = Some(observation.at);
+    }
+    let summary = digest.summarise(query.since, until, &[], &expected);
 
     let mut caveats = Vec::new();
     if has_sticky_sessions(subject.client(), observation) {
         caveats.extend(Caveat::of_sticky_sessions(&summary));
     }
-    caveats.extend(digest.notices.caveats());
     if query.grep.is_empty() {
-        caveats.extend(digest.explain_silence(&summary, observation));
+        caveats.extend(Caveat::of_gaps(&summary, &digest.notices, observation, &TimeZone::UTC));
     } else {
         let text = format!("Only lines with {:?} are counted", query.grep);
         caveats.push(Caveat { level: Level::Info, text });
+    }
+    caveats.extend(digest.notices.caveats());
+    caveats.extend(Caveat::of_slowness(&summary));
+    if let Err(cause) = &responses {
+        let text = format!("The logs were not compared with the load balancer: {cause}");
+        caveats.push(Caveat { level: Level::Info, text: safe(&text, console.style) });
     }
 
     let report = Report { summary, caveats, notices: digest.notices };
@@ -66,19 +95,34 @@ pub async fn run(
     Ok(if has_failed { Exit::Failed } else { Exit::Done })
 }
 
+/// Returns the responses of the load balancer, or why they are unknown.
+async fn read_responses(
+    since: Timestamp,
+    observation: &Observation,
+    subject: Subject<'_>,
+) -> Result<Vec<Responses>, String> {
+    let step = subject.spec().timing.metrics_step;
+    let responses = read_recent_responses(subject.client(), observation, since, step);
+    match timeout(RESPONSES_TIMEOUT, responses).await {
+        Ok(result) => result.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("no metrics within {}", format_duration(RESPONSES_TIMEOUT))),
+    }
+}
+
 /// Reads all logs to their end. Also returns the time of that end.
 async fn read(
     mut collector: Collector,
-    grep: &str,
+    query: &LogQuery,
     observation: &Observation,
 ) -> (Digest, Timestamp) {
     let mut digest = Digest::default();
     let mut until = observation.at;
     while let Some(batch) = collector.next().await {
-        for mut part in ParsedBatch::parts(batch, BalancerTraits::of(Some(observation))) {
+        for mut part in ParsedBatch::parts(batch, LineRules::new(&query.source, Some(observation)))
+        {
             for parsed in &mut part.lines {
                 until = until.max(parsed.line.at);
-                if !contains_ignoring_case(&parsed.line.text, grep) {
+                if !contains_ignoring_case(&parsed.line.text, &query.grep) {
                     parsed.facts = LineFacts::default();
                 }
             }
@@ -95,16 +139,38 @@ struct Report {
 }
 
 impl Report {
+    /// Returns the sentences in their lines. A script that reads only the first line must still learn of
+    /// the failures, so those follow a gap in the same line.
+    fn sentences(&self, style: Option<Style>) -> Vec<String> {
+        let mut lines: Vec<String> = Vec::new();
+        for Sentence { topic, claim, detail } in self.summary.sentences(&TimeZone::UTC) {
+            let ink = match topic {
+                Topic::Gap => Ink::Warning,
+                Topic::Failures => Ink::Bad,
+                Topic::Total | Topic::Traffic => Ink::Strong,
+            };
+            let text = style.map_or(claim.clone(), |style| style.paint(ink, &claim)) + &detail;
+            match lines.last_mut() {
+                Some(gap) if topic == Topic::Failures => *gap = format!("{gap}. {text}"),
+                _ => lines.push(text),
+            }
+        }
+        lines
+    }
+
     fn document(&self) -> Value {
         let summary = &self.summary;
         let rows = |rows: &[Row]| rows.iter().map(|row| self.row_document(row)).collect::<Value>();
+        let mut sentences = self.sentences(None).into_iter();
+        let sentence = sentences.next();
+        let notes = sentences.chain(self.caveats.iter().map(|caveat| caveat.text.clone()));
         json!({
-            "sentence": summary.sentence(&TimeZone::UTC).to_string(),
+            "sentence": sentence,
             "suspect": summary.suspect.as_ref().map(suspect_document),
             "since": summary.period.since,
             "until": summary.period.until,
             "shortened": summary.period.is_shortened,
-            "notes": self.caveats.iter().map(|caveat| &*caveat.text).collect::<Value>(),
+            "notes": notes.collect::<Value>(),
             "total": self.counts_document(summary.total),
             "droplets": rows(&summary.droplets),
             "paths": rows(&summary.paths),
@@ -167,20 +233,13 @@ impl Report {
     }
 
     fn introduction(&self, style: Style) -> String {
-        let sentence = self.summary.sentence(&TimeZone::UTC);
-        let ink = match self.summary.suspect {
-            None | Some(Suspect::Client { .. }) => Ink::Strong,
-            Some(_) => Ink::Bad,
-        };
         let period = self.summary.period;
         let length = format_duration(period.length());
         let reason = if period.is_shortened { ", shortened to what was read" } else { "" };
         let times = format!("{} to {} ({length}{reason})", period.since, period.until);
 
-        let mut lines = vec![
-            style.paint(ink, &sentence.claim) + &sentence.detail,
-            style.paint(Ink::Faint, &times),
-        ];
+        let mut lines = self.sentences(Some(style));
+        lines.push(style.paint(Ink::Faint, &times));
         for Caveat { level, text } in &self.caveats {
             let ink = match level {
                 Level::Error => Ink::Bad,
@@ -200,7 +259,7 @@ impl Report {
             let counts = row.counts;
             let requests = (counts.requests > 0).then_some(counts.requests);
             table.row(vec![
-                plain(&row.name),
+                plain(row.label()),
                 or_unknown(requests.map(group_digits)),
                 or_unknown(requests.map(|count| self.summary.period.format_rate(count))),
                 share_cell(counts, counts.failed),
@@ -221,19 +280,23 @@ impl Report {
     fn error_table(&self, limit: usize) -> TextTable {
         let spans_days = self.summary.period.length().as_secs() >= 24 * 3600;
         let time_format = if spans_days { "%F %R" } else { "%T" };
-        let mut table = TextTable::new(&["COUNT", "SINCE", "ON", "ERROR"]).wrapped("ERROR", &[]);
+        let mut table =
+            TextTable::new(&["COUNT", "SINCE", "ON", "PROGRAM", "ERROR"]).wrapped("ERROR", &[]);
         for error in self.summary.errors.iter().take(limit) {
-            let since = if error.may_predate(self.summary.period) {
-                "the start".to_owned()
-            } else {
-                error.first_at.strftime(time_format).to_string()
+            let since = match error.started_at {
+                Some(at) => at.strftime(time_format).to_string(),
+                None => "the start".to_owned(),
             };
             table.row(vec![
                 plain(group_digits(error.count)),
                 plain(since),
                 plain(error.place.to_string()),
+                plain(&error.program),
                 plain(&error.pattern),
             ]);
+        }
+        if self.summary.errors.iter().all(|error| error.program.is_empty()) {
+            table = table.without("PROGRAM");
         }
         table
     }
@@ -250,8 +313,8 @@ fn suspect_document(suspect: &Suspect) -> Value {
     match suspect {
         Suspect::Droplets { names, .. } => json!({ "kind": "droplets", "names": names }),
         Suspect::Path { name, .. } => json!({ "kind": "path", "names": [name] }),
-        Suspect::Widespread { place } => json!({ "kind": "widespread", "names": place.names }),
-        Suspect::Client { name, .. } => json!({ "kind": "client", "names": [name] }),
+        Suspect::Widespread { place, .. } => json!({ "kind": "widespread", "names": place.names }),
+        Suspect::Client(client) => json!({ "kind": "client", "names": [client.name] }),
     }
 }
 
@@ -259,6 +322,7 @@ fn error_document(error: &ErrorRow) -> Value {
     json!({
         "pattern": error.pattern,
         "example": error.example,
+        "program": (!error.program.is_empty()).then_some(&error.program),
         "count": error.count,
         "droplets": error.place.names,
         "first_at": error.first_at,

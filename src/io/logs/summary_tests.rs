@@ -1,0 +1,205 @@
+//! From the output of the script to the sentences of the summary.
+
+use std::fmt::Write as _;
+
+use fastrand::Rng;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use proptest::prelude::*;
+
+use super::parse::{LineParser, Purpose};
+use super::{Digest, LineRules, LogBatch, LogOrigin, ParsedBatch};
+use crate::model::cluster::{Droplet, LogSource};
+use crate::model::log_summary::{Expected, Summary, Suspect, Topic};
+
+const DROPLETS: u64 = 3;
+const FAILING: u64 = 2;
+const PERIOD_S: i64 = 200;
+const BROWSER: &str = "Mozilla/5.0 Firefox/140.0";
+
+/// What differs between sites, and should not matter.
+#[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is changed on its own")]
+struct Setup {
+    file: &'static str,
+    is_rotated: bool,
+    has_words_in_paths: bool,
+    has_stray_errors: bool,
+    proxy: Option<&'static str>,
+    has_scanner: bool,
+    second_layer: Option<&'static str>,
+    has_copy: bool,
+    has_other_site: bool,
+}
+
+fn any_setup() -> impl Strategy<Value = Setup> {
+    use proptest::{option, sample::select};
+
+    let file =
+        select(&["/var/log/nginx/access.log", "/srv/shop.log", "/srv/node.example/web_log"][..]);
+    let proxy = option::of(select(&["172.70.34.9", "203.0.113.5"][..]));
+    let second_layer = option::of(select(&["/var/log/gunicorn/access.log", "/srv/back.log"][..]));
+    (file, proxy, second_layer, any::<[bool; 6]>()).prop_map(
+        |(file, proxy, second_layer, flags)| Setup {
+            file,
+            is_rotated: flags[0],
+            has_words_in_paths: flags[1],
+            has_stray_errors: flags[2],
+            proxy,
+            has_scanner: flags[3],
+            second_layer,
+            has_copy: flags[4],
+            has_other_site: flags[5],
+        },
+    )
+}
+
+fn access(second: i64, request: &str, status: u16, agent: &str, hops: &str) -> String {
+    let time = Timestamp::from_second(second).unwrap().strftime("%d/%b/%Y:%T +0000");
+    format!(r#"10.0.0.2 - - [{time}] "{request} HTTP/1.1" {status} 5 "-" "{agent}" "{hops}""#)
+}
+
+fn word(number: u32) -> String {
+    number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect()
+}
+
+/// Returns what `tail` prints on a droplet. If the site has a fault, its pages get that status.
+fn output(setup: &Setup, seed: u64, droplet: u64, fault: Option<u16>) -> String {
+    // The site's own requests don't depend on the setup.
+    let mut site = Rng::with_seed(seed ^ droplet);
+    let mut noise = Rng::with_seed(!seed ^ droplet);
+    let mut output = String::new();
+    let mut log = |file: &str, line: String| writeln!(output, "==> {file} <==\n{line}").unwrap();
+
+    for second in (0..PERIOD_S).flat_map(|second| [second; 2]) {
+        let item = site.u32(..100_000);
+        let item = if setup.has_words_in_paths { word(item) } else { item.to_string() };
+        let product = format!("GET /products/{item}");
+        let request = site.choice([&*product, &product, "GET /", "GET /app.css"]).unwrap();
+        let hops = format!("192.0.2.{}, {}", site.u8(..), setup.proxy.unwrap_or_default());
+        let status = match fault {
+            Some(status) if droplet == FAILING && !request.ends_with("css") => status,
+            _ if setup.has_stray_errors && noise.u32(..300) == 0 => 500,
+            _ => 200,
+        };
+
+        let line = access(second, request, status, BROWSER, &hops);
+        let is_before_rotation = setup.is_rotated && droplet != FAILING && second < PERIOD_S / 2;
+        log(&format!("{}{}", setup.file, if is_before_rotation { ".1" } else { "" }), line.clone());
+        if setup.has_copy {
+            log("/srv/all.log", line);
+        }
+        if let Some(file) = setup.second_layer {
+            // The application never learns that the visitor has given up.
+            log(
+                file,
+                access(second, request, if status == 499 { 200 } else { status }, BROWSER, &hops),
+            );
+        }
+        if setup.has_scanner && droplet == 1 && noise.u8(..4) == 0 {
+            let request = format!("GET /{}.php", word(noise.u32(..)));
+            log(setup.file, access(second, &request, 404, "zgrab/0.x", "198.51.100.7"));
+        }
+        if setup.has_other_site {
+            for _ in 0..noise.u8(..4) {
+                let request = noise.choice(["GET /", "GET /about", "GET /feed"]).unwrap();
+                log("/srv/blog.log", access(second, request, 200, BROWSER, "-"));
+            }
+        }
+    }
+    output
+}
+
+fn summarise(source: &LogSource, outputs: impl IntoIterator<Item = String>) -> Summary {
+    let mut batch = LogBatch::default();
+    for (id, output) in (1..).zip(outputs) {
+        let origin = LogOrigin::new(&Droplet::example(id, &format!("web{id}")));
+        let mut parser = LineParser::new(source.clone(), origin, "200 +0000 0").unwrap();
+        parser.purpose = Purpose::Summary;
+        batch.lines.extend(output.lines().flat_map(|text| parser.parse(text).unwrap()));
+    }
+
+    let mut digest = Digest::default();
+    for part in ParsedBatch::parts(batch, LineRules::new(source, None)) {
+        digest.add(&part);
+    }
+    let until = Timestamp::from_second(PERIOD_S).unwrap();
+    digest.summarise(Timestamp::UNIX_EPOCH, until, &[], &Expected::default())
+}
+
+fn summarise_site(setup: &Setup, seed: u64, fault: Option<u16>) -> Summary {
+    let outputs = (1..=DROPLETS).map(|droplet| output(setup, seed, droplet, fault));
+    summarise(&LogSource::Files(Vec::new()), outputs)
+}
+
+/// Returns the first sentence without its numbers, which further requests change.
+fn gist(summary: &Summary) -> String {
+    let sentence = summary.sentences(&TimeZone::UTC).remove(0);
+    if sentence.topic == Topic::Total {
+        return "calm".to_owned();
+    }
+    sentence.to_string().split(' ').filter(|word| !word.contains('%')).collect::<Vec<_>>().join(" ")
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
+
+    #[test]
+    fn the_setup_of_a_site_does_not_change_the_sentence(setup in any_setup(), seed: u64, hangs: bool) {
+        let fault = if hangs {
+            (499, "web2 leaves of its requests unanswered, the others")
+        } else {
+            (502, "web2 fails of its requests, the others")
+        };
+        for (status, expected) in [(None, "calm"), (Some(fault.0), fault.1)] {
+            let summary = summarise_site(&setup, seed, status);
+            prop_assert_eq!(gist(&summary), expected);
+            prop_assert!(!matches!(summary.suspect, Some(Suspect::Client(_))));
+            if !setup.has_scanner && !setup.has_other_site {
+                prop_assert_eq!(summary.total.requests, 1200);
+            }
+        }
+    }
+}
+
+#[test]
+fn two_sites_with_the_same_paths_both_count() {
+    let mut rng = Rng::with_seed(1);
+    let mut output = String::new();
+    for file in ["/a.log", "/b.log"] {
+        writeln!(output, "==> {file} <==").unwrap();
+        for second in (0..PERIOD_S).flat_map(|second| [second; 20]) {
+            let request = rng.choice(["GET /", "GET /cart", "GET /search"]).unwrap();
+            writeln!(output, "{}", access(second, request, 200, BROWSER, "-")).unwrap();
+        }
+    }
+    assert_eq!(summarise(&LogSource::Files(Vec::new()), [output]).total.requests, 8000);
+}
+
+#[test]
+fn the_services_of_compose_count_once_and_are_named_with_their_errors() {
+    let mut output = String::new();
+    for second in 0..100 {
+        let time = Timestamp::from_second(second).unwrap();
+        let line = access(second, &format!("GET /{second}"), 200, BROWSER, "-");
+        writeln!(output, "front-1  | {time} {line}\nshop-{}   | {time} {line}", second % 2)
+            .unwrap();
+    }
+    output.push_str("shop-1   | 1970-01-01T00:01:00Z     raise KeyError(name)\n");
+    output.push_str("shop-1   | 1970-01-01T00:01:00Z KeyError: cart\n");
+
+    let summary = summarise(&LogSource::Command(String::new()), [output]);
+    let errors: Vec<_> = summary.errors.iter().map(|it| (&*it.program, &*it.pattern)).collect();
+    assert_eq!((summary.total.requests, errors), (100, vec![("shop", "KeyError: cart")]));
+}
+
+#[test]
+fn failed_logins_are_only_listed_if_their_unit_was_asked_for() {
+    let entry = serde_json::json!({
+        "__REALTIME_TIMESTAMP": "7000000", "PRIORITY": "3",
+        "SYSLOG_IDENTIFIER": "sshd", "MESSAGE": "error: kex_exchange_identification",
+    });
+    for (units, rows) in [(vec![], 0), (vec!["ssh".to_owned()], 1)] {
+        assert_eq!(summarise(&LogSource::Journal(units), [entry.to_string()]).errors.len(), rows);
+    }
+}
