@@ -10,7 +10,10 @@ use std::process::Command;
 const SERVERS: [(&str, &[&str]); 6] = [
     ("has_sshd", &["sshd", "/usr/bin/ssh"]),
     ("has_haproxy", &["haproxy"]),
-    ("has_web_servers", &["sshd", "/usr/bin/ssh", "haproxy", "nginx", "apache2"]),
+    (
+        "has_web_servers",
+        &["sshd", "/usr/bin/ssh", "haproxy", "nginx", "apache2", "caddy", "logrotate"],
+    ),
     ("has_queue", &["redis-server", "redis-cli", "prometheus"]),
     ("has_promtool", &["promtool"]),
     ("has_awks", &["/usr/bin/gawk", "/usr/bin/mawk", "/usr/bin/busybox", "/usr/bin/free"]),

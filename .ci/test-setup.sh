@@ -6,8 +6,8 @@ if [ -f /etc/debian_version ]; then
   if [ ! -x /usr/sbin/sshd ] || [ ! -x /usr/sbin/haproxy ] || ! hash gawk mawk busybox free redis-server prometheus promtool 2> /dev/null; then
     .ci/apt-install openssh-server haproxy gawk mawk busybox procps redis-server prometheus
   fi
-  if [ ! -x /usr/sbin/nginx ] || [ ! -x /usr/sbin/apache2 ]; then
-    .ci/apt-install nginx apache2
+  if [ ! -x /usr/sbin/nginx ] || [ ! -x /usr/sbin/apache2 ] || [ ! -x /usr/bin/caddy ] || [ ! -x /usr/sbin/logrotate ]; then
+    .ci/apt-install nginx apache2 caddy logrotate
   fi
   export DROPSCALE_TEST_SERVERS=1
 

@@ -1,4 +1,4 @@
-//! `logs --summary`, and the stock logs of web servers.
+//! `logs --summary`, and the logs of web servers.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -9,12 +9,23 @@ use serde_json::{Value, json};
 use super::fleet::Fleet;
 use super::web_servers::{DROPLETS, WebServers};
 use crate::rewritten_api::{items, rewritten};
+use crate::simulated_api::scenario;
 
 const BROWSER: &str = "Mozilla/5.0 (X11; Linux x86_64) Firefox/140.0";
 
-/// Returns droplets without a `logs` setting, and with an empty journal.
+/// Returns droplets whose load balancer has no visitors, because the tests write the logs.
+fn quiet_fleet(clones: u32) -> Fleet {
+    let mut scenario = scenario(clones, 0.02);
+    scenario.load_balancer.tag = Some("web".to_owned());
+    Fleet::of(&scenario)
+}
+
 fn stock_fleet(clones: u32) -> Fleet {
-    let fleet = Fleet::start(clones);
+    without_setting(quiet_fleet(clones))
+}
+
+/// Removes the setting `logs`, and gives the droplets an empty journal.
+fn without_setting(fleet: Fleet) -> Fleet {
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write("config.toml", &config.replace("logs.files = ['~/*.log']", ""));
     for name in fleet.api.droplets() {
@@ -37,10 +48,13 @@ fn requests(count: usize, seconds_ago: i64, target: &str, status: u16) -> String
 }
 
 #[test]
-#[cfg_attr(not(has_web_servers), ignore = "needs Linux, sshd, haproxy, nginx and apache2")]
+#[cfg_attr(
+    not(has_web_servers),
+    ignore = "needs Linux, sshd, haproxy, nginx, apache2, caddy and logrotate"
+)]
 #[cfg_attr(has_web_servers, ignore = "slow: .ci/run runs it")]
 fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
-    let fleet = stock_fleet(2);
+    let fleet = stock_fleet(3);
     let mut servers = WebServers::start(&fleet);
     let mut summary_after = |count, droplets: &[&str], request, agent, action| {
         servers.clear_access_logs();
@@ -58,7 +72,7 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
     };
 
     let calm = summary_after(2, &["web001"], "GET /", BROWSER, "500");
-    assert_eq!(calm["sentence"], "122 requests, 2 failed");
+    assert_eq!(calm["sentence"], "162 requests, 2 failed");
     assert_eq!(calm["suspect"], Value::Null);
 
     let failing = summary_after(40, &["web002"], "GET /", BROWSER, "500");
@@ -66,6 +80,9 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
 
     let hanging = summary_after(10, &["web001"], "GET /", BROWSER, "hang");
     assert_eq!(hanging["sentence"], "web001 leaves 20% of its requests unanswered, the others 0%");
+
+    let behind_caddy = summary_after(40, &["web003"], "GET /", BROWSER, "crash");
+    assert_eq!(behind_caddy["sentence"], "web003 fails 50% of its requests, the others 0%");
 
     let path = summary_after(10, &DROPLETS, "POST /checkout?key=secret", BROWSER, "crash");
     assert_eq!(path["sentence"], "POST /checkout fails on all droplets, in 100% of its requests");
@@ -77,6 +94,23 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
     let bot = "Mozilla/5.0 (compatible; ExampleBot/2.1)";
     let crawled = summary_after(160, &DROPLETS, "GET /items/8", bot, "200");
     assert_eq!(crawled["sentence"], "ExampleBot sends 80% of the requests");
+
+    servers.rotate("web001/log/nginx/shop.example.log", "");
+    servers.rotate("base/log/nginx/access.log", "dateext");
+    for flags in [&[][..], &["--file", "~/log/*/*.log", "--on", "base,web001,web002"]] {
+        let (_, rotated) = summary(&fleet, flags);
+        let droplets = rotated["droplets"].as_array().unwrap();
+        assert!(droplets.iter().all(|droplet| droplet["requests"] == 200), "{rotated:#}");
+    }
+
+    servers.rotate("web002/log/apache2/access.log", "compress");
+    for flags in [&[][..], &["--file", "~/log/*/*.log", "--on", "base,web002"]] {
+        let (_, compressed) = summary(&fleet, flags);
+        assert_eq!(
+            (&compressed["shortened"], &compressed["suspect"]),
+            (&json!(true), &Value::Null)
+        );
+    }
 }
 
 #[test]
@@ -115,7 +149,7 @@ fn stock_logs_are_only_read_for_a_summary_without_a_source() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 #[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn silent_unreachable_and_forbidden_logs_are_named_and_never_zero() {
-    let fleet = Fleet::start(3);
+    let fleet = quiet_fleet(3);
     fleet.write("base/app.log", &requests(5, 1, "/a", 200));
     fleet.refuse_key("web002");
     let refusal = "echo \"tail: cannot open 'app.log' for reading: Permission denied\"; exit 1";
@@ -153,7 +187,7 @@ fn the_tab_follows_the_stock_logs_and_counts_each_line_once() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 #[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
 fn with_sticky_sessions_one_visitor_may_be_the_cause() {
-    let mut fleet = Fleet::start(1);
+    let mut fleet = quiet_fleet(1);
     fleet.write("base/app.log", &requests(20, 1, "/a", 200));
     fleet.write("web001/app.log", &requests(20, 1, "/a", 500));
     let proxy = rewritten(&fleet.api, |path, body| {
@@ -186,4 +220,50 @@ fn a_rotated_log_that_is_not_read_shortens_the_period() {
 
     let (_, short) = summary(&fleet, &["--since", "5m"]);
     assert_eq!((&short["shortened"], &short["notes"]), (&json!(false), &json!([])));
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn a_log_that_lacks_the_requests_of_the_load_balancer_says_so_first() {
+    let mut fleet = without_setting(Fleet::start(0));
+    fleet.write("base/log/nginx/access.log", &requests(3, 1, "/.env", 404));
+
+    let (code, document) = summary(&fleet, &[]);
+    assert!(
+        document["sentence"].as_str().unwrap().starts_with("The logs lack most requests"),
+        "{document:#}"
+    );
+    assert!(code == 0 && document["notes"][0].as_str().unwrap().contains("Caddy"), "{document:#}");
+    assert_eq!(summary(&fleet, &["--grep", "env"]).1["sentence"], "3 requests, 0 failed");
+
+    let proxy = rewritten(&fleet.api, |path, body| {
+        if path.starts_with("monitoring") {
+            *body = json!("garbage");
+        }
+    });
+    fleet.api.url.clone_from(&proxy.address);
+    let (code, document) = summary(&fleet, &[]);
+    assert_eq!((code, &document["sentence"]), (0, &json!("3 requests, 0 failed")));
+    assert!(document["notes"].to_string().contains("not compared"), "{document:#}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn all_current_logs_in_a_folder_are_read_once_and_nothing_else() {
+    let fleet = stock_fleet(0);
+    fs::create_dir(fleet.path("base/log/nginx/my shop")).unwrap();
+    for (count, file) in [
+        (1, "blog-2.example.log"),
+        (2, "shop:443"),
+        (4, "my shop/access.log"),
+        (8, "my shop/access.log-20270101"),
+        (16, "modsec_audit.log"),
+    ] {
+        fleet.write(&format!("base/log/nginx/{file}"), &requests(count, 1, "/a", 200));
+    }
+    let time = Timestamp::now().strftime("%d/%b/%Y:%T %z");
+    fleet.write("base/log/nginx/stream.log", &format!("10.0.0.2 [{time}] TCP 200 5 5 0.001\n"));
+    assert_eq!(summary(&fleet, &[]).1["sentence"], "15 requests, 0 failed");
 }

@@ -1,9 +1,10 @@
-//! A real `haproxy` before two nginx and an Apache, which write the stock logs of three droplets.
+//! A real `haproxy` before two nginx, an Apache and a Caddy, which write the logs of four droplets.
 //! The headers of a request choose its droplet, and what the application behind it does.
 
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command};
 use std::{fs, thread};
@@ -11,9 +12,15 @@ use std::{fs, thread};
 use super::fleet::Fleet;
 use crate::{poll, reserved_port};
 
-pub const DROPLETS: [&str; 3] = ["base", "web001", "web002"];
-const ACCESS_LOGS: [&str; 3] =
-    ["base/log/nginx/access.log", "web001/log/nginx/access.log", "web002/log/apache2/access.log"];
+pub const DROPLETS: [&str; 4] = ["base", "web001", "web002", "web003"];
+const ACCESS_LOGS: [&str; 5] = [
+    "base/log/nginx/access.log",
+    // The site has its own log there, and the stock one only has the health checks.
+    "web001/log/nginx/access.log",
+    "web001/log/nginx/shop.example.log",
+    "web002/log/apache2/access.log",
+    "web003/log/caddy/access.json",
+];
 
 pub struct WebServers<'a> {
     fleet: &'a Fleet,
@@ -25,6 +32,7 @@ impl<'a> WebServers<'a> {
     pub fn start(fleet: &'a Fleet) -> Self {
         for log in ACCESS_LOGS {
             fs::create_dir_all(fleet.path(log).parent().unwrap()).unwrap();
+            fleet.write(log, "");
         }
         let application = start_application();
         let mut servers = Self { fleet, processes: Vec::new(), sent: 0 };
@@ -32,6 +40,7 @@ impl<'a> WebServers<'a> {
             servers.start_nginx("base", application),
             servers.start_nginx("web001", application),
             servers.start_apache("web002", application),
+            servers.start_caddy("web003", application),
         ];
         servers.start_haproxy(&addresses);
         servers
@@ -73,6 +82,19 @@ impl<'a> WebServers<'a> {
         }
     }
 
+    /// Lets `logrotate` rotate an access log, with further directives.
+    pub fn rotate(&self, log: &str, directives: &str) {
+        let log = self.fleet.path(log).display().to_string();
+        let config = format!("{log} {{\nrotate 5\ncopytruncate\n{directives}\n}}\n");
+        self.fleet.write("logrotate.conf", &config);
+        let config = self.fleet.path("logrotate.conf");
+        fs::set_permissions(&config, fs::Permissions::from_mode(0o600)).unwrap();
+
+        let mut logrotate = Command::new(env!("DROPSCALE_PATH_logrotate"));
+        logrotate.args(["--force", "--state"]).arg(self.fleet.path("logrotate.state")).arg(config);
+        assert!(logrotate.status().unwrap().success());
+    }
+
     fn start_nginx(&mut self, droplet: &str, application: SocketAddr) -> String {
         let home = self.fleet.path(droplet).display().to_string();
         let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
@@ -84,6 +106,11 @@ impl<'a> WebServers<'a> {
              http {{
                {folders} access_log {home}/log/nginx/access.log;
                server {{ listen unix:{home}/http; location / {{ proxy_pass http://{application}; }} }}
+               server {{
+                 listen unix:{home}/http; server_name web001;
+                 access_log {home}/log/nginx/shop.example.log;
+                 location / {{ proxy_pass http://{application}; }}
+               }}
              }}"
         );
         self.run(env!("DROPSCALE_PATH_nginx"), &["-c"], &config);
@@ -118,6 +145,23 @@ impl<'a> WebServers<'a> {
         address.to_string()
     }
 
+    fn start_caddy(&mut self, droplet: &str, application: SocketAddr) -> String {
+        let home = self.fleet.path(droplet).display().to_string();
+        let address = reserved_port::reserve();
+        let config = format!(
+            "{{\nadmin off\nauto_https off\n}}\nhttp://:{} {{\nbind 127.0.0.1\n\
+             log {{\noutput file {home}/log/caddy/access.json\n}}\nreverse_proxy {application}\n}}\n",
+            address.port()
+        );
+        self.run(
+            env!("DROPSCALE_PATH_caddy"),
+            &["run", "--adapter", "caddyfile", "--config"],
+            &config,
+        );
+        self.wait_until_listening(|| TcpStream::connect(address).is_ok());
+        address.to_string()
+    }
+
     fn start_haproxy(&mut self, addresses: &[String]) {
         let front = self.fleet.path("front").display().to_string();
         let mut config = format!(
@@ -140,7 +184,12 @@ impl<'a> WebServers<'a> {
     fn run(&mut self, program: &str, flags: &[&str], config: &str) {
         let file = format!("server-{}.conf", self.processes.len());
         self.fleet.write(&file, config);
-        let child = Command::new(program).args(flags).arg(self.fleet.path(&file)).spawn().unwrap();
+        let mut server = Command::new(program);
+        // Caddy keeps its state in these folders.
+        server.envs(
+            ["XDG_CONFIG_HOME", "XDG_DATA_HOME"].map(|name| (name, self.fleet.path("servers"))),
+        );
+        let child = server.args(flags).arg(self.fleet.path(&file)).spawn().unwrap();
         self.processes.push(child);
     }
 
@@ -173,7 +222,8 @@ fn start_application() -> SocketAddr {
 
 fn respond(mut stream: &TcpStream) -> io::Result<()> {
     let lines = BufReader::new(stream).lines().map_while(Result::ok);
-    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let head = lines.take_while(|line| !line.is_empty());
+    let head: Vec<String> = head.map(|line| line.to_lowercase()).collect();
     match head.iter().find_map(|line| line.strip_prefix("action: ")).unwrap_or("200") {
         "crash" => Ok(()),
         "hang" => io::copy(&mut stream, &mut io::sink()).map(drop),
