@@ -1,7 +1,6 @@
 //! The result of a decision, with every reason. The screen, `status`, `auto` and the journal all
 //! show this value.
 
-use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -9,7 +8,7 @@ use serde::Serialize;
 
 use super::refusal::in_seconds;
 use super::{Forecast, Refusal, Surge};
-use crate::model::cluster::{Busy, DropletId, Loss, Metric, Problem, RecordedReason, Scope};
+use crate::model::cluster::{DropletId, Loss, Metric, Problem, RecordedReason};
 
 /// What to do with the number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -20,16 +19,6 @@ pub enum ScalingAction {
     /// Keep the number of droplets.
     #[serde(rename = "hold")]
     NoChange,
-}
-
-impl fmt::Display for ScalingAction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Up => "scale up",
-            Self::Down => "scale down",
-            Self::NoChange => "no change",
-        })
-    }
 }
 
 /// What the thresholds of one metric ask for.
@@ -78,53 +67,6 @@ pub struct Rule {
     pub projected: Option<Projected>,
 }
 
-impl Rule {
-    /// Says what an unknown vote lacks, unless it is the data of some droplets.
-    pub(crate) fn explain_unknown(&self) -> Option<&'static str> {
-        if self.known > 0 && self.known >= self.serving {
-            Some("waiting for more samples")
-        } else {
-            (self.metric.scope() == Scope::Own).then_some("no data from its source")
-        }
-    }
-
-    /// Says that the scale-up threshold is crossed: `CPU 78% is above 70%`.
-    pub fn explain_busy(&self, format: impl Fn(Metric, f64) -> String) -> String {
-        let side = if self.metric.busy() == Busy::High { "above" } else { "below" };
-        self.compare(self.up, side, format)
-    }
-
-    /// Says that the scale-down threshold is not crossed: `CPU 43% is not below 40%`.
-    pub fn explain_not_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
-        let side = if self.metric.busy() == Busy::High { "not below" } else { "not above" };
-        self.compare(self.down, side, format)
-    }
-
-    /// Says that the scale-down threshold is crossed: `CPU 21% is below 40%`.
-    pub(super) fn explain_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
-        let side = if self.metric.busy() == Busy::High { "below" } else { "above" };
-        self.compare(self.down, side, format)
-    }
-
-    fn compare(
-        &self,
-        threshold: Option<f64>,
-        side: &str,
-        format: impl Fn(Metric, f64) -> String,
-    ) -> String {
-        let describe = |number| match number {
-            Some(number) => format(self.metric, number),
-            None => "unknown".to_owned(),
-        };
-        let value = describe(self.value);
-        let threshold = describe(threshold);
-
-        // The two can look the same after rounding.
-        let just = if value == threshold && !side.starts_with("not") { "just " } else { "" };
-        format!("{} {value} is {just}{side} {threshold}", self.metric.title())
-    }
-}
-
 /// The expected mean of a metric with one droplet less.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Projected {
@@ -162,25 +104,10 @@ pub struct Need {
 }
 
 impl Need {
-    /// Says why a metric that is above its target adds no droplet now. `None` if it is not above
-    /// its target, or if the number of droplets can be calculated.
-    pub fn explain_patience(&self) -> Option<&'static str> {
-        let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
-        if !is_busy {
-            return None;
-        }
-        Some(match self.droplets {
-            // Memory also needs 0 droplets while it waits for samples.
-            0 if self.metric == Metric::Memory => "more droplets may not help",
-            0 => "more droplets did not help",
-            _ => "waiting for more samples",
-        })
-    }
-
     /// Returns the value below which the metric must stay until a droplet is removed. `None` if the
     /// number of droplets can be calculated instead.
     pub fn calm_below(&self) -> Option<f64> {
-        super::stepwise::calm_below(self.metric, self.target)
+        crate::model::policy::rule::stepwise::calm_below(self.metric, self.target)
     }
 
     /// Replaces what the target alone needs by a forecast.

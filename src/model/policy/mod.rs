@@ -1,52 +1,45 @@
 //! Decides whether to scale: an [`Observation`](crate::model::cluster::Observation) and a
 //! [`Policy`] give a [`Decision`]. Pure functions without I/O or clock.
+//!
+//! Each folder has one job:
+//!
+//! - `evidence` finds out what the samples show, such as visitors who suffer or one busy droplet.
+//! - `rule` turns the samples and that evidence into a number of droplets. To learn why a droplet was
+//!   added, start at `rule::decide`.
+//! - `words` explains a decision to people. No decision reads it.
+//!
+//! The files beside them have the inputs (`thresholds` and `schedule`) and the results (`decision` and
+//! `refusal`).
 
-mod assessment;
-mod common_step;
-mod decide;
 mod decision;
-pub(crate) mod diagnosis;
-mod due;
-mod estimate;
-mod evaluate;
-mod explain;
-mod explain_need;
-mod forecast;
-pub(crate) mod levels;
-mod limits;
-mod quiet;
+mod evidence;
 mod refusal;
-mod request_cost;
+mod rule;
 mod schedule;
-mod spare;
-mod stepwise;
-mod surge;
-pub mod target;
 mod thresholds;
-mod trend;
-mod uneven;
-mod unknown_source;
-mod unused_forecast;
+mod words;
 
-pub(crate) use assessment::{
+pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
+pub(crate) use evidence::assessment::{
     Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, Fit, Harm, Hold,
     HoldEnd, LASTING_SAMPLES, Ruler, Side, are_errors_high_twice, format_estimate, format_rate,
 };
-pub use decide::decide;
-pub(crate) use decide::decide_after;
-pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
-pub(crate) use diagnosis::{
+pub(crate) use evidence::diagnosis::{
     CLEARLY_MORE, Cause, Diagnosis, Evidence, LostTraffic, Past, RESPONSE_STEPS, cap_load_averages,
     diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
-pub(crate) use estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
-pub(crate) use explain::{Explanation, NAME_WIDTH, first_fitting};
-pub(crate) use explain_need::explain_wait;
-pub(crate) use forecast::capped_cpu_targets;
-pub use forecast::{FORECAST_RANGE, Forecast, forecast};
+pub(crate) use evidence::estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
+pub(crate) use evidence::spare::{RemainingLoad, usage_of_smallest};
+pub(crate) use evidence::{diagnosis, levels};
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
+pub use rule::decide::decide;
+pub(crate) use rule::decide::decide_after;
+pub(crate) use rule::forecast::capped_cpu_targets;
+pub use rule::forecast::{FORECAST_RANGE, Forecast, forecast};
+pub use rule::surge::Surge;
+pub use rule::target;
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
-pub(crate) use spare::{RemainingLoad, usage_of_smallest};
-pub use surge::Surge;
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
-pub(crate) use unused_forecast::UnusedForecast;
+pub(crate) use words::explain::{Explanation, NAME_WIDTH, first_fitting};
+pub(crate) use words::explain_need::explain_wait;
+pub(crate) use words::unused_forecast::UnusedForecast;

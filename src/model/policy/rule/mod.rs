@@ -1,0 +1,22 @@
+//! How a number of droplets comes about. `decide` takes these steps:
+//!
+//! 1. `target` works out how many droplets each metric needs. `stepwise` does that for the metrics
+//!    that more droplets may not improve, and `evaluate` for thresholds.
+//! 2. The `forecast` replaces that need if past traffic tells more. It converts requests into load
+//!    with their `request_cost`.
+//! 3. The diagnosis corrects the number, for example because visitors suffer while the processors are
+//!    idle. Its priorities are in `evidence::diagnosis::adjust`.
+//! 4. A `surge` of the live samples can raise the number.
+//! 5. The `limits` cap it, and any refusal holds it back. Late or unknown sources delay a removal in
+//!    `common_step` and `unknown_source`.
+
+mod common_step;
+pub(super) mod decide;
+pub(super) mod evaluate;
+pub(super) mod forecast;
+mod limits;
+mod request_cost;
+pub(super) mod stepwise;
+pub(super) mod surge;
+pub mod target;
+mod unknown_source;

@@ -1,0 +1,114 @@
+//! How much work a request is, which turns the past requests into a forecast of the load.
+//!
+//! On a busy site, all work is charged to the requests. On a quiet one, most of it may be that of an
+//! idle system or of a backup, and a crawler would then seem to need many droplets. There, a request
+//! costs what the processors' usage follows it with.
+
+use crate::model::cluster::median;
+use crate::model::policy::levels::IDLE_PERCENT;
+
+/// Fewer requests per second may be the smaller part of a droplet's work.
+pub(crate) const LEAST_RATE: f64 = 1.0;
+
+/// The work follows the requests from this correlation on, in at least this many samples.
+const LEAST_CORRELATION: f64 = 0.7;
+const LEAST_SAMPLES: usize = 10;
+
+/// Values that differ by less than this share of their mean are constant.
+const ROUNDING: f64 = 1e-6;
+
+/// The work of a whole cluster during a step in which it had requests, and room for more.
+#[derive(Clone, Copy)]
+pub(crate) struct Work {
+    pub total: f64,
+    /// The requests per second.
+    pub rate: f64,
+    pub serving: f64,
+    /// The usage of the processors, if that is how the work was measured.
+    pub processor_percent: Option<f64>,
+}
+
+impl Work {
+    fn is_idle(&self) -> bool {
+        self.processor_percent.is_some_and(|percent| percent < IDLE_PERCENT)
+    }
+
+    /// Returns true if the processors have work, but hardly any requests that could explain it.
+    fn may_be_other_work(&self) -> bool {
+        self.processor_percent.is_some() && !self.is_idle() && self.rate < LEAST_RATE
+    }
+
+    /// Returns the work of a request, if a quiet droplet is taken to have [`LEAST_RATE`], and to spend
+    /// no more on that than an idle one.
+    fn cautious_cost(&self) -> f64 {
+        match self.processor_percent {
+            Some(percent) if self.is_idle() || self.may_be_other_work() => {
+                let share = IDLE_PERCENT / percent.max(IDLE_PERCENT);
+                self.total * share / self.rate.max(LEAST_RATE * self.serving)
+            }
+            _ => self.total / self.rate,
+        }
+    }
+}
+
+/// Returns the work that one request per second causes. `None` without any sample.
+pub(crate) fn estimate(samples: &[Work]) -> Option<f64> {
+    let whole_cost = median(samples.iter().map(|work| work.total / work.rate))?;
+    let rough_cost = median(samples.iter().map(Work::cautious_cost))?;
+    if rough_cost >= whole_cost {
+        return Some(whole_cost);
+    }
+
+    // A few samples from before or after a backup say more than all those with it.
+    let without_other_work = samples.iter().filter(|work| !work.may_be_other_work());
+    let cautious_cost = median(without_other_work.map(Work::cautious_cost)).unwrap_or(rough_cost);
+
+    // While droplets come or go, their mean usage times their mean number is not their work.
+    let steady: Vec<Work> =
+        samples.iter().copied().filter(|it| it.serving.fract() == 0.0).collect();
+    Some(match Relation::of(&steady) {
+        Relation::Follows { slope } => slope.min(whole_cost),
+        Relation::Constant if !steady.iter().all(Work::is_idle) => whole_cost,
+        Relation::Constant | Relation::Unrelated => cautious_cost,
+    })
+}
+
+/// How the work has changed with the requests.
+enum Relation {
+    Follows {
+        slope: f64,
+    },
+    /// Neither has changed at all, as in a backtest of flat traffic. Other work would vary.
+    Constant,
+    Unrelated,
+}
+
+impl Relation {
+    fn of(samples: &[Work]) -> Self {
+        if samples.len() < LEAST_SAMPLES {
+            return Self::Unrelated;
+        }
+
+        let mean = |value: &dyn Fn(&Work) -> f64| {
+            samples.iter().map(value).sum::<f64>() / samples.len() as f64
+        };
+        let mean_rate = mean(&|it| it.rate);
+        let mean_total = mean(&|it| it.total);
+        let rate_deviation = mean(&|it| (it.rate - mean_rate).powi(2)).sqrt();
+        let total_deviation = mean(&|it| (it.total - mean_total).powi(2)).sqrt();
+        let covariance = mean(&|it| (it.rate - mean_rate) * (it.total - mean_total));
+
+        let does_rate_vary = rate_deviation > mean_rate * ROUNDING;
+        let does_total_vary = total_deviation > mean_total * ROUNDING;
+        if !does_rate_vary && !does_total_vary {
+            return Self::Constant;
+        }
+        if does_rate_vary
+            && does_total_vary
+            && covariance > LEAST_CORRELATION * rate_deviation * total_deviation
+        {
+            return Self::Follows { slope: covariance / rate_deviation.powi(2) };
+        }
+        Self::Unrelated
+    }
+}

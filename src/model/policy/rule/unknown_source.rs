@@ -1,0 +1,51 @@
+//! Removals while a source is unknown. It may hide errors, but it may also never be known on this
+//! account. So a removal waits until the load has been low for a long time. The samples tell that, and
+//! a timer decides like the service.
+
+use std::time::Duration;
+
+use crate::model::cluster::{ClusterSpec, Observation, Problem, elapsed, format_duration};
+use crate::model::policy::{Decision, Diagnosis, Policy, Reason, ScalingAction, decide_after};
+
+/// Most stalls end within this time.
+const HOLD: Duration = Duration::from_secs(30 * 60);
+
+impl Decision {
+    /// Reduces a removal to what the whole time of the hold allows.
+    pub(crate) fn hold_for_unknown_source(
+        &mut self,
+        mut source: Problem,
+        diagnosis: &Diagnosis,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+    ) {
+        let hold = policy.paced(HOLD);
+        let cautious_policy =
+            Policy { stabilization_down: policy.stabilization_down.max(hold), ..policy.clone() };
+        let cautious = decide_after(diagnosis, observation, spec, &cautious_policy);
+        let is_calm_new =
+            self.reason == Reason::Calm && !has_stayed_calm(hold, observation, policy);
+        if cautious.action == ScalingAction::Down && !is_calm_new {
+            *self = cautious;
+            return;
+        }
+
+        if let Problem::MetricsUnread { error, .. } = &mut source {
+            let time = format_duration(hold);
+            *error = format!("{error}. A removal waits until the load has been low for {time}");
+        }
+        self.action = ScalingAction::NoChange;
+        self.blocked_by.push(source.into());
+    }
+}
+
+fn has_stayed_calm(period: Duration, observation: &Observation, policy: &Policy) -> bool {
+    let mut recent =
+        observation.history.iter().filter(|sample| elapsed(sample.at, observation.at) <= period);
+    recent.all(|sample| {
+        policy.scale_down.iter().all(|(metric, threshold)| {
+            sample.values.get(metric).is_none_or(|mean| metric.is_calmer(mean.value, *threshold))
+        })
+    })
+}

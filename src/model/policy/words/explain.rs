@@ -1,0 +1,285 @@
+//! The sentence of a decision, for the screen, `status`, the log and notifications. It starts with
+//! the change and its cause, and fits one line: `8 → 7: requests fell to 144/s, CPU 25%`.
+
+use std::fmt;
+
+use unicode_width::UnicodeWidthStr;
+
+use crate::model::cluster::{
+    Absence, Health, Loss, Member, Metric, Observation, RecordedReason, Role, Stage, elapsed,
+    format_duration, format_time_left, short_list,
+};
+use crate::model::policy::refusal::titles;
+use crate::model::policy::target::round_up;
+use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Vote};
+use crate::util::text::{fit, fit_name};
+
+/// What a line of 80 columns leaves after `1000 → 1000: `.
+const CAUSE_WIDTH: usize = 67;
+
+pub(crate) const NAME_WIDTH: usize = 24;
+
+/// What a decision changes and why, in words and for its scaling record.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Explanation {
+    /// The serving droplets before and after. They are equal if they would not show the change.
+    pub counts: [usize; 2],
+    pub cause: String,
+    pub recorded: RecordedReason,
+    /// The droplets that stay because of the diagnosis, although the rule asks for a change.
+    pub keeps: Option<usize>,
+}
+
+impl fmt::Display for Explanation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.counts {
+            [from, to] if from == to => f.write_str(&self.cause),
+            [from, to] => write!(f, "{from} → {to}: {}", self.cause),
+        }
+    }
+}
+
+/// Returns the first text that fits, or else the start of the last one.
+pub(crate) fn first_fitting<const N: usize>(texts: [String; N]) -> String {
+    let mut chosen = String::new();
+    for text in texts {
+        chosen = text;
+        if chosen.width() <= CAUSE_WIDTH {
+            break;
+        }
+    }
+    fit(&chosen, CAUSE_WIDTH)
+}
+
+/// Lists the first text, and those of the others that still fit.
+fn list_fitting(mut texts: impl Iterator<Item = String>) -> String {
+    let mut list = texts.next().unwrap_or_default();
+    for text in texts {
+        list = first_fitting([format!("{list}, {text}"), list]);
+    }
+    list
+}
+
+impl Decision {
+    /// Explains why `wanted` is what it is, with the values behind it.
+    pub fn why(&self) -> String {
+        self.why_with(Metric::format)
+    }
+
+    /// Like [`Self::why`], with another format for values.
+    pub fn why_with(&self, format: impl Fn(Metric, f64) -> String) -> String {
+        self.cause(None, &format)
+    }
+
+    /// With the observation, the cause can be a change of the traffic, or a droplet that has
+    /// stopped serving.
+    pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
+        let counts = self.serving_counts();
+        if let Some(observation) = observation
+            && let Some((cause, recorded)) = self.explain_loss(observation)
+        {
+            return Explanation { counts, cause, recorded, keeps: None };
+        }
+        let cause = self.cause(observation, &Metric::format);
+        Explanation { counts, cause, recorded: self.logged_reason(), keeps: None }
+    }
+
+    fn serving_counts(&self) -> [usize; 2] {
+        let is_visible = match self.action {
+            ScalingAction::Up => self.desired > self.serving,
+            ScalingAction::Down => self.desired < self.serving,
+            ScalingAction::NoChange => false,
+        };
+        [self.serving, if is_visible { self.desired } else { self.serving }]
+    }
+
+    /// Returns the numbers of droplets before and after, including those that do not serve.
+    pub(crate) fn total_counts(&self, observation: &Observation) -> [usize; 2] {
+        let leaving = observation.members.iter().filter(|member| member.is_draining()).count();
+        let from = self.count.saturating_sub(leaving);
+        if self.action == ScalingAction::Up {
+            [from, from + self.change()]
+        } else {
+            [from, from.saturating_sub(self.change())]
+        }
+    }
+
+    fn cause(
+        &self,
+        observation: Option<&Observation>,
+        format: &dyn Fn(Metric, f64) -> String,
+    ) -> String {
+        match &self.reason {
+            Reason::Busy { metrics } => {
+                let busy = self.rules.iter().filter(|rule| metrics.contains(&rule.metric));
+                list_fitting(busy.map(|rule| rule.explain_busy(format)))
+            }
+            Reason::Calm => {
+                let calm = self.rules.iter().filter(|rule| rule.vote == Vote::Down);
+                list_fitting(calm.map(|rule| rule.explain_calm(format)))
+            }
+            Reason::Between => "all metrics are between their thresholds".to_owned(),
+            Reason::NotAllCalm { others, .. } => {
+                let not_calm = self.rules.iter().filter(|rule| others.contains(&rule.metric));
+                list_fitting(not_calm.map(|rule| rule.explain_not_calm(format)))
+            }
+            Reason::Target { need } => self.named_need(need).explain(self, observation),
+            Reason::Forecast { forecast } => forecast
+                .explain_growth()
+                .unwrap_or_else(|| format!("the forecast needs {}", forecast.droplets)),
+            Reason::Surge { surge } if surge.droplets > self.desired => {
+                format!("{surge}, needs {} droplets", surge.droplets)
+            }
+            Reason::Surge { surge } => surge.to_string(),
+            Reason::BelowMinimum { min } if self.desired > *min => {
+                format!("the load needs more than the minimum of {min}")
+            }
+            Reason::BelowMinimum { min } => {
+                format!("fewer droplets are serving than the minimum of {min}")
+            }
+            Reason::AboveMaximum { max } => {
+                format!("there are more droplets than the maximum of {max}")
+            }
+            Reason::Unhealthy { name, failing_for, .. } => {
+                format!(
+                    "{} has failed its health check for {}",
+                    fit_name(name, NAME_WIDTH),
+                    format_duration(*failing_for)
+                )
+            }
+            Reason::Unknown { metrics, droplets } => explain_missing_data(metrics, droplets),
+            Reason::WaitingForSamples { metrics, until } => {
+                let waiting = format!(
+                    "waiting up to {} for new samples",
+                    format_time_left(elapsed(self.at, *until))
+                );
+                first_fitting([format!("{waiting} of {}", titles(metrics)), waiting])
+            }
+            Reason::NoThresholds => "no thresholds are set".to_owned(),
+            Reason::NoneServing => "no droplet is serving".to_owned(),
+            // The text is not cut, because its advice is worth a second line.
+            Reason::NoLoadBalancer { problem } => problem.to_string(),
+        }
+    }
+
+    /// Names the droplets that an addition makes up for, if the load would not need it otherwise.
+    fn explain_loss(&self, observation: &Observation) -> Option<(String, RecordedReason)> {
+        if self.wanted != ScalingAction::Up {
+            return None;
+        }
+
+        let (recorded, effect) = match self.reason {
+            Reason::Target { need } if need.is_shared() => {
+                let mut lost = lost_droplets(observation);
+                let has_load_risen = need.droplets > round_up(need.serving);
+                if has_load_risen {
+                    // A droplet that has been off for long does not explain a higher load.
+                    lost.retain(|droplet| droplet.loss == Loss::Failed);
+                }
+                let blamed = self.blame(&lost, need.droplets)?;
+                (blamed, need.measured(self))
+            }
+            Reason::BelowMinimum { min } => {
+                let lost = lost_droplets(observation);
+                let blamed = self.blame(&lost, min)?;
+                (blamed, format!("and the minimum is {min}"))
+            }
+            _ => return None,
+        };
+        let cause = first_fitting([format!("{recorded}, {effect}"), recorded.to_string()]);
+        Some((cause, recorded))
+    }
+
+    /// Names the lost droplets as the reason, if the cluster would be large enough with them.
+    fn blame(&self, lost: &[LostDroplet<'_>], needed: usize) -> Option<RecordedReason> {
+        let first = lost.first()?;
+        if needed > self.current + lost.len() {
+            return None;
+        }
+
+        let is_same_loss = lost.iter().all(|droplet| droplet.loss == first.loss);
+        let kind = if is_same_loss { first.loss } else { Loss::Various };
+        let names: Vec<&str> = lost.iter().map(|droplet| droplet.name).collect();
+        Some(RecordedReason::loss(&names, kind))
+    }
+
+    /// Like its `Display`, with the cause that the observation shows.
+    #[doc(hidden)]
+    pub fn describe(&self, observation: &Observation) -> String {
+        self.sentence(&self.explain(Some(observation)))
+    }
+
+    pub(crate) fn sentence(&self, explanation: &Explanation) -> String {
+        if let Some(droplets) = explanation.keeps {
+            return format!("Keeping {droplets}: {}", explanation.cause);
+        }
+        let [from, to] = explanation.counts;
+        match self.explain_refusals() {
+            // What prevents the action comes first, because narrow screens cut off the end.
+            Some(refusals) => format!("{refusals} (would {}: {})", self.wanted, explanation.cause),
+            None if from == to => {
+                format!("{}: {}", self.action, explanation.cause)
+            }
+            None => explanation.to_string(),
+        }
+    }
+
+    /// Says what prevents the wanted action, if anything does.
+    pub(crate) fn explain_refusals(&self) -> Option<String> {
+        if self.action == self.wanted {
+            return None;
+        }
+
+        let explain = |refusal: &Refusal| match refusal {
+            Refusal::MassFailure(_) if self.is_held_by_health_check() => {
+                format!("{refusal}; a new clone has failed it too, and the load is low")
+            }
+            _ => refusal.to_string(),
+        };
+        let refusals: Vec<String> = self.blocked_by.iter().map(explain).collect();
+        Some(format!("{}: {}", self.action, refusals.join("; ")))
+    }
+}
+
+/// A droplet that has stopped serving.
+struct LostDroplet<'a> {
+    name: &'a str,
+    loss: Loss,
+}
+
+fn lost_droplets(observation: &Observation) -> Vec<LostDroplet<'_>> {
+    observation
+        .members
+        .iter()
+        .filter_map(|member| Some(LostDroplet { name: &member.droplet.name, loss: loss(member)? }))
+        .collect()
+}
+
+fn loss(member: &Member) -> Option<Loss> {
+    match member.stage() {
+        Stage::InService if member.health == Health::Unhealthy => Some(Loss::Failed),
+        Stage::Off => Some(Loss::Off),
+        // A release may have retired the base droplet long ago.
+        Stage::Out(Absence::TakenOut) if member.role == Role::Base => None,
+        stage => stage.is_detached().then_some(Loss::Detached),
+    }
+}
+
+fn explain_missing_data(metrics: &[Metric], droplets: &[String]) -> String {
+    let metrics = titles(metrics);
+    let names = short_list(droplets, |name| fit_name(name, NAME_WIDTH));
+    if droplets.is_empty() {
+        return first_fitting([format!("no data for {metrics}")]);
+    }
+    first_fitting([
+        format!("no data for {metrics} from {names}"),
+        format!("no data from {names}"),
+        format!("no data from {} droplets", droplets.len()),
+    ])
+}
+
+impl fmt::Display for Decision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.sentence(&self.explain(None)))
+    }
+}
