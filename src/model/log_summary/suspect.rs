@@ -20,6 +20,10 @@ const MIN_PATH_SHARE_OF_FAILURES: f64 = 0.8;
 /// The most logs that are searched for a failing droplet on their own.
 const MAX_SINGLE_LOGS: usize = 3;
 
+/// The failures in one log are only news if they are this share of all requests. A default server can
+/// fail the few requests of scanners all day.
+const MIN_SHARE_OF_ALL_LOGS: f64 = 0.01;
+
 /// A visitor who leaves a page can abort many requests, but only for a moment.
 const MIN_HANG_S: i64 = 10;
 
@@ -43,7 +47,9 @@ pub enum Suspect {
     /// Requests have this outcome, and no droplet or path explains that.
     Widespread {
         outcome: Outcome,
+        own: Counts,
         place: Place,
+        log: Option<String>,
     },
     Client(BusyClient),
 }
@@ -86,14 +92,11 @@ pub(super) fn find_failures(
     if total.failed + total.unanswered < MIN_FAILURES {
         return None;
     }
-    let rules = Rules { counted, total, unread };
+    let rules = Rules { counted, total, unread, log: None };
     if let Some(failures) = find_droplets(counted, None) {
         return Some(failures);
     }
-    if let Some(failures) = rules.find_droplets_in_one_log() {
-        return Some(failures);
-    }
-    if total.unanswered > total.failed && rules.is_hanging() {
+    if rules.is_hanging() {
         return Some(rules.widespread(Outcome::Unanswered));
     }
     if let Some(failures) = rules.find_path() {
@@ -105,7 +108,10 @@ pub(super) fn find_failures(
     if let Some(failures) = (Rules { counted: &families, ..rules }).find_path() {
         return Some(failures);
     }
-    total.is_notable(total.failed).then(|| rules.widespread(Outcome::Failed))
+    if total.is_notable(total.failed) {
+        return Some(rules.widespread(Outcome::Failed));
+    }
+    rules.find_in_single_logs()
 }
 
 fn find_droplets(counted: &Counted, log: Option<&str>) -> Option<Failures> {
@@ -152,11 +158,13 @@ struct Rules<'a> {
     counted: &'a Counted<'a>,
     total: Counts,
     unread: &'a BTreeSet<DropletId>,
+    /// The name of the log, if only one is counted.
+    log: Option<&'a str>,
 }
 
 impl Rules<'_> {
-    /// The requests or the errors of a busier site can hide a droplet on which another site is down.
-    fn find_droplets_in_one_log(self) -> Option<Failures> {
+    /// The requests of a busier site can hide that another one is down.
+    fn find_in_single_logs(self) -> Option<Failures> {
         let counts = self.counted.count_by(Field::Log, self.counted.requests());
         let mut logs: Vec<_> = (0..).zip(counts).filter(|(_, it)| it.requests > 0).collect();
         if logs.len() < 2 {
@@ -165,15 +173,41 @@ impl Rules<'_> {
 
         logs.retain(|(_, counts)| counts.failed + counts.unanswered >= MIN_FAILURES);
         logs.stable_sort_by_key(|(_, counts)| Reverse(counts.failed + counts.unanswered));
-        logs.into_iter().take(MAX_SINGLE_LOGS).find_map(|(log, _)| {
-            let name = self.counted.names(Field::Log).name(log.into());
-            find_droplets(&self.counted.of_log(log), Some(name))
+        logs.into_iter().take(MAX_SINGLE_LOGS).find_map(|(log, total)| {
+            let counted = &self.counted.of_log(log);
+            let log = Some(self.counted.names(Field::Log).name(log.into()));
+            Rules { counted, total, log, ..self }.find_in_single_log(self.total)
         })
+    }
+
+    fn find_in_single_log(self, of_all_logs: Counts) -> Option<Failures> {
+        let Counts { failed, unanswered, .. } = self.total;
+        let is_substantial =
+            |count| count as f64 >= MIN_SHARE_OF_ALL_LOGS * of_all_logs.requests as f64;
+
+        // A small log can consist of one person's long polls.
+        let paths = self.counted.count_by(Field::Path, self.counted.requests());
+        let has_only_polls = paths.iter().filter(|path| path.unanswered > 0).count() < 2;
+        if unanswered > failed && has_only_polls {
+            return None;
+        }
+
+        if let Some(failures) = find_droplets(self.counted, self.log) {
+            return Some(failures);
+        }
+        if is_substantial(unanswered) && self.is_hanging() {
+            return Some(self.widespread(Outcome::Unanswered));
+        }
+        let is_failing = is_substantial(failed) && self.total.is_notable(failed);
+        is_failing.then(|| self.widespread(Outcome::Failed))
     }
 
     /// Returns true if most pages were left unanswered for a while, and not only those of one path or
     /// client, such as long polls or a crawler's.
     fn is_hanging(self) -> bool {
+        if self.total.unanswered <= self.total.failed {
+            return false;
+        }
         let mut pages: Requests = self.counted.pages().collect();
         let all = Counts::of(pages.iter().copied());
         let Some(outage) = find_outage(&pages, &|outcome| outcome == Outcome::Unanswered) else {
@@ -232,7 +266,8 @@ impl Rules<'_> {
 
     fn widespread(self, outcome: Outcome) -> Failures {
         let (place, ended_at) = self.locate(&|_| true, outcome);
-        Failures { suspect: Suspect::Widespread { outcome, place }, ended_at }
+        let log = self.log.map(str::to_owned);
+        Failures { suspect: Suspect::Widespread { outcome, own: self.total, place, log }, ended_at }
     }
 
     /// Returns where these requests have an outcome, and until when if that has ended.

@@ -340,6 +340,36 @@ fn a_busier_site_hides_no_droplet() {
     expect(tally, "web3 fails 100% of its requests in shop.log, the others 0%");
 }
 
+#[test]
+fn a_single_log_only_speaks_if_all_logs_together_do_not() {
+    let with_log = |mut tally: Tally, droplets: &[u64], count: i64, target: &str, status| {
+        for id in ALL {
+            let facts = request(target, if droplets.contains(id) { status } else { 200 });
+            for index in 0..count {
+                tally.add(DropletId(*id), at(index * END_S / count), "b.log", &facts);
+            }
+        }
+        tally
+    };
+    let only_files = || {
+        let mut tally = Tally::default();
+        add(&mut tally, ALL, 2000, &request("/a.png", 200));
+        tally
+    };
+
+    let outage = site(&[(ALL, 100, "/", 500)]);
+    expect(with_log(outage, &[3], 15, "/", 500), "49% of the requests fail, on all droplets");
+    expect(
+        with_log(only_files(), ALL, 50, "/", 500),
+        "100% of the requests fail in b.log, on all droplets",
+    );
+    expect(with_log(only_files(), ALL, 5, "/", 500), "6,015 requests, 15 failed");
+    expect(
+        with_log(only_files(), &[3], 15, "/poll", 499),
+        "6,045 requests, 0 failed, 15 unanswered",
+    );
+}
+
 fn sentences(tally: &mut Tally, expected: &Expected) -> Vec<String> {
     let summary = tally.summarise(at(0), at(END_S), &[], expected);
     summary.sentences(&TimeZone::UTC).iter().map(ToString::to_string).collect()

@@ -65,21 +65,23 @@ impl Summary {
         let (claim, mut detail) = match self.suspect.as_ref()? {
             Suspect::Droplets { names, own, others, log, .. } => {
                 let (claim, detail) = self.describe_droplets(names, *own, *others);
-                let place = log.as_ref().map(|log| format!(" in {log}")).unwrap_or_default();
-                (claim, place + &detail)
+                (claim, in_log(log.as_deref()) + &detail)
             }
             Suspect::Path { name, own, place } => (
                 format!("{name} {} on {place}", self.tense("fails", "failed")),
                 format!(", in {} of its requests", share(*own, own.failed)),
             ),
-            Suspect::Widespread { outcome, place } => {
-                let share = share(self.total, self.total.with(*outcome));
+            Suspect::Widespread { outcome, own, place, log } => {
+                let share = share(*own, own.with(*outcome));
                 let verb = if *outcome == Outcome::Unanswered {
                     self.tense("are unanswered", "were unanswered")
                 } else {
                     self.tense("fail", "failed")
                 };
-                (format!("{share} of the requests {verb}"), format!(", on {place}"))
+                (
+                    format!("{share} of the requests {verb}"),
+                    format!("{}, on {place}", in_log(log.as_deref())),
+                )
             }
             Suspect::Client(_) => return None,
         };
@@ -193,6 +195,10 @@ impl BusyClient {
         };
         Sentence { topic: Topic::Traffic, claim, detail: detail.to_owned() }
     }
+}
+
+fn in_log(log: Option<&str>) -> String {
+    log.map(|log| format!(" in {log}")).unwrap_or_default()
 }
 
 fn clock(at: Timestamp, zone: &TimeZone) -> String {
