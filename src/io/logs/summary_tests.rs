@@ -203,3 +203,18 @@ fn failed_logins_are_only_listed_if_their_unit_was_asked_for() {
         assert_eq!(summarise(&LogSource::Journal(units), [entry.to_string()]).errors.len(), rows);
     }
 }
+
+#[test]
+fn a_log_of_only_the_failures_never_replaces_the_complete_one() {
+    let mut output = String::new();
+    for second in 0..PERIOD_S {
+        let failure = access(second, "GET /pay", 500, BROWSER, "-");
+        writeln!(output, "==> /5xx.log <==\n{failure}").unwrap();
+        // The complete log is 20 seconds behind.
+        if second < PERIOD_S - 20 {
+            let success = access(second, "GET /", 200, BROWSER, "-") + "\n";
+            write!(output, "==> /all.log <==\n{failure}\n{}", success.repeat(4)).unwrap();
+        }
+    }
+    assert_eq!(summarise(&LogSource::Files(Vec::new()), [output]).total.requests, 900);
+}

@@ -64,7 +64,9 @@ pub(super) fn remove_copies(droplets: &mut [DropletLog]) {
 
 /// The log that is nearer to the visitors has the requests that hang, and those for static files.
 fn knows_more(log: LogSize, other: LogSize) -> bool {
-    if log.failures.abs_diff(other.failures) >= MORE_FAILURES {
+    // A log of only the failed requests can be ahead of a complete one that is buffered.
+    let are_alike = log.requests.min(other.requests) * 2 >= log.requests.max(other.requests);
+    if are_alike && log.failures.abs_diff(other.failures) >= MORE_FAILURES {
         return log.failures > other.failures;
     }
     (log.requests, log.failures) > (other.requests, other.failures)
