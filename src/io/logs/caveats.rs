@@ -66,10 +66,12 @@ impl Caveat {
     ) -> Option<Self> {
         let readable = summary.silent.iter().filter(|id| !notices.lacks_lines(**id));
         let mut silent: Vec<_> = readable.filter_map(|id| observation.member(*id)).collect();
-        if silent.is_empty() {
+        // Without any request, the note about the shortfall says it all.
+        let has_none = summary.total.requests == 0;
+        if silent.is_empty() || (has_none && summary.gaps.shortfall.is_some()) {
             return None;
         }
-        if summary.total.requests == 0 && summary.gaps.shortfall.is_none() {
+        if has_none {
             let text = format!("No access log has requests in this period. {FIND_THE_LOG}");
             return Some(Self::new(Level::Info, text));
         }
@@ -95,9 +97,8 @@ impl Caveat {
         let mut names_by_text = BTreeMap::<(bool, String), Vec<&str>>::new();
         for silence in &summary.gaps.silences {
             if silence.since.is_some() || silence.until.is_some() {
-                let has_ended = silence.until.is_some();
                 names_by_text
-                    .entry((has_ended, silence.describe(zone)))
+                    .entry((!silence.is_alarming, silence.describe(zone)))
                     .or_default()
                     .push(&silence.droplet);
             }
@@ -111,9 +112,9 @@ impl Caveat {
                 format!("No droplet has logged a request since {time}"),
             ));
         }
-        for ((has_ended, text), names) in names_by_text {
+        for ((is_harmless, text), names) in names_by_text {
             let text = format!("{}: {text}", short_list(&names, |name| *name));
-            caveats.push(if has_ended {
+            caveats.push(if is_harmless {
                 Self::new(Level::Info, text)
             } else {
                 Self::new(Level::Warning, format!("{text}. {CHECK_THE_SERVER}"))

@@ -21,6 +21,9 @@ const MIN_EXPECTED_REQUESTS: f64 = 60.0;
 /// A load balancer always has a few errors of its own.
 const MIN_MISSING_ERROR_SHARE: f64 = 0.01;
 
+/// nginx can keep its lines in a buffer, which guides advise to flush within this time.
+const LONGEST_BUFFERING_S: i64 = 60;
+
 /// What the logs should have. The default expects nothing, as is right for a search.
 #[derive(Clone, Default)]
 pub struct Expected {
@@ -31,6 +34,8 @@ pub struct Expected {
     /// Until then, all logs were read. A droplet that was read early lacks the lines after it.
     pub read_until: Option<Timestamp>,
     pub balancer: Option<BalancerCounts>,
+    /// With sticky sessions, a droplet pauses whenever its few visitors do.
+    pub has_sticky_sessions: bool,
 }
 
 /// What the load balancer has counted for all of its droplets together.
@@ -58,6 +63,8 @@ pub struct Silence {
     pub since: Option<Timestamp>,
     /// `None` if it lasts.
     pub until: Option<Timestamp>,
+    /// Whether it lasts, and neither a buffer nor sticky sessions explain it.
+    pub is_alarming: bool,
 }
 
 /// What the summary has not seen.
@@ -84,6 +91,13 @@ impl Gaps {
                 let due = serving_since.as_second()..read_until_s(counted, expected);
                 gaps.silences.extend(find_silence(droplet, &due, counted));
                 read.push(droplet);
+            }
+        }
+
+        if expected.has_sticky_sessions {
+            gaps.silences.retain(|silence| silence.is_alarming);
+            for silence in &mut gaps.silences {
+                silence.is_alarming = silence.since.is_none();
             }
         }
 
@@ -124,6 +138,7 @@ fn find_silence(droplet: &DropletLog, due: &Range<i64>, counted: &Counted) -> Op
         droplet: droplet.name.to_owned(),
         since: if has_served_before(silence) { time(silence.start - 1) } else { None },
         until: if silence.end > end_s { None } else { time(silence.end) },
+        is_alarming: silence.end > end_s && due.end - silence.start > LONGEST_BUFFERING_S,
     })
 }
 

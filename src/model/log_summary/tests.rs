@@ -529,16 +529,22 @@ fn a_droplet_that_is_silent_or_unread_is_no_success() {
     let all_serve = expected(300.0, 0.0);
     let mut detached = all_serve.clone();
     detached.serving.remove(&DropletId(3));
-    let read_early = Expected { read_until: Some(at(65)), ..all_serve.clone() };
+    let read_early = Expected { read_until: Some(at(35)), ..all_serve.clone() };
     let unread = Expected { unread: [DropletId(3)].into(), ..all_serve.clone() };
+    let sticky = Expected { has_sticky_sessions: true, ..all_serve.clone() };
 
     for (seconds, expected, sentence) in [
-        (0..60, &all_serve, "No requests are logged on web3. The rest has 260 requests, 0 failed"),
-        (0..0, &unread, "Logs of web3 are missing. The rest has 200 requests, 0 failed"),
-        (0..90, &all_serve, "290 requests, 0 failed"),
+        (
+            0..30,
+            &all_serve,
+            "web3 logged no requests since 00:00:29. The logs have 230 requests, 0 failed",
+        ),
+        (0..0, &unread, "Lines of web3 are missing. The logs have 200 requests, 0 failed"),
+        (0..60, &all_serve, "260 requests, 0 failed"),
         (40..100, &all_serve, "260 requests, 0 failed"),
-        (0..60, &detached, "260 requests, 0 failed"),
-        (0..60, &read_early, "260 requests, 0 failed"),
+        (0..30, &detached, "230 requests, 0 failed"),
+        (0..30, &read_early, "230 requests, 0 failed"),
+        (0..30, &sticky, "230 requests, 0 failed"),
     ] {
         assert_eq!(sentences(&mut site_with(seconds), expected), [sentence]);
     }

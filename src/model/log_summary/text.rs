@@ -47,7 +47,7 @@ impl Summary {
         if let Some(failures) = self.failure_sentence(zone) {
             sentences.push(failures);
         } else if sentences.is_empty() {
-            sentences.extend(self.sentence_without_failures());
+            sentences.extend(self.sentence_without_failures(zone));
         }
         sentences.extend(self.busy_client.as_ref().map(BusyClient::sentence));
         sentences
@@ -93,21 +93,24 @@ impl Summary {
 
     /// Returns the number of requests, unless a busy client says more. Without the logs of some
     /// droplets, that number is no all-clear.
-    fn sentence_without_failures(&self) -> Option<Sentence> {
+    fn sentence_without_failures(&self, zone: &TimeZone) -> Option<Sentence> {
         let total = self.total.sentence();
-        let lasting: Vec<_> = self.gaps.silences.iter().filter(|it| it.until.is_none()).collect();
+        let lasting: Vec<_> = self.gaps.silences.iter().filter(|it| it.is_alarming).collect();
         let claim = if self.total.requests == 0 {
             return Some(total);
         } else if !lasting.is_empty() {
-            format!("No requests are logged on {}", short_list(&lasting, |it| it.droplet.clone()))
+            let names = short_list(&lasting, |it| it.droplet.clone());
+            let last = lasting.iter().filter_map(|it| it.since).max();
+            let since = last.map(|at| format!(" since {}", clock(at, zone))).unwrap_or_default();
+            format!("{names} logged no requests{since}")
         } else if !self.gaps.unread.is_empty() {
-            format!("Logs of {} are missing", short_list(&self.gaps.unread, String::clone))
+            format!("Lines of {} are missing", short_list(&self.gaps.unread, String::clone))
         } else {
             let has_client = matches!(self.suspect, Some(Suspect::Client(_)));
             let has_problem = self.total.is_notable(self.total.unanswered);
             return if has_client && !has_problem { None } else { Some(total) };
         };
-        Some(Sentence { topic: Topic::Gap, claim, detail: format!(". The rest has {total}") })
+        Some(Sentence { topic: Topic::Gap, claim, detail: format!(". The logs have {total}") })
     }
 
     /// Returns a claim and its detail.

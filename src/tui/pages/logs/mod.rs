@@ -191,7 +191,11 @@ impl LogsPage {
             return Expected::default();
         };
         let responses = observation.responses.as_deref().unwrap_or_default();
-        self.digest.expected(observation, responses, context.cluster.spec.timing.metrics_step)
+        let step = context.cluster.spec.timing.metrics_step;
+        Expected {
+            has_sticky_sessions: context.review().is_some_and(|review| review.has_sticky_sessions),
+            ..self.digest.expected(observation, responses, step)
+        }
     }
 
     /// Handles the keys of the summary. Returns `None` for all others.

@@ -64,16 +64,18 @@ pub async fn run(
     let ((mut digest, until), responses) =
         join(read(collector, &query, observation), read_responses).await;
 
+    let is_sticky = has_sticky_sessions(subject.client(), observation);
     let mut expected = Expected::default();
     if query.grep.is_empty() {
         let steps = responses.as_deref().unwrap_or_default();
         expected = digest.expected(observation, steps, step);
         expected.read_until = Some(observation.at);
+        expected.has_sticky_sessions = is_sticky;
     }
     let summary = digest.summarise(query.since, until, &[], &expected);
 
     let mut caveats = Vec::new();
-    if has_sticky_sessions(subject.client(), observation) {
+    if is_sticky {
         caveats.extend(Caveat::of_sticky_sessions(&summary));
     }
     if query.grep.is_empty() {
