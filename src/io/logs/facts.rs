@@ -117,7 +117,9 @@ fn error_facts(line: &str) -> LineFacts {
 
 /// Python quotes each line of code with four spaces before it, and that code often names errors.
 fn is_inside_python_trace(line: &str) -> bool {
-    if PYTHON_TRACE_STARTS.iter().any(|start| line.trim_start().starts_with(start)) {
+    // The traces in a group of exceptions have a margin.
+    let text = line.trim_start_matches([' ', '|', '+']).trim_start_matches("Exception Group ");
+    if PYTHON_TRACE_STARTS.iter().any(|start| text.starts_with(start)) {
         return true;
     }
     let is_indented = line.strip_prefix("    ").is_some_and(|code| !code.starts_with([' ', '|']));
@@ -246,6 +248,8 @@ mod tests {
             "Traceback (most recent call last):",
             r#"    raise KeyError("cart")"#,
             "    except KeyError:",
+            "    |     raise KeyError(name)",
+            "  + Exception Group Traceback (most recent call last):",
         ] {
             assert_eq!(facts(line, "/").error, None, "{line}");
         }

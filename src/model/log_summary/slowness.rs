@@ -50,11 +50,12 @@ fn find_by(
         let requests = droplet.requests();
         percentile.of(&mut requests.filter_map(|(_, it)| answered_in_ms(it)).collect::<Vec<_>>())
     };
-    let mut figures_ms: Vec<f32> = counted.droplets.iter().filter_map(figure_ms).collect();
-    figures_ms.stable_sort_by(f32::total_cmp);
-    let usual_ms = Percentile::Median.of(&mut figures_ms.clone())?;
+    let mut all_ms: Vec<f32> = counted.droplets.iter().filter_map(figure_ms).collect();
+    all_ms.stable_sort_by(f32::total_cmp);
+    // Most droplets can be slow at once, so the comparison is with the quicker ones.
+    let usual_ms = all_ms[all_ms.len().checked_sub(1)? / 4];
     let slow_ms = MIN_SLOW_MS.max(usual_ms * TIMES_THE_USUAL);
-    if *figures_ms.last()? <= slow_ms {
+    if *all_ms.last()? <= slow_ms {
         return None;
     }
 
