@@ -1,12 +1,14 @@
 # shellcheck shell=sh disable=SC2154
 # Prints the logs of web servers, and the rotated parts of any log. The caller sets `since` and `end`
 # in seconds since 1970, `lines` to the most lines of a log, and `mark` to the start of the script's
-# own lines.
+# own lines. `follows` is empty unless new lines are wanted too.
 
 export LC_ALL=C
 root=${DROPSCALE_LOG_ROOT:-/var/log}
 max_logs=50
 tab=$(printf '\t')
+newline='
+'
 followed=
 
 # Prints the first time after byte $2 of file $1. Fails for an unknown format.
@@ -70,8 +72,7 @@ choose_rotated() {
     # Copying or compressing can change a file long after its last line.
     if first=$(time_at "${oldest_read:-$1}" 1) && [ "$first" -lt "$complete" ]; then complete=$first; fi
     [ "$complete" -gt "$since" ] || return 0
-    echo "${mark}complete $complete" >&2
-    echo "${mark}note older rotated logs are not read, so the period is shortened" >&2
+    printf '%s\n' "${mark}complete $complete ${1#"$root"/}" "${mark}note older rotated logs are not read" >&2
   }
 }
 
@@ -110,42 +111,78 @@ is_web_log() {
   tail -c 20000 "$1" 2>/dev/null | grep -aqE 'HTTP/[0-9.]+" [0-9]{3} |"status":|(\[|:)(error|warn|crit)\]'
 }
 
-# Lists the current logs in the web servers' folders, the most recently changed first.
-# shellcheck disable=SC2012
-list_web_logs() {
-  set --
+is_error_log() {
+  case ${1##*/} in *access*) return 1 ;; *error*) return 0 ;; esac
+  return 1
+}
+
+is_stock_log() {
+  case ${1#"$root"/} in
+    nginx/access.log | nginx/error.log | apache2/access.log | apache2/error.log) return 0 ;;
+    apache2/other_vhosts_access.log | httpd/access_log | httpd/error_log | httpd/ssl_access_log) return 0 ;;
+  esac
+  return 1
+}
+
+# Succeeds if log $1 has rotated files that reach into the period. Unlike `list_rotated`, this starts no
+# program, which matters with hundreds of logs.
+may_have_rotated() {
+  case $changed in *"$newline$1"[.-][0-9]* | *"$newline${1%.*}"[.-][0-9]*) return 0 ;; esac
+  return 1
+}
+
+has_changed() {
+  case $changed in *"$newline$1$newline"*) return 0 ;; esac
+  may_have_rotated "$1"
+}
+
+# Prints the rank and the path of each current log in the web servers' folders. If there are too many,
+# the stock logs come first, and the requests of the period before the errors.
+rank_web_logs() {
   for folder in "$root/nginx" "$root/apache2" "$root/httpd" "$root/caddy"; do
-    if [ -d "$folder" ] && { [ ! -x "$folder" ] || [ ! -r "$folder" ]; }; then
+    # Caddy's folder is often closed and empty, because Caddy logs to the journal.
+    if [ -d "$folder" ] && [ ! -x "$folder" ] && [ "$folder" != "$root/caddy" ]; then
       echo "${mark}note cannot open $folder: Permission denied" >&2
     fi
     for file in "$folder"/* "$folder"/*/*; do
-      if [ -f "$file" ] && ! is_compressed "$file" && ! is_rotated "$file"; then set -- "$@" "$file"; fi
+      if [ ! -f "$file" ] || is_compressed "$file" || is_rotated "$file"; then
+        continue
+      elif is_stock_log "$file"; then
+        rank=1
+      elif has_changed "$file"; then
+        if is_error_log "$file"; then rank=3; else rank=2; fi
+      elif [ -n "$follows" ]; then
+        rank=4
+      else
+        continue
+      fi
+      if is_web_log "$file"; then printf '%s\n' "$rank $file"; fi
     done
   done
-  [ $# -gt 0 ] || return 0
+}
 
-  count=0 has_denied=
-  ls -dtL -- "$@" | while IFS= read -r file; do
-    is_web_log "$file" || continue
+list_web_logs() {
+  count=0
+  rank_web_logs | sort | while read -r rank file; do
     if [ ! -r "$file" ]; then
-      if [ -z "$has_denied" ] && reaches_into_period "$file"; then
-        echo "${mark}note cannot open $file: Permission denied" >&2
-        has_denied=yes
-      fi
+      case $rank in
+        1) printf '%s\n' "${mark}note cannot open $file: Permission denied" >&2 ;;
+        2 | 3) printf '%s\n' "${mark}note the SSH user may not read $file" >&2 ;;
+      esac
     elif [ $((count += 1)) -le $max_logs ]; then
       printf '%s\n' "$file"
-    else
-      reaches_into_period "$file" && echo "${mark}note only the $max_logs newest logs are read. Name yours in logs.files" >&2
+    elif [ "$rank" -lt 4 ]; then
+      echo "${mark}note only $max_logs logs are read. Name yours in logs.files" >&2
       break
     fi
   done
 }
 
-# Prints the part of file $1, with $2 bytes, that has the period: its first byte, its end, the size
-# and the path.
+# Prints the part of file $1 that has the period: its first byte, its end, the size and the path. The
+# file has $2 bytes, and belongs to log $3.
 find_part() {
   size=$2
-  reaches_into_period "$1" || return 0
+  case $changed in *"$newline$1$newline"*) ;; *) return 0 ;; esac
   high=$size
   [ -z "$end" ] || bisect "$1" "$end"
   last=$high
@@ -154,17 +191,19 @@ find_part() {
 
   if [ $((last - low)) -gt $((lines * 2000)) ]; then
     low=$((last - lines * 2000))
-    if at=$(time_at "$1" "$low"); then echo "${mark}complete $((at + 1))" >&2; fi
+    if at=$(time_at "$1" "$low"); then printf '%s\n' "${mark}complete $((at + 1)) ${3#"$root"/}" >&2; fi
   fi
   [ "$low" -ge "$last" ] || printf '%s\n' "$low $last $size $1"
 }
 
 # Prints the parts of log $1, with $2 bytes, and of its rotated files.
 find_parts() {
-  choose_rotated "$1" | while IFS= read -r rotated; do
-    find_part "$rotated" $(($(wc -c <"$rotated")))
-  done
-  find_part "$1" "$2"
+  if may_have_rotated "$1"; then
+    choose_rotated "$1" | while IFS= read -r rotated; do
+      find_part "$rotated" $(($(wc -c <"$rotated"))) "$1"
+    done
+  fi
+  find_part "$1" "$2" "$1"
 }
 
 # Prints the bytes from $1 to $2 of file $3.
@@ -198,10 +237,11 @@ label() {
 }
 
 print_web_logs() {
+  changed=$newline$(find -L "$root/nginx" "$root/apache2" "$root/httpd" "$root/caddy" -maxdepth 2 -type f -size +0c \
+    -newermt "@$((since - 1))" 2>/dev/null)$newline
   logs=$(list_web_logs)
   set -f
-  IFS='
-'
+  IFS=$newline
   # shellcheck disable=SC2086
   set -- $logs
   unset IFS
@@ -212,17 +252,18 @@ print_web_logs() {
   for log; do
     log_size=$(($(wc -c <"$log")))
     parts=$(find_parts "$log" "$log_size")
-    count=$(($(count_lines "$parts")))
-    total=$((total + (count < lines ? count : lines)))
-    followed="$followed$((log_size + 1)) $log
-"
+    count=0
+    [ -z "$parts" ] || count=$(($(count_lines "$parts")))
+    is_error_log "$log" || total=$((total + (count < lines ? count : lines)))
+    followed="$followed$((log_size + 1)) $log$newline"
     shift
     set -- "$@" "$log" "$parts" "$count"
   done
 
-  # Many busy logs share twice the lines of one, so that they arrive in time.
+  # Many busy access logs share twice the lines of one, so that they arrive in time.
   while [ $# -gt 0 ]; do
     kept=$((($3 < lines ? $3 : lines) * 2 * lines / (total + 1) + 1000))
+    ! is_error_log "$1" || kept=$((lines / 2))
     [ "$kept" -le "$lines" ] || kept=$lines
     if [ "$3" -ge "$kept" ]; then
       echo "${mark}cut ${1#"$root"/}"

@@ -1,7 +1,7 @@
 //! Reads the logs of many droplets as one.
 //!
 //! A [`LogReader`] reads one droplet. `remote` does that over SSH: it runs a `script`, and `stream`
-//! limits what that writes. `parse`, `time` and `severity` turn the output into lines, with the
+//! and `past` limit what that writes. `parse`, `time` and `severity` turn the output into lines, with the
 //! tables in `formats`. The [`Collector`] has a reader for each droplet, and `merge` puts their
 //! lines in order. A `notice` explains every line that is missing.
 //!
@@ -25,6 +25,7 @@ mod merge;
 mod notice;
 mod notices;
 mod parse;
+mod past;
 mod remote;
 mod request;
 mod script;

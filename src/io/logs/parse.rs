@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::formats::without_colors;
 use super::long_line::{self, LongLine, MAX_LINE_CHARS};
+use super::past::Cut;
 use super::request::{find_time_after, read_request};
 use super::script::{JOURNAL_DENIED, MARK};
 use super::severity::is_inside_trace;
@@ -65,6 +66,8 @@ pub struct LineParser {
     cut_log: Option<String>,
     /// What has turned out while a line was parsed.
     notices: Vec<LogNotice>,
+    /// The logs that lack their older lines.
+    pub cuts: Vec<Cut>,
 }
 
 /// A line with a time stamp, which the next lines may continue.
@@ -109,6 +112,7 @@ impl LineParser {
             has_times: BTreeMap::new(),
             cut_log: None,
             notices: Vec::new(),
+            cuts: Vec::new(),
         })
     }
 
@@ -183,8 +187,10 @@ impl LineParser {
             "note" if is_for_summary => return Err(message(value)),
             "cut" if is_for_summary => self.cut_log = Some(value.to_owned()),
             "complete" if is_for_summary => {
-                if let Ok(second) = value.parse() {
-                    return Err(LogNotice::complete_since(second));
+                if let Some((second, log)) = value.split_once(' ')
+                    && let Ok(complete_since_s) = second.parse()
+                {
+                    self.cuts.push(Cut { log: log.to_owned(), complete_since_s });
                 }
             }
             "web" => return Ok(Vec::from_iter(self.parse_web_line(value))),
@@ -214,7 +220,7 @@ impl LineParser {
         if self.cut_log.as_deref() == Some(path) && !has_no_time {
             self.cut_log = None;
             // The cut can be in the middle of a second.
-            self.notices.push(LogNotice::complete_since(line.at.as_second() + 1));
+            self.cuts.push(Cut { log: path.to_owned(), complete_since_s: line.at.as_second() + 1 });
         }
         Some(line)
     }

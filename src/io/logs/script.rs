@@ -62,7 +62,10 @@ pub fn command_for_summary(query: &LogQuery) -> String {
         LogEnd::Now | LogEnd::Never => String::new(),
     };
     let since = query.since.as_second();
-    let variables = format!("since={since} end={end} lines={} mark='{MARK}'", lines + SPARE_LINES);
+    let follows = if query.end == LogEnd::Never { "yes" } else { "" };
+    let lines = lines + SPARE_LINES;
+    let variables =
+        format!("since={since} end={end} follows={follows} lines={lines} mark='{MARK}'");
     exec_until_input_closes(&["date '+%s %z %N'", &variables, WEB_LOGS, &body].join("\n"))
 }
 

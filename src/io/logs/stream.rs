@@ -2,17 +2,16 @@
 //! lines, limited to a rate.
 
 use std::time::Duration;
-use std::vec::Drain;
 
 use jiff::Timestamp;
 use tokio::time::{Instant, timeout_at};
 
 use super::parse::{FILE_HEADING, LineParser, message};
-use super::script::{PAST_ENDS, past_lines_to_read};
+use super::past::PastLines;
+use super::script::PAST_ENDS;
 use super::{LogEnd, LogLine, LogNotice, LogQuery, LogReport, LogSink, MAX_LINES_PER_SECOND};
 use crate::io::ssh::{LineReader, SshError};
 use crate::model::cluster::{LogSource, short_list};
-use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -95,8 +94,7 @@ impl LogStream<'_> {
 
     async fn read_past(&mut self) -> StreamEnd {
         let mut deadline = PastDeadline::new(self.longest_pause());
-        let mut past =
-            PastLines { has_web_logs: self.parser.is_past_marked(), ..PastLines::default() };
+        let mut past = PastLines::new(self.parser.is_past_marked());
         let mut is_first_line = true;
 
         let end = loop {
@@ -122,7 +120,7 @@ impl LogStream<'_> {
         if has_timed_out && (self.query.end != LogEnd::Never || self.parser.is_past_marked()) {
             self.sink.notify(LogNotice::Unreachable(SshError::NoResponse(PAST_TIMEOUT))).await;
         }
-        past.report(self.query, self.sink).await;
+        past.report(&self.parser.cuts, self.query, self.sink).await;
         end
     }
 
@@ -222,71 +220,6 @@ pub async fn report_missing_times(parser: &LineParser, source: &LogSource, sink:
     sink.notify(message(&text)).await;
 }
 
-/// The newest lines of the past that match a query.
-#[derive(Default)]
-struct PastLines {
-    lines: Vec<LogLine>,
-    has_web_logs: bool,
-    /// Older lines of the journal, which those of a busy web server must not push out.
-    spared: Vec<LogLine>,
-    searched: usize,
-    matching: usize,
-}
-
-impl PastLines {
-    fn add(&mut self, line: LogLine, query: &LogQuery) {
-        if line.at < query.since {
-            return;
-        }
-        self.searched += 1;
-
-        let is_after_end = matches!(query.end, LogEnd::At(end) if line.at > end);
-        if !is_after_end && contains_ignoring_case(&line.text, &query.grep) {
-            self.matching += 1;
-            self.lines.push(line);
-        }
-
-        // Trimming sorts the lines, so it waits until there are twice as many as needed.
-        if self.lines.len() > query.max_past_lines * 2 {
-            self.keep_newest(query.max_past_lines);
-        }
-    }
-
-    /// Several files arrive one after another, so the last lines are not always the newest.
-    fn keep_newest(&mut self, count: usize) {
-        let dropped = drain_oldest(&mut self.lines, count);
-        if self.has_web_logs {
-            self.spared.extend(dropped.filter(|line| !line.is_of_web_server()));
-            drain_oldest(&mut self.spared, count);
-        }
-    }
-
-    async fn report(mut self, query: &LogQuery, sink: &LogSink) {
-        self.keep_newest(query.max_past_lines);
-        if self.matching > query.max_past_lines {
-            sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
-        } else if self.searched > past_lines_to_read(query)
-            && !matches!(query.source, LogSource::Command(_))
-        {
-            sink.notify(LogNotice::Truncated(past_lines_to_read(query))).await;
-        }
-
-        if !self.spared.is_empty()
-            && let Some(first) = self.lines.first()
-        {
-            // The cut can be in the middle of a second.
-            sink.notify(LogNotice::complete_since(first.at.as_second() + 1)).await;
-            self.lines.splice(..0, self.spared);
-        }
-        sink.send(LogReport::Past(self.lines)).await;
-    }
-}
-
-fn drain_oldest(lines: &mut Vec<LogLine>, kept: usize) -> Drain<'_, LogLine> {
-    lines.stable_sort_by_key(|line| line.at);
-    lines.drain(..lines.len().saturating_sub(kept))
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -296,7 +229,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::io::logs::{LogOrigin, Severity};
+    use crate::io::logs::LogOrigin;
     use crate::model::cluster::Droplet;
 
     /// Reads a command that writes three old lines, and `later` after five seconds.
@@ -414,37 +347,5 @@ mod tests {
             read(LogEnd::Never, "needle", "x\n".repeat(5000) + "Needle\n").await.1,
             ["", "Needle"]
         );
-    }
-
-    #[tokio::test]
-    async fn a_busy_web_server_shortens_the_period_but_not_the_journal() {
-        let (reports, mut received) = mpsc::channel(10);
-        let origin = LogOrigin::new(&Droplet::example(1, "web"));
-        let sink = &LogSink { origin, reports, without_times: Arc::default() };
-        let query = &LogQuery {
-            source: LogSource::default(),
-            since: Timestamp::UNIX_EPOCH,
-            end: LogEnd::Now,
-            grep: String::new(),
-            max_past_lines: 2,
-        };
-        let line = |second| LogLine {
-            at: Timestamp::from_second(second).unwrap(),
-            origin: sink.origin.clone(),
-            source: if second == 1 { "shop" } else { "nginx" }.to_owned(),
-            severity: Severity::Error,
-            text: String::new(),
-        };
-
-        let mut past = PastLines { has_web_logs: true, ..PastLines::default() };
-        for second in 1..10 {
-            past.add(line(second), query);
-        }
-        past.report(query, sink).await;
-
-        let mut next = || received.try_recv().unwrap().1;
-        assert_eq!(next(), LogReport::Notice(LogNotice::Truncated(2)));
-        assert_eq!(next(), LogReport::Notice(LogNotice::complete_since(9)));
-        assert_eq!(next(), LogReport::Past([1, 8, 9].map(line).into()));
     }
 }

@@ -215,7 +215,7 @@ fn a_rotated_log_that_is_not_read_shortens_the_period() {
 
     let (_, long) = summary(&fleet, &["--since", "5h"]);
     assert_eq!((&long["shortened"], &long["total"]["requests"]), (&json!(true), &json!(7)));
-    let note = "base: older rotated logs are not read, so the period is shortened";
+    let note = "base: older rotated logs are not read";
     assert_eq!(long["notes"], json!([note]));
 
     let (_, short) = summary(&fleet, &["--since", "5m"]);
