@@ -148,14 +148,14 @@ fn find_shortfall(
     counted: &Counted,
 ) -> Option<Shortfall> {
     let period = counted.period;
-    let step_s = balancer.step.as_secs().cast_signed();
+    let length_s = balancer.step.as_secs().cast_signed();
     let mut steps = balancer.steps.clone();
     steps.retain(|it| {
-        it.at.as_second() - step_s >= period.since.as_second() && it.at <= period.until
+        it.at.as_second() - length_s >= period.since.as_second() && it.at <= period.until
     });
-    let whole = Comparison::of(&steps, read, step_s)?;
+    let whole = Comparison::of(&steps, counted, length_s)?;
     // A log that only starts late is the right one.
-    let newest = Comparison::of(&steps[steps.len() * 2 / 3..], read, step_s)?;
+    let newest = Comparison::of(&steps[steps.len() * 2 / 3..], counted, length_s)?;
 
     let receiving = read.iter().filter(|droplet| !balancer.unhealthy.contains(&droplet.id)).count();
     let read_share = (receiving as f64 / balancer.droplets.max(1) as f64).min(1.0);
@@ -194,13 +194,14 @@ struct Comparison {
 impl Comparison {
     /// The steps of the API need not line up with the times in a log. So the logs are also counted a
     /// step earlier and later, and their highest counts apply.
-    fn of(steps: &[Responses], droplets: &[&DropletLog], step_s: i64) -> Option<Self> {
+    fn of(steps: &[Responses], counted: &Counted, length_s: i64) -> Option<Self> {
         let responses = Responses::sum(steps)?;
-        let seconds = steps.first()?.at.as_second() - step_s..responses.at.as_second();
+        let seconds = steps.first()?.at.as_second() - length_s..responses.at.as_second();
 
         let mut comparison = Self { responses, logged_requests: 0, logged_errors: 0 };
-        for shift_s in [-step_s, 0, step_s] {
-            let requests = droplets.iter().flat_map(|droplet| droplet.requests());
+        for shift_s in [-length_s, 0, length_s] {
+            // A droplet that has been taken out since then has its share of the requests too.
+            let requests = counted.requests();
             let counts =
                 Counts::of(requests.filter(|(it, _)| seconds.contains(&(it.second + shift_s))));
             comparison.logged_requests = comparison.logged_requests.max(counts.requests);

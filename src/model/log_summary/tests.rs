@@ -510,6 +510,9 @@ fn logs_that_lack_what_the_load_balancer_counts_say_so_first() {
     let mut hanging = site(&[(&[3], 100, "/", 499)]);
     assert!(sentences(&mut hanging, &expected(400.0, 100.0))[0].starts_with("web3 leaves"));
 
+    let mut taken_out = site(&[(&[4], 100, "/", 500)]);
+    assert!(sentences(&mut taken_out, &expected(400.0, 100.0))[0].starts_with("web4 fails"));
+
     let mut one_of_three = Tally::default();
     add(&mut one_of_three, &[1], 100, &request("/", 200));
     assert_eq!(sentences(&mut one_of_three, &expected(2900.0, 900.0)), ["100 requests, 0 failed"]);
