@@ -117,7 +117,8 @@ impl Outlook {
         };
 
         if let Some(droplets) = explanation.keeps {
-            return Self { title: format!("Keeping {droplets}"), style: theme.capacity, ..steady };
+            let title = format!("Keeping {}", plural(droplets, "droplet"));
+            return Self { title, style: theme.capacity, ..steady };
         }
         if decision.wanted == ScalingAction::NoChange {
             return steady.with_countdown(decision, context);

@@ -163,7 +163,7 @@ impl View for Overview {
             (KeyAction::FailRequests, "fail"),
             (KeyAction::CrashDroplet, "crash"),
             (KeyAction::Release { works: true }, ""),
-            (KeyAction::Release { works: false }, "good, bad release"),
+            (KeyAction::Release { works: false }, "release good, bad"),
             (KeyAction::Open, "details"),
             (KeyAction::Page(PageName::Clusters), "clusters"),
             (KeyAction::Account, "account"),

@@ -320,7 +320,7 @@ async fn a_slightly_busier_droplet_is_not_the_reason_for_keeping_the_others() {
         night.pass(1).await;
         headlines.push(overview(&night).1.lines().nth(2).unwrap().trim().to_owned());
     }
-    let keeping = headlines.iter().find(|row| row.starts_with("Keeping 3  CPU "));
+    let keeping = headlines.iter().find(|row| row.starts_with("Keeping 3 droplets  CPU "));
     let reason = "but the recent load was too high for 2 droplets";
     assert!(keeping.is_some_and(|row| row.ends_with(reason)), "{headlines:#?}");
 }

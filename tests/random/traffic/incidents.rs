@@ -103,7 +103,7 @@ fn a_full_database_is_no_reason_to_raise_the_maximum() {
 #[ignore = "slow: .ci/run runs it"]
 fn a_droplet_that_only_answers_errors_is_named_and_marked() {
     let day = site(12).with(soon(Kind::Broken).on("web001"));
-    let status = expect_at_end(&day, &["web001 may be failing: it sends hardly any data"]);
+    let status = expect_at_end(&day, &["web001 may be failing: its outbound traffic is low"]);
     assert!(status.lines().any(|row| row.starts_with("web001 ") && row.contains("may be failing")));
 
     visits(&day, 11).remove(0).0.screen("D").expect("Take web001");

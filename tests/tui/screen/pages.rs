@@ -19,8 +19,8 @@ use super::{Screen, clone, run};
 #[test]
 fn droplets_are_only_called_missing_while_they_are() {
     for (cpu, note) in [
-        ([90.0, 90.0], "▄ shortage now"),
-        ([90.0, 20.0], "▄ past shortage"),
+        ([90.0, 90.0], "▄ too few now"),
+        ([90.0, 20.0], "▄ too few then"),
         ([20.0, 20.0], " allowed"),
     ] {
         let mut screen = Screen::new(Fixture::new(3));

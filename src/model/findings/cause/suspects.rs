@@ -83,7 +83,7 @@ pub(super) fn failing(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCa
     }
 
     let summary = format!("{} may be failing", suspects.names());
-    let detail = format!("{} hardly any data", suspects.number("it sends", "they send"));
+    let detail = format!("{} outbound traffic is low", suspects.number("its", "their"));
     let cause = suspects.accuse(CauseKind::FailingDroplet, &summary, detail, suspects.see_errors());
     Some(cause.with_brief(format!("{} may be failing", suspects.counted())))
 }

@@ -300,9 +300,9 @@ impl<'a> Charts<'a> {
             return None;
         }
         if self.ends_now && self.is_short_now() {
-            return Some(Span::styled("▄ shortage now", theme.warning));
+            return Some(Span::styled("▄ too few now", theme.warning));
         }
-        Some(Span::styled("▄ past shortage", theme.label))
+        Some(Span::styled("▄ too few then", theme.label))
     }
 
     fn is_short_now(&self) -> bool {
