@@ -10,14 +10,14 @@ pub const CRAWLER_REQUEST_FACTOR: f64 = 2.0;
 pub struct Access {
     pub requests_per_second: f64,
     pub failing_share: f64,
-    pub cause: Cause,
+    pub cause: FailureReason,
     pub crawler_share: f64,
     pub p95_s: f64,
 }
 
 /// Why requests fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Cause {
+pub enum FailureReason {
     #[default]
     Overload,
     Database,

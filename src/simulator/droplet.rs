@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
 
-use super::access::Cause;
+use super::access::FailureReason;
 use super::machine::Machine;
 use super::size::Size;
 
@@ -173,11 +173,11 @@ impl Droplet {
         }
 
         access.cause = if self.answers_errors && has_runaway {
-            Cause::Runaway
+            FailureReason::Runaway
         } else if is_down {
-            Cause::Down
+            FailureReason::Down
         } else if self.answers_errors {
-            Cause::Bug
+            FailureReason::Bug
         } else {
             return;
         };

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::sleep;
 
-use super::access::{Access, Cause};
+use super::access::{Access, FailureReason};
 use super::{LabelledSamples, SharedWorld, World};
 use crate::io::logs::{
     LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, Severity,
@@ -207,12 +207,12 @@ impl Second {
     fn background(&self, rng: &mut Rng) -> Option<Message> {
         let message = match self.access.cause {
             _ if self.is_first => shop(Severity::Info, "listening on port 8080 with 8 workers"),
-            Cause::Down => failure(Cause::Down, rng).1,
-            Cause::Runaway if rng.bool() => {
+            FailureReason::Down => failure(FailureReason::Down, rng).1,
+            FailureReason::Runaway if rng.bool() => {
                 shop(Severity::Info, "still resizing upload 8841 (212 MB)")
             }
-            Cause::Runaway => failure(Cause::Runaway, rng).1,
-            Cause::Bug => return None,
+            FailureReason::Runaway => failure(FailureReason::Runaway, rng).1,
+            FailureReason::Bug => return None,
             _ if self.access.p95_s >= BUSY_P95_S => {
                 shop(Severity::Warning, "all 8 workers are busy")
             }
@@ -264,15 +264,15 @@ fn choose_page(rng: &mut Rng) -> (&'static str, f64) {
 }
 
 /// Returns the status of a failed request, and what the shop says about it.
-fn failure(cause: Cause, rng: &mut Rng) -> (u16, Message) {
+fn failure(cause: FailureReason, rng: &mut Rng) -> (u16, Message) {
     let (status, text) = match cause {
-        Cause::Overload => (504, "timeout: no free worker"),
-        Cause::Database => {
+        FailureReason::Overload => (504, "timeout: no free worker"),
+        FailureReason::Database => {
             (500, &*format!("pool: no connection to db after {} ms", rng.u8(28..40)))
         }
-        Cause::Bug => (500, "column \"discount\" does not exist"),
-        Cause::Runaway => (504, "error: no free worker after 30s"),
-        Cause::Down => (503, "cannot connect to the database: too many open files"),
+        FailureReason::Bug => (500, "column \"discount\" does not exist"),
+        FailureReason::Runaway => (504, "error: no free worker after 30s"),
+        FailureReason::Down => (503, "cannot connect to the database: too many open files"),
     };
     (status, shop(Severity::Error, text))
 }

@@ -2,7 +2,7 @@
 //! request takes [`CPU_SECONDS`] of one vCPU. Work beyond the capacity waits in a queue, and fails
 //! if the queue is full. The `application` may limit the requests before that.
 
-use super::access::{Access, Cause};
+use super::access::{Access, FailureReason};
 use super::application::Application;
 use super::trouble::Conditions;
 
@@ -187,9 +187,9 @@ impl Machine {
             requests_per_second,
             failing_share: failures_per_second / requests_per_second.max(f64::EPSILON),
             cause: if self.conditions.failing_share > 0.0 {
-                Cause::Database
+                FailureReason::Database
             } else {
-                Cause::Overload
+                FailureReason::Overload
             },
             crawler_share: 0.0,
             p95_s: self.response.p95_s,

@@ -9,7 +9,8 @@ use crate::io::ssh::SshError;
 use crate::model::cluster::{Droplet, LoadBalancer};
 use crate::model::findings::Level;
 use crate::model::survey::{
-    Facts, Forwarding, Report, Topic, connection_notes, judge_base, judge_changes, judge_clone,
+    Facts, Forwarding, SurveyReport, Topic, connection_notes, judge_base, judge_changes,
+    judge_clone,
 };
 
 /// Older files on a base droplet are no sign of data.
@@ -49,7 +50,7 @@ impl Balancer<'_> {
 /// The survey of one droplet.
 pub(crate) struct Survey {
     pub droplet: Droplet,
-    pub report: Report,
+    pub report: SurveyReport,
     /// `None` if the script has not run.
     pub facts: Option<Facts>,
 }
@@ -101,7 +102,7 @@ impl Survey {
         login: SurveyLogin<'_>,
         droplet: &Droplet,
         arguments: &[String],
-        judge: impl FnOnce(&Facts) -> Report,
+        judge: impl FnOnce(&Facts) -> SurveyReport,
     ) -> Self {
         let output = match login.run_script(droplet, arguments).await {
             Ok(output) => output,
@@ -127,7 +128,7 @@ impl Survey {
     }
 
     fn skipped(droplet: &Droplet, reason: &str, remedy: &str) -> Self {
-        let mut report = Report::default();
+        let mut report = SurveyReport::default();
         report.add_gap(Topic::Droplet, reason, remedy);
         Self { droplet: droplet.clone(), report, facts: None }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::survey_script::script;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::model::cluster::Droplet;
-use crate::model::survey::{Facts, Report};
+use crate::model::survey::{Facts, SurveyReport};
 
 /// The script ends itself, so that nothing stays behind if the connection is lost.
 const LAUNCHER: [&str; 7] = ["timeout", "-s", "KILL", "17", "sh", "-s", "--"];
@@ -126,7 +126,7 @@ impl SudoFailure {
         Ok(Self::Refused(message.unwrap_or_else(|| format!("exit code {code}"))))
     }
 
-    pub fn explain(&self, user: &str, report: &mut Report) {
+    pub fn explain(&self, user: &str, report: &mut SurveyReport) {
         let allow = format!(
             "add `{user} ALL=(root) NOPASSWD: ALL` with `visudo -f /etc/sudoers.d/dropscale`. \
              Snapshots keep that file, so delete it after the survey"

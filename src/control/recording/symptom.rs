@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 use crate::control::worker::ClusterState;
 use crate::io::live::Anomaly;
 use crate::model::findings::FindingKind;
-use crate::model::policy::{Cause, Decision, Diagnosis, Refusal};
+use crate::model::policy::{Decision, LoadDiagnosis, LoadSource, Refusal};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub enum Symptom {
+pub enum RecordedSymptom {
     Unhealthy,
     Off,
     DiskFull,
@@ -46,10 +46,10 @@ pub struct Sighting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub droplet: Option<u64>,
     #[serde(flatten)]
-    pub symptom: Symptom,
+    pub symptom: RecordedSymptom,
 }
 
-impl Symptom {
+impl RecordedSymptom {
     pub(super) fn of_anomaly(anomaly: &Anomaly) -> Option<Self> {
         Some(match anomaly {
             Anomaly::OomKill { .. } => Self::OutOfMemory,
@@ -71,9 +71,9 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     let mut sightings = Vec::new();
     for finding in cluster.findings.iter() {
         let symptom = match finding.kind {
-            FindingKind::Off => Symptom::Off,
-            FindingKind::DiskFull { .. } => Symptom::DiskFull,
-            FindingKind::ServerErrors { .. } => Symptom::ErrorWarning,
+            FindingKind::Off => RecordedSymptom::Off,
+            FindingKind::DiskFull { .. } => RecordedSymptom::DiskFull,
+            FindingKind::ServerErrors { .. } => RecordedSymptom::ErrorWarning,
             _ => continue,
         };
         sightings.push(Sighting { droplet: finding.droplet.map(|id| id.0), symptom });
@@ -83,8 +83,8 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     sightings.extend(cluster.evaluation.as_ref().and_then(|it| diagnosed(&it.diagnosis, decision)));
     for refusal in &decision.blocked_by {
         let symptom = match refusal {
-            Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },
-            Refusal::SpendingLimit { .. } => Symptom::AtSpendingLimit,
+            Refusal::AtMaximum { max, .. } => RecordedSymptom::AtMaximum { droplets: *max },
+            Refusal::SpendingLimit { .. } => RecordedSymptom::AtSpendingLimit,
             _ => continue,
         };
         sightings.push(Sighting { droplet: None, symptom });
@@ -92,12 +92,12 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     sightings
 }
 
-fn diagnosed(diagnosis: &Diagnosis, decision: &Decision) -> Option<Sighting> {
+fn diagnosed(diagnosis: &LoadDiagnosis, decision: &Decision) -> Option<Sighting> {
     let concern = diagnosis.concerns(decision).into_iter().find(|it| it.needs_attention)?;
     let symptom = match concern.cause {
-        Cause::OneDroplet if diagnosis.has_overloaded_droplet() => Symptom::Busiest,
-        Cause::UnevenWork => Symptom::UnevenWork,
-        Cause::Shared if diagnosis.is_stall() => Symptom::Stall,
+        LoadSource::OneDroplet if diagnosis.has_overloaded_droplet() => RecordedSymptom::Busiest,
+        LoadSource::UnevenWork => RecordedSymptom::UnevenWork,
+        LoadSource::Shared if diagnosis.is_stall() => RecordedSymptom::Stall,
         _ => return None,
     };
     Some(Sighting { droplet: concern.droplet.map(|id| id.0), symptom })
@@ -112,7 +112,11 @@ mod tests {
         let text =
             r#"[{"droplet":7,"kind":"on_fire","degrees":451},{"kind":"at_maximum","droplets":6}]"#;
         let read: Vec<Sighting> = serde_json::from_str(text).unwrap();
-        let symptoms: Vec<Symptom> = read.into_iter().map(|sighting| sighting.symptom).collect();
-        assert_eq!(symptoms, [Symptom::Unknown, Symptom::AtMaximum { droplets: 6 }]);
+        let symptoms: Vec<RecordedSymptom> =
+            read.into_iter().map(|sighting| sighting.symptom).collect();
+        assert_eq!(
+            symptoms,
+            [RecordedSymptom::Unknown, RecordedSymptom::AtMaximum { droplets: 6 }]
+        );
     }
 }

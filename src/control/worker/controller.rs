@@ -22,11 +22,10 @@ use crate::control::scaling::{
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, elapsed, parse_releasing};
-use crate::model::findings::CauseHistory;
-use crate::model::findings::{findings, other_limits};
+use crate::model::findings::{CauseHistory, findings, other_limits};
 use crate::model::policy::{
-    Assessment, Decision, Diagnosis, ForecastMode, Past, Policy, Reason, Refusal, ScalingAction,
-    ScalingMode, decide_after, diagnose,
+    Assessment, Decision, ForecastMode, LoadDiagnosis, Past, Policy, Reason, Refusal,
+    ScalingAction, ScalingMode, decide_after, diagnose,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -231,7 +230,7 @@ impl ClusterController {
         &mut self,
         observation: &mut Observation,
         policy: &Policy,
-    ) -> (Diagnosis, Decision) {
+    ) -> (LoadDiagnosis, Decision) {
         let has_targets = !policy.targets.is_empty();
         if has_targets {
             Box::pin(self.observer.add_responses(observation)).await;
@@ -280,7 +279,7 @@ impl ClusterController {
     fn require_sources(
         &self,
         decision: &mut Decision,
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         observation: &Observation,
         policy: &Policy,
     ) {
@@ -296,7 +295,7 @@ impl ClusterController {
         }
     }
 
-    pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> Diagnosis {
+    pub(crate) fn diagnose(&self, observation: &Observation, policy: &Policy) -> LoadDiagnosis {
         diagnose(observation, &self.spec, policy, self.past(), self.ignores_errors())
     }
 

@@ -6,19 +6,19 @@ use std::sync::{Arc, OnceLock};
 use super::overdue;
 use crate::control::next::{Goal, Situation};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Series};
-use crate::model::findings::CauseHistory;
 use crate::model::findings::{
-    Circumstances, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList, ProblemSources,
+    CauseHistory, Circumstances, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList,
+    ProblemSources,
 };
 use crate::model::policy::{
-    Assessment, Decision, Diagnosis, Evidence, Explanation, Past, Policy, Ruler,
+    Assessment, Decision, Evidence, Explanation, LoadDiagnosis, Past, Policy, Ruler,
 };
 
 /// A cluster at one moment, and what to do about it.
 #[derive(Debug, Clone)]
 pub(crate) struct Evaluation {
     pub observation: Arc<Observation>,
-    pub diagnosis: Arc<Diagnosis>,
+    pub diagnosis: Arc<LoadDiagnosis>,
     pub assessment: Arc<Assessment>,
     pub decision: Arc<Decision>,
     pub findings: Arc<Vec<Finding>>,
@@ -37,7 +37,7 @@ pub(crate) struct Evaluation {
 /// A cluster that has been read and decided on.
 pub(crate) struct Decided<'a> {
     pub observation: Arc<Observation>,
-    pub diagnosis: Diagnosis,
+    pub diagnosis: LoadDiagnosis,
     pub decision: Arc<Decision>,
     pub findings: Arc<Vec<Finding>>,
     pub policy: Arc<Policy>,

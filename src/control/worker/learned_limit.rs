@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use crate::control::scaling::delete_each_tag;
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Problem};
-use crate::model::policy::Diagnosis;
+use crate::model::policy::LoadDiagnosis;
 
 /// The samples remember a limit for hours, so a failed write can wait for this many steps.
 const RETRY_STEPS: u32 = 5;
@@ -29,7 +29,7 @@ impl LimitWriter {
     /// Remembers what has to be written after an evaluation.
     pub fn compare(
         &mut self,
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         observation: &Observation,
         spec: &ClusterSpec,
     ) {
@@ -50,7 +50,11 @@ impl LimitWriter {
 }
 
 impl TagChange {
-    fn find(diagnosis: &Diagnosis, observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
+    fn find(
+        diagnosis: &LoadDiagnosis,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Option<Self> {
         let is_misconfigured = observation.problems.iter().any(Problem::is_misconfiguration);
         if is_misconfigured || observation.require_known_tags().is_err() {
             return None;

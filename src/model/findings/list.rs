@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::explained::Insight;
 use super::{Finding, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings};
 use crate::model::policy::diagnosis::Basis;
-use crate::model::policy::{Assessment, Decision, Diagnosis, Evidence};
+use crate::model::policy::{Assessment, Decision, Evidence, LoadDiagnosis};
 use crate::util::sort::Sort;
 
 /// The problems of a cluster, the worst first.
@@ -22,7 +22,7 @@ pub(crate) struct ProblemList {
 /// What an evaluation has worked out before its problems.
 pub(crate) struct ProblemSources<'a> {
     pub evidence: Evidence<'a>,
-    pub diagnosis: &'a Diagnosis,
+    pub diagnosis: &'a LoadDiagnosis,
     pub decision: &'a Decision,
     pub assessment: &'a Assessment,
     pub findings: &'a [Finding],

@@ -3,7 +3,7 @@
 
 use super::{CauseKind, Finding, FindingGroup, FindingKind, Level, Rank};
 use crate::model::cluster::{Advice, DropletId, Work};
-use crate::model::policy::Cause;
+use crate::model::policy::LoadSource;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NoticeKind {
@@ -15,7 +15,7 @@ pub(crate) enum NoticeKind {
     Unanswered,
     LikelyCause(CauseKind),
     /// The load is not what it seems.
-    Diagnosis(Cause),
+    Diagnosis(LoadSource),
     /// A certificate of the load balancer has failed, or expires soon.
     Certificate,
     /// A clone is tried, or did not help.

@@ -25,8 +25,8 @@ pub(crate) use evidence::assessment::{
     HoldEnd, LASTING_SAMPLES, Ruler, Side, are_errors_high_twice, format_estimate, format_rate,
 };
 pub(crate) use evidence::diagnosis::{
-    CLEARLY_MORE, Cause, Diagnosis, Evidence, LostTraffic, Past, RESPONSE_STEPS, cap_load_averages,
-    diagnose, is_far_slower, is_mostly_served, known_good_load,
+    CLEARLY_MORE, Evidence, LoadDiagnosis, LoadSource, LostTraffic, Past, RESPONSE_STEPS,
+    cap_load_averages, diagnose, is_far_slower, is_mostly_served, known_good_load,
 };
 pub(crate) use evidence::estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
 pub(crate) use evidence::spare::{RemainingLoad, usage_of_smallest};

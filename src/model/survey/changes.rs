@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::data::has_part;
 use super::facts::{Facts, Section};
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use super::sites;
 use super::start::is_application;
 use crate::model::cluster::{plural, short_list};
@@ -30,7 +30,7 @@ const PUBLIC_FOLDERS: &str = "public web webroot";
 const GENERATED_FOLDERS: &str = "backup backups compiled data files generated languages log logs \
      media sessions storage temp templates_c tmp upgrade upload uploads wflogs";
 
-pub fn judge_changes(facts: &Facts, report: &mut Report) {
+pub fn judge_changes(facts: &Facts, report: &mut SurveyReport) {
     let folders = application_folders(facts);
     let searched =
         if folders.is_empty() { USUAL_FOLDERS.map(Path::new).to_vec() } else { folders.clone() };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::facts::{Facts, Folder, Process, Section};
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use super::start::is_application;
 use crate::model::cluster::plural;
 use crate::util::sort::Sort;
@@ -69,7 +69,7 @@ const SOURCE_FOLDERS: &str =
 const UPLOAD_PATHS: [&str; 4] =
     ["/storage/app/", "/content/images/", "/sites/default/files/", "/public/system/"];
 
-pub fn judge_base(facts: &Facts, report: &mut Report) {
+pub fn judge_base(facts: &Facts, report: &mut SurveyReport) {
     find_database_servers(facts, report);
 
     let databases =
@@ -89,7 +89,7 @@ pub fn judge_base(facts: &Facts, report: &mut Report) {
 }
 
 /// Any file counts on a clone, because no person works there.
-pub fn judge_clone(facts: &Facts, report: &mut Report) {
+pub fn judge_clone(facts: &Facts, report: &mut SurveyReport) {
     let period = "since the clone was created";
     let mut evidence: Vec<String> = sqlite_files(facts)
         .map(|path| format!("{} was written {period}", place(facts, path)))
@@ -132,7 +132,7 @@ pub(super) fn database_product(process: &Process) -> Option<&'static str> {
     Some(product)
 }
 
-fn find_database_servers(facts: &Facts, report: &mut Report) {
+fn find_database_servers(facts: &Facts, report: &mut SurveyReport) {
     // A server has many processes, and the script has measured one of them.
     let mut sizes: BTreeMap<String, Option<u64>> = BTreeMap::new();
     for process in facts.processes.values() {
@@ -361,7 +361,7 @@ fn count_with_subfolders(facts: &Facts, count: impl Fn(&Folder) -> u32) -> Vec<(
     totals
 }
 
-fn add_limited(report: &mut Report, risk: &Risk, evidence: Vec<String>) {
+fn add_limited(report: &mut SurveyReport, risk: &Risk, evidence: Vec<String>) {
     let omitted = evidence.len().saturating_sub(MAX_PATHS);
     for line in evidence.into_iter().take(MAX_PATHS) {
         report.add(risk, line);

@@ -2,7 +2,7 @@
 
 use super::facts::{Facts, Page, Section, Visit};
 use super::network::server_on;
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use super::{Endpoint, Forwarding, names, sites};
 use crate::model::cluster::HealthCheck;
 use crate::util::sort::Sort;
@@ -42,7 +42,7 @@ const FAILING_CHECK: Risk =
 /// The script follows no more redirects than this.
 const MAX_REDIRECTS: usize = 3;
 
-pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut Report) {
+pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut SurveyReport) {
     if let Some(site) = forwarding.site {
         judge_visits(facts, site.port, report);
         if serves_https(facts) && !forwarding.offers_https {
@@ -66,7 +66,7 @@ pub(super) fn serves_https(facts: &Facts) -> bool {
     facts.listeners.iter().any(|listener| listener.port == 443)
 }
 
-fn judge_visits(facts: &Facts, port: u16, report: &mut Report) {
+fn judge_visits(facts: &Facts, port: u16, report: &mut SurveyReport) {
     let looping = facts.visits.iter().filter(|visit| leads_to_itself(facts, visit));
     if let Some(visit) = looping.min_by_key(|visit| (visit.host.len(), &visit.host)) {
         let server = server_on(facts, port);
@@ -106,7 +106,7 @@ fn judge_visits(facts: &Facts, port: u16, report: &mut Report) {
     }
 }
 
-fn judge_scheme(facts: &Facts, endpoint: Endpoint, report: &mut Report) {
+fn judge_scheme(facts: &Facts, endpoint: Endpoint, report: &mut SurveyReport) {
     if endpoint.uses_tls {
         return;
     }
@@ -152,7 +152,7 @@ fn judge_health_check(
     facts: &Facts,
     check: &HealthCheck,
     site: Option<Endpoint>,
-    report: &mut Report,
+    report: &mut SurveyReport,
 ) {
     if check.protocol == "tcp" {
         let reason = "the load balancer only tests whether the port is open";

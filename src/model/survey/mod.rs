@@ -25,7 +25,7 @@ pub(crate) use changes::judge_changes;
 pub(crate) use connections::connection_notes;
 pub(crate) use facts::Facts;
 pub(crate) use names::www_twin;
-pub(crate) use report::{Finding, REMEDIES_PAGE, Report, Topic};
+pub(crate) use report::{Finding, REMEDIES_PAGE, SurveyReport, Topic};
 
 use crate::model::cluster::{Droplet, HealthCheck};
 
@@ -51,8 +51,12 @@ pub(crate) struct Forwarding {
 }
 
 /// Judges a base droplet. Queue workers have no forwarding.
-pub(crate) fn judge_base(facts: &Facts, base: &Droplet, forwarding: Option<&Forwarding>) -> Report {
-    let mut report = Report::default();
+pub(crate) fn judge_base(
+    facts: &Facts,
+    base: &Droplet,
+    forwarding: Option<&Forwarding>,
+) -> SurveyReport {
+    let mut report = SurveyReport::default();
     data::judge_base(facts, &mut report);
     once::judge(facts, &mut report);
     start::judge(facts, forwarding.is_none(), &mut report);
@@ -66,8 +70,8 @@ pub(crate) fn judge_base(facts: &Facts, base: &Droplet, forwarding: Option<&Forw
 }
 
 /// Judges the files that were written on a clone since its creation.
-pub(crate) fn judge_clone(facts: &Facts) -> Report {
-    let mut report = Report::default();
+pub(crate) fn judge_clone(facts: &Facts) -> SurveyReport {
+    let mut report = SurveyReport::default();
     data::judge_clone(facts, &mut report);
     report
 }

@@ -2,7 +2,7 @@
 
 use super::facts::{Facts, Page, Visit};
 use super::http::serves_https;
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use crate::model::cluster::covers_domain;
 use crate::util::sort::Sort;
 
@@ -20,7 +20,7 @@ pub fn www_twin(host: &str) -> String {
     }
 }
 
-pub fn judge(facts: &Facts, certificate_names: &[String], report: &mut Report) {
+pub fn judge(facts: &Facts, certificate_names: &[String], report: &mut SurveyReport) {
     let covers = |host: &str| covers_domain(certificate_names, host);
     let mut visits: Vec<&Visit> = facts.visits.iter().chain(&facts.other_visits).collect();
     visits.stable_sort_by_key(|visit| visit.host.clone());
@@ -48,7 +48,7 @@ pub fn judge(facts: &Facts, certificate_names: &[String], report: &mut Report) {
     }
 }
 
-fn add(report: &mut Report, name: &str, relation: &str) {
+fn add(report: &mut SurveyReport, name: &str, relation: &str) {
     if report.uncovered_names.iter().any(|known| known == name) {
         return;
     }

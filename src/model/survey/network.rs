@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Forwarding;
 use super::facts::{Facts, FirewallRule, Listener, Section};
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use crate::model::cluster::Droplet;
 
 const DNS_PORT: u16 = 53;
@@ -24,7 +24,12 @@ const FIXED_NETWORK: Risk = Risk {
     remedy: "Let cloud-init configure the network again",
 };
 
-pub fn judge(facts: &Facts, base: &Droplet, forwarding: Option<&Forwarding>, report: &mut Report) {
+pub fn judge(
+    facts: &Facts,
+    base: &Droplet,
+    forwarding: Option<&Forwarding>,
+    report: &mut SurveyReport,
+) {
     let mut ports = BTreeSet::new();
     if let Some(forwarding) = forwarding {
         ports.extend(forwarding.site.map(|site| site.port));
@@ -65,7 +70,7 @@ pub(super) fn server_on(facts: &Facts, port: u16) -> &str {
     }
 }
 
-fn judge_port(facts: &Facts, port: u16, report: &mut Report) {
+fn judge_port(facts: &Facts, port: u16, report: &mut SurveyReport) {
     let listeners: Vec<&Listener> =
         facts.listeners.iter().filter(|listener| listener.port == port).collect();
     if listeners.iter().any(|listener| listener.address.is_unspecified()) {

@@ -1,7 +1,7 @@
 //! Finds what must exist only once: scheduled jobs, the identity of a VPN, and first-boot scripts.
 
 use super::facts::{Facts, Process, Section};
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use crate::model::cluster::plural;
 
 const JOB: Risk = Risk {
@@ -53,7 +53,7 @@ const INSTALLED_FILES: [&str; 7] = [
     "cloudflared-update",
 ];
 
-pub fn judge(facts: &Facts, report: &mut Report) {
+pub fn judge(facts: &Facts, report: &mut SurveyReport) {
     find_jobs(facts, report);
     find_identities(facts, report);
     for script in &facts.first_boot_scripts {
@@ -66,7 +66,7 @@ pub fn judge(facts: &Facts, report: &mut Report) {
     report.conclude(Topic::RunsOnce, "found no job or VPN that clones would repeat");
 }
 
-fn find_jobs(facts: &Facts, report: &mut Report) {
+fn find_jobs(facts: &Facts, report: &mut SurveyReport) {
     for table in &facts.cron_tables {
         if table.jobs > 0 && !is_from_installer(&table.path) {
             report.add(&JOB, format!("{} has {}", table.path, plural(table.jobs, "cron job")));
@@ -94,7 +94,7 @@ fn find_jobs(facts: &Facts, report: &mut Report) {
     }
 }
 
-fn find_identities(facts: &Facts, report: &mut Report) {
+fn find_identities(facts: &Facts, report: &mut SurveyReport) {
     for key in &facts.vpn_keys {
         if !facts.units_for_one_host.contains(&key.service) {
             report.add(&IDENTITY, format!("{} has the key of a VPN", key.path));

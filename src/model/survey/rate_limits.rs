@@ -2,11 +2,11 @@
 //! is a note.
 
 use super::facts::Directive;
-use super::{Facts, Finding, Report, Topic, sites};
+use super::{Facts, Finding, SurveyReport, Topic, sites};
 
 const CONSEQUENCE: &str = "A throttled crawler would look like an overload, and add droplets.";
 
-pub fn judge(facts: &Facts, report: &mut Report) {
+pub fn judge(facts: &Facts, report: &mut SurveyReport) {
     // The load balancer counts the errors of every site behind it.
     let reachable = sites::on_port(facts).chain(sites::visited(facts));
     for Directive { name, file } in reachable.flat_map(|site| &site.limits_with_errors) {

@@ -113,7 +113,7 @@ impl Gap {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Report {
+pub struct SurveyReport {
     pub findings: Vec<Finding>,
     /// What people should know, although the droplet may be ready to be cloned.
     pub notes: Vec<Finding>,
@@ -124,7 +124,7 @@ pub struct Report {
     pub uncovered_names: Vec<String>,
 }
 
-impl Report {
+impl SurveyReport {
     pub(super) fn add(&mut self, risk: &Risk, evidence: String) {
         let finding = Finding {
             topic: risk.topic,

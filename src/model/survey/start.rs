@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::data::database_product;
 use super::facts::{Facts, Pm2Application, Process, Section};
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use crate::model::cluster::short_list;
 
 const MISSING_ON_CLONES: &str = "It would not run on a clone.";
@@ -38,7 +38,7 @@ const RUNTIMES: &str = "python node ruby bundle php java dotnet bun deno";
 /// Real chains are as short as service, socket, target. The limit also ends cycles.
 const MAX_STARTER_DEPTH: usize = 3;
 
-pub fn judge(facts: &Facts, is_queue_worker: bool, report: &mut Report) {
+pub fn judge(facts: &Facts, is_queue_worker: bool, report: &mut SurveyReport) {
     judge_containers(facts, report);
 
     let mut programs: BTreeSet<&str> =
@@ -112,7 +112,7 @@ fn must_start(facts: &Facts, process: &Process, is_queue_worker: bool) -> bool {
         || is_under_pm2(facts, process)
 }
 
-fn judge_process(facts: &Facts, process: &Process, report: &mut Report) {
+fn judge_process(facts: &Facts, process: &Process, report: &mut SurveyReport) {
     if is_under_pm2(facts, process) {
         return;
     }
@@ -132,7 +132,7 @@ fn judge_process(facts: &Facts, process: &Process, report: &mut Report) {
 }
 
 /// Each user has their own pm2, with its own list and its own service.
-fn judge_pm2(facts: &Facts, report: &mut Report) {
+fn judge_pm2(facts: &Facts, report: &mut SurveyReport) {
     for (pid, pm2) in &facts.pm2_daemons {
         let Some(daemon) = facts.processes.get(pid) else { continue };
         if pm2.is_restored || daemon.is_in_container() {
@@ -167,7 +167,7 @@ fn judge_pm2(facts: &Facts, report: &mut Report) {
     }
 }
 
-fn judge_started_by_hand(facts: &Facts, name: &str, report: &mut Report) {
+fn judge_started_by_hand(facts: &Facts, name: &str, report: &mut SurveyReport) {
     if facts.enabled_services.contains(&format!("{name}.service")) {
         return;
     }
@@ -189,7 +189,7 @@ fn starts_at_boot(facts: &Facts, name: &str, depth: usize) -> bool {
     depth > 0 && unit.starters.iter().any(|starter| starts_at_boot(facts, starter, depth - 1))
 }
 
-fn judge_containers(facts: &Facts, report: &mut Report) {
+fn judge_containers(facts: &Facts, report: &mut SurveyReport) {
     if facts.containers.is_empty() || facts.has_unit_for_containers {
         return;
     }

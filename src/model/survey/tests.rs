@@ -22,11 +22,11 @@ fn forwarding() -> Forwarding {
     }
 }
 
-fn judge_behind(forwarding: &Forwarding, output: &str) -> Report {
+fn judge_behind(forwarding: &Forwarding, output: &str) -> SurveyReport {
     judge_base(&Facts::parse(output.lines()), &Droplet::example(1, "web-1"), Some(forwarding))
 }
 
-fn judge(output: &str) -> Report {
+fn judge(output: &str) -> SurveyReport {
     judge_behind(&forwarding(), output)
 }
 
@@ -35,7 +35,7 @@ fn visited(lines: &str) -> String {
     STATELESS.replace("visit shop.example.com / 200 own", &lines.replace("; ", "\n"))
 }
 
-fn evidence(report: &Report) -> String {
+fn evidence(report: &SurveyReport) -> String {
     let all: Vec<&str> = report.findings.iter().map(|finding| finding.evidence.as_str()).collect();
     all.join("; ")
 }
@@ -273,9 +273,9 @@ fn a_redirect_of_some_paths_only_loops_if_the_load_balancer_ends_https() {
 }
 
 /// Compares a droplet with its snapshot. Semicolons separate the lines.
-fn compare(droplet: &str, lines: &str) -> Report {
+fn compare(droplet: &str, lines: &str) -> SurveyReport {
     let output = format!("{droplet}\n{}", lines.replace("; ", "\n"));
-    let mut report = Report::default();
+    let mut report = SurveyReport::default();
     judge_changes(&Facts::parse(output.lines()), &mut report);
     report
 }

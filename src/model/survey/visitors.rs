@@ -2,7 +2,7 @@
 
 use super::facts::{Directive, Facts, RuleKind, Section, Site};
 use super::network::server_on;
-use super::report::{Report, Risk, Topic};
+use super::report::{Risk, SurveyReport, Topic};
 use super::{Forwarding, sites};
 
 const SHARED_LIMIT: Risk = Risk {
@@ -29,7 +29,7 @@ const INVALID_CONFIGURATION: Risk = Risk {
     remedy: "Keep one such line, and check the result with `nginx -t`",
 };
 
-pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut Report) {
+pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut SurveyReport) {
     let Some(endpoint) = forwarding.site else { return };
     let visited: Vec<&Site> = sites::visited(facts).collect();
     let server = server_on(facts, endpoint.port);

@@ -12,7 +12,7 @@ use crate::model::cluster::{
     ScalingRecord, Series, Timing,
 };
 use crate::model::findings::LoadText;
-use crate::model::policy::{Decision, Diagnosis, Past, Policy, decide_after, diagnose};
+use crate::model::policy::{Decision, LoadDiagnosis, Past, Policy, decide_after, diagnose};
 
 const STEP: Duration = Duration::from_secs(120);
 
@@ -189,7 +189,7 @@ impl Story {
         self
     }
 
-    pub fn diagnosis(&self) -> Diagnosis {
+    pub fn diagnosis(&self) -> LoadDiagnosis {
         let past = Past {
             droplets: &self.usages,
             records: &self.records,

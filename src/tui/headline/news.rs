@@ -11,7 +11,7 @@ use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{Advice, ReleaseState, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind};
-use crate::model::policy::Cause;
+use crate::model::policy::LoadSource;
 use crate::tui::format::clock;
 use crate::tui::status::repeats_failure;
 use crate::tui::tab::Tab;
@@ -187,7 +187,7 @@ fn subject_of(problem: &Notice) -> Subject {
         return Subject::Harm;
     }
     match problem.kind {
-        NoticeKind::Trial | NoticeKind::Diagnosis(Cause::Shared) => return Subject::Trial,
+        NoticeKind::Trial | NoticeKind::Diagnosis(LoadSource::Shared) => return Subject::Trial,
         NoticeKind::Overdue => return Subject::Overdue,
         NoticeKind::Explained => return Subject::ExplainedChecks,
         NoticeKind::ErroredBalancer => return Subject::Outage,

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::control::doctor::Survey;
-use crate::model::survey::{Finding, Report, Topic};
+use crate::model::survey::{Finding, SurveyReport, Topic};
 use crate::util::text::wrap_prose;
 
 const LABEL_WIDTH: usize = 14;
@@ -15,7 +15,7 @@ const LABEL_WIDTH: usize = 14;
 const INDENT: usize = 4 + LABEL_WIDTH;
 
 /// Lists the findings and notes, then the topics that passed, and then what was not checked.
-pub fn checklist(report: &Report, style: Style) -> String {
+pub fn checklist(report: &SurveyReport, style: Style) -> String {
     let mut list = Checklist { text: String::new(), style };
 
     let topics: BTreeSet<Topic> = report.findings.iter().map(|finding| finding.topic).collect();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::RecordedFacts;
 use super::episode::{Ending, Episode, EpisodeKind};
 use crate::control::recording::entry::{ReleaseResult, time};
-use crate::control::recording::symptom::Symptom;
+use crate::control::recording::symptom::RecordedSymptom;
 use crate::model::cluster::{format_duration, plural, short_list};
 use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
@@ -156,37 +156,39 @@ pub fn what_happened(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<Phr
 
 fn describe_symptom(
     facts: &RecordedFacts,
-    symptom: &Symptom,
+    symptom: &RecordedSymptom,
     episodes: &[&Episode],
 ) -> Option<Phrase> {
     let (who, count) = droplets(facts, episodes);
     Some(match symptom {
-        Symptom::Unhealthy if count > 1 => who.with("failed their health checks"),
-        Symptom::Unhealthy => who.with("failed its health check"),
-        Symptom::Off => who.with("went off"),
-        Symptom::DiskFull => who.with("had a nearly full disk"),
-        Symptom::OutOfMemory => who.with("ran out of memory"),
-        Symptom::StolenCpu => who.with("lost CPU time to the host"),
-        Symptom::Stall => Phrase::plain(
+        RecordedSymptom::Unhealthy if count > 1 => who.with("failed their health checks"),
+        RecordedSymptom::Unhealthy => who.with("failed its health check"),
+        RecordedSymptom::Off => who.with("went off"),
+        RecordedSymptom::DiskFull => who.with("had a nearly full disk"),
+        RecordedSymptom::OutOfMemory => who.with("ran out of memory"),
+        RecordedSymptom::StolenCpu => who.with("lost CPU time to the host"),
+        RecordedSymptom::Stall => Phrase::plain(
             "the droplets had CPU to spare, so they may have been waiting for a database"
                 .to_owned(),
         ),
-        Symptom::UnevenWork => {
+        RecordedSymptom::UnevenWork => {
             Phrase::plain("old droplets were full while new ones idled".to_owned())
         }
-        Symptom::Busiest => who.with("had far more load than the other droplets"),
-        Symptom::Runaway { program } => {
+        RecordedSymptom::Busiest => who.with("had far more load than the other droplets"),
+        RecordedSymptom::Runaway { program } => {
             Phrase::named(format!("{program} ran away with the CPU on {}", who.text))
         }
-        Symptom::LowMemory { program } => {
+        RecordedSymptom::LowMemory { program } => {
             who.with(&format!("ran low on memory, with {program} using the most"))
         }
-        Symptom::AtMaximum { droplets } => Phrase::plain(format!(
+        RecordedSymptom::AtMaximum { droplets } => Phrase::plain(format!(
             "autoscaling hit the maximum of {}",
             plural(*droplets, "droplet")
         )),
-        Symptom::AtSpendingLimit => Phrase::plain("autoscaling hit the spending limit".to_owned()),
-        Symptom::ErrorWarning | Symptom::Unknown => return None,
+        RecordedSymptom::AtSpendingLimit => {
+            Phrase::plain("autoscaling hit the spending limit".to_owned())
+        }
+        RecordedSymptom::ErrorWarning | RecordedSymptom::Unknown => return None,
     })
 }
 

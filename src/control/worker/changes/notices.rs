@@ -8,7 +8,7 @@ use crate::control::worker::event::NewEvent;
 use crate::control::worker::{Evaluation, EventKind};
 use crate::model::cluster::{DropletId, elapsed};
 use crate::model::findings::{Level, Notice, NoticeKind};
-use crate::model::policy::{Cause, Harm};
+use crate::model::policy::{Harm, LoadSource};
 
 /// A notice ends after this many steps of the metrics without it, so that a value near a limit is
 /// not reported again and again.
@@ -48,7 +48,7 @@ impl ReportedNotices {
         }
         for notice in notices {
             // Such a hold only lasts until its cause is clear.
-            if notice.kind == NoticeKind::Diagnosis(Cause::Unknown) {
+            if notice.kind == NoticeKind::Diagnosis(LoadSource::Unknown) {
                 continue;
             }
             let subject = (notice.kind, notice.droplet);
@@ -75,7 +75,7 @@ impl ReportedNotices {
             }
             let NoticeKind::Diagnosis(cause) = kind else { return false };
             // A gap in the metrics ends nothing, and neither does a problem that outlasts its evidence.
-            if !diagnosis.is_measured() || (cause == Cause::Shared && diagnosis.has_harm()) {
+            if !diagnosis.is_measured() || (cause == LoadSource::Shared && diagnosis.has_harm()) {
                 return true;
             }
 
@@ -90,10 +90,10 @@ impl ReportedNotices {
     }
 }
 
-fn describe_end(cause: Cause, droplet: Option<&str>) -> String {
+fn describe_end(cause: LoadSource, droplet: Option<&str>) -> String {
     match (cause, droplet) {
-        (Cause::OneDroplet, Some(name)) => format!("{name} no longer stands out"),
-        (Cause::UnevenWork, _) => "the droplets share the work again".to_owned(),
+        (LoadSource::OneDroplet, Some(name)) => format!("{name} no longer stands out"),
+        (LoadSource::UnevenWork, _) => "the droplets share the work again".to_owned(),
         _ => "autoscaling follows the load again".to_owned(),
     }
 }

@@ -20,7 +20,7 @@ pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
 use crate::model::cluster::{Advice, DropletId, Health, Member, Remedy};
-use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::{Decision, Harm};
 use crate::util::text::capitalize;
 
@@ -54,7 +54,7 @@ impl LikelyCause {
     /// Returns `None` if nothing is wrong, or if another problem says what is.
     pub fn find(
         harm: Option<Harm>,
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         evidence: Evidence<'_>,
         circumstances: Circumstances<'_>,
         history: &mut CauseHistory,

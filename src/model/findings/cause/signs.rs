@@ -5,7 +5,9 @@ use jiff::Timestamp;
 use crate::model::cluster::{
     DropletId, FEW_ERRORS, Health, Member, Metric, Responses, Sample, last, quantile,
 };
-use crate::model::policy::diagnosis::{Diagnosis, Evidence, HARMLESS_ERROR_SHARE, is_far_slower};
+use crate::model::policy::diagnosis::{
+    Evidence, HARMLESS_ERROR_SHARE, LoadDiagnosis, is_far_slower,
+};
 use crate::model::policy::levels::{BUSY_PERCENT, IDLE_PERCENT, OVERLOADED_PERCENT};
 use crate::model::policy::{CLEARLY_MORE, LASTING_SAMPLES};
 
@@ -36,7 +38,7 @@ pub(super) struct Rise {
 }
 
 pub(super) struct Signs<'a> {
-    pub diagnosis: &'a Diagnosis,
+    pub diagnosis: &'a LoadDiagnosis,
     pub evidence: Evidence<'a>,
     /// The droplets that are meant to get requests, whether or not they pass their check.
     pub droplets: Vec<&'a Member>,
@@ -55,7 +57,7 @@ pub(super) struct Signs<'a> {
 }
 
 impl<'a> Signs<'a> {
-    pub fn read(diagnosis: &'a Diagnosis, evidence: Evidence<'a>) -> Self {
+    pub fn read(diagnosis: &'a LoadDiagnosis, evidence: Evidence<'a>) -> Self {
         let Evidence { observation, spec, .. } = evidence;
         let all = observation.responses.as_deref().unwrap_or_default();
         let recent = observation.recent_responses(&spec.timing).unwrap_or_default();

@@ -16,12 +16,12 @@ use jiff::Timestamp;
 use super::{CauseKind, Level, Notice, NoticeKind};
 use crate::model::cluster::{Advice, Metric, elapsed, format_duration};
 use crate::model::policy::diagnosis::{Basis, Concern, LostTraffic, Outage, Topic};
-use crate::model::policy::{Cause, Decision, Diagnosis};
+use crate::model::policy::{Decision, LoadDiagnosis, LoadSource};
 
 /// Puts a diagnosis into words. They know the likely cause, so that they do not contradict it.
 #[derive(Clone, Copy)]
 pub(crate) struct LoadText<'a> {
-    pub diagnosis: &'a Diagnosis,
+    pub diagnosis: &'a LoadDiagnosis,
     pub decision: &'a Decision,
     pub cause: Option<CauseKind>,
 }
@@ -86,7 +86,7 @@ impl LoadText<'_> {
 
     /// Describes a suspected outage, whether or not it keeps any droplets.
     pub fn lost_traffic(&self, lost: &LostTraffic) -> Notice {
-        let kind = NoticeKind::Diagnosis(Cause::Shared);
+        let kind = NoticeKind::Diagnosis(LoadSource::Shared);
         self.describe_outage(lost.outage).into_notice(kind, Level::Info)
     }
 

@@ -5,7 +5,7 @@ use super::{Description, LoadText};
 use crate::model::cluster::{Advice, Metric, Remedy, plural};
 use crate::model::findings::CauseKind;
 use crate::model::policy::diagnosis::{
-    Backfire, Basis, Halt, Limit, Plateau, RecentTrouble, Symptom, VisitorTrial,
+    Backfire, Basis, Halt, Limit, Plateau, RecentTrouble, TroubleSign, VisitorTrial,
 };
 use crate::model::policy::first_fitting;
 
@@ -37,13 +37,13 @@ impl LoadText<'_> {
     fn describe_harm(&self, harm: &RecentTrouble) -> String {
         let time = harm.p95_ms.map(|p95_ms| Metric::ResponseTime.format(p95_ms));
         let symptom = match (harm.symptom, harm.has_ended) {
-            (Symptom::Errors, true) if harm.is_unanswered => {
+            (TroubleSign::Errors, true) if harm.is_unanswered => {
                 return "requests were unanswered recently".to_owned();
             }
-            (Symptom::Errors, true) => return "requests failed recently".to_owned(),
-            (Symptom::SlowResponses, true) => return "responses were slow recently".to_owned(),
-            (Symptom::Errors, false) => describe_errors(harm),
-            (Symptom::SlowResponses, false) => {
+            (TroubleSign::Errors, true) => return "requests failed recently".to_owned(),
+            (TroubleSign::SlowResponses, true) => return "responses were slow recently".to_owned(),
+            (TroubleSign::Errors, false) => describe_errors(harm),
+            (TroubleSign::SlowResponses, false) => {
                 format!("responses take {}", time.unwrap_or_default())
             }
         };
@@ -66,8 +66,10 @@ impl LoadText<'_> {
                 "visitors suffer, which ends the test of the learned limit".to_owned()
             }
             _ if !self.diagnosis.visitors.overload?.is_taken_back => self.describe_harm(harm),
-            Symptom::Errors => "requests have failed since the last removal".to_owned(),
-            Symptom::SlowResponses => "responses have been slow since the last removal".to_owned(),
+            TroubleSign::Errors => "requests have failed since the last removal".to_owned(),
+            TroubleSign::SlowResponses => {
+                "responses have been slow since the last removal".to_owned()
+            }
         };
         let effect = "Autoscaling returns to a load that was fine, whatever the CPU says.";
         Some(Description::new(evidence, effect))
@@ -77,7 +79,7 @@ impl LoadText<'_> {
         let harm = self.diagnosis.visitors.harm.as_ref()?;
         let trial = self.diagnosis.visitors.trial?;
         let symptom = match (harm.symptom, harm.p95_ms) {
-            (Symptom::SlowResponses, Some(p95_ms)) => {
+            (TroubleSign::SlowResponses, Some(p95_ms)) => {
                 format!("responses take {}", Metric::ResponseTime.format(p95_ms))
             }
             _ => describe_errors(harm),
@@ -222,7 +224,7 @@ impl LoadText<'_> {
                 ": one more did not help"
             }
             _ if harm.hold_ends_at.is_none() => return None,
-            _ if harm.symptom == Symptom::Errors => " until the errors end",
+            _ if harm.symptom == TroubleSign::Errors => " until the errors end",
             _ => " until responses are fast again",
         })
     }

@@ -17,7 +17,7 @@ use crate::model::cluster::{
     ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, RecordedReason, Role, Scope,
     Timing, Work, elapsed,
 };
-use crate::model::policy::diagnosis::{Diagnosis, HealthTrial, Past, TrialStep, diagnose};
+use crate::model::policy::diagnosis::{HealthTrial, LoadDiagnosis, Past, TrialStep, diagnose};
 use crate::model::policy::{
     Decision, Forecast, ForecastMode, Policy, Reason, Refusal, Rule, ScalingAction, ScalingMode,
     Surge, Vote, forecast,
@@ -67,7 +67,7 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
 
 /// Like [`decide`], with a diagnosis that also knows each droplet's samples and earlier scalings.
 pub(crate) fn decide_after(
-    diagnosis: &Diagnosis,
+    diagnosis: &LoadDiagnosis,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
@@ -193,7 +193,7 @@ fn recommend(
     rules: &[Rule],
     tracked: &target::TargetRecommendation,
     forecast: Option<Forecast>,
-    diagnosis: &Diagnosis,
+    diagnosis: &LoadDiagnosis,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,
@@ -228,7 +228,7 @@ fn recommend(
 /// Thresholds add or remove one droplet at a time.
 fn step_by_thresholds(
     rules: &[Rule],
-    diagnosis: &Diagnosis,
+    diagnosis: &LoadDiagnosis,
     observation: &Observation,
     spec: &ClusterSpec,
     policy: &Policy,

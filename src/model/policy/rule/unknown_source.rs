@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::model::cluster::{ClusterSpec, Observation, Problem, elapsed, format_duration};
-use crate::model::policy::{Decision, Diagnosis, Policy, Reason, ScalingAction, decide_after};
+use crate::model::policy::{Decision, LoadDiagnosis, Policy, Reason, ScalingAction, decide_after};
 
 /// Most stalls end within this time.
 const HOLD: Duration = Duration::from_secs(30 * 60);
@@ -15,7 +15,7 @@ impl Decision {
     pub(crate) fn hold_for_unknown_source(
         &mut self,
         mut source: Problem,
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         observation: &Observation,
         spec: &ClusterSpec,
         policy: &Policy,

@@ -91,7 +91,7 @@ pub async fn run(
         caveats.push(Caveat { level: Level::Info, text: safe(&text, console.style) });
     }
 
-    let report = Report { summary, caveats, notices: digest.notices };
+    let report = SummaryOutput { summary, caveats, notices: digest.notices };
     console.show(|| report.document(), || report.text(console.style))?;
     let has_failed = report.caveats.iter().any(|caveat| caveat.level == Level::Error);
     Ok(if has_failed { Exit::Failed } else { Exit::Done })
@@ -134,13 +134,13 @@ async fn read(
     (digest, until)
 }
 
-struct Report {
+struct SummaryOutput {
     summary: Summary,
     caveats: Vec<Caveat>,
     notices: Notices,
 }
 
-impl Report {
+impl SummaryOutput {
     /// Returns the sentences in their lines. A script that reads only the first line must still learn of
     /// the failures, so those follow a gap in the same line.
     fn sentences(&self, style: Option<Style>) -> Vec<String> {

@@ -13,7 +13,7 @@ use crate::control::doctor::{
 use crate::control::setup::{Proposal, Wanted};
 use crate::io::cloud::NewLoadBalancer;
 use crate::model::cluster::{HealthCheck, LoadBalancer, Membership, ownership_tag};
-use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, Report, Topic};
+use crate::model::survey::{Endpoint, Finding, Forwarding, REMEDIES_PAGE, SurveyReport, Topic};
 
 impl Init<'_> {
     /// Surveys the base droplet and shows the result. Only a person can stop because of it.
@@ -76,7 +76,7 @@ impl Init<'_> {
     }
 
     /// Adds what admits the base droplet, but would not admit its clones.
-    async fn check_account(&self, proposal: &Proposal, report: &mut Report) {
+    async fn check_account(&self, proposal: &Proposal, report: &mut SurveyReport) {
         let access =
             check_access(&self.client, &proposal.base, &clone_identity(proposal), &[]).await;
         if let Some(unchecked) = &access.unchecked_addresses {
@@ -166,7 +166,7 @@ fn clone_identity(proposal: &Proposal) -> CloneIdentity {
     }
 }
 
-fn add_unchecked(topic: Topic, unchecked: &Unchecked, report: &mut Report) {
+fn add_unchecked(topic: Topic, unchecked: &Unchecked, report: &mut SurveyReport) {
     if let Some(scope) = unchecked.missing_scope() {
         report.add_gap(
             topic,

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::processors::Processors;
 use super::traffic::{Traffic, format_estimate, format_rate};
 use crate::model::cluster::{DropletId, plural};
-use crate::model::policy::diagnosis::{CLEARLY_MORE, Diagnosis, Evidence};
+use crate::model::policy::diagnosis::{CLEARLY_MORE, Evidence, LoadDiagnosis};
 use crate::util::text::capitalize;
 
 /// From this share of the capacity on, a small rise makes requests fail.
@@ -61,7 +61,7 @@ pub(crate) struct CapacityEstimate {
 
 impl CapacityEstimate {
     pub(super) fn estimate(
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         evidence: Evidence<'_>,
         stolen_percents: &BTreeMap<DropletId, f64>,
         do_visitors_suffer: bool,

@@ -3,7 +3,7 @@
 
 use crate::model::cluster::{Member, Metric, Observation, Oddity, Outliers, elapsed};
 use crate::model::policy::Policy;
-use crate::model::policy::diagnosis::Diagnosis;
+use crate::model::policy::diagnosis::LoadDiagnosis;
 use crate::model::policy::evidence::uneven::UnevenLoad;
 
 /// A reading is a mean. For this many steps after a boot, it can include the time without requests.
@@ -33,7 +33,7 @@ impl Outliers {
     }
 
     /// Adds the droplet that a diagnosis names, which also knows samples from before a scaling.
-    pub(super) fn with_busiest(mut self, diagnosis: &Diagnosis) -> Self {
+    pub(super) fn with_busiest(mut self, diagnosis: &LoadDiagnosis) -> Self {
         if let Some(busiest) = diagnosis.busiest()
             && busiest.is_notable()
         {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::model::cluster::{FEW_ERRORS, Observation, Responses, Timing, elapsed};
 use crate::model::policy::Policy;
-use crate::model::policy::diagnosis::{Diagnosis, Evidence, Symptom};
+use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis, TroubleSign};
 
 /// Harm lasts once this many samples in a row show it.
 pub(crate) const LASTING_SAMPLES: usize = 3;
@@ -79,11 +79,11 @@ fn has_every_request_failed(observation: &Observation) -> bool {
 
 /// Returns true if unusual errors go on, and would exceed `warn_errors` without the droplets that were
 /// added since they began. One droplet then probably fails as before.
-pub(super) fn are_diluted(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> bool {
+pub(super) fn are_diluted(diagnosis: &LoadDiagnosis, evidence: Evidence<'_>) -> bool {
     let Evidence { observation, policy, .. } = evidence;
     let Some(limit_percent) = policy.warn_errors else { return false };
     let Some(trouble) = &diagnosis.visitors.harm else { return false };
-    if trouble.has_ended || trouble.symptom != Symptom::Errors {
+    if trouble.has_ended || trouble.symptom != TroubleSign::Errors {
         return false;
     }
 

@@ -3,7 +3,7 @@
 use super::ErrorLevel;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::policy::Policy;
-use crate::model::policy::diagnosis::{Diagnosis, Evidence, Symptom};
+use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis, TroubleSign};
 use crate::model::policy::evidence::estimate::SharedLoad;
 use crate::model::policy::levels::OVERLOADED_PERCENT;
 
@@ -38,7 +38,7 @@ pub(crate) enum Harm {
 
 impl Harm {
     /// Returns the worst harm that the load balancer shows.
-    pub(super) fn of_responses(diagnosis: &Diagnosis, evidence: Evidence<'_>) -> Option<Self> {
+    pub(super) fn of_responses(diagnosis: &LoadDiagnosis, evidence: Evidence<'_>) -> Option<Self> {
         let Evidence { observation, spec, policy, .. } = evidence;
         if observation.count() > 0 && observation.serving().next().is_none() {
             return Some(Self::Down);
@@ -56,11 +56,11 @@ impl Harm {
             && !trouble.has_ended
         {
             return Some(match trouble.symptom {
-                Symptom::Errors => Self::UnusualErrors {
+                TroubleSign::Errors => Self::UnusualErrors {
                     percent: trouble.error_share * 100.0,
                     are_unanswered: trouble.is_unanswered,
                 },
-                Symptom::SlowResponses => Self::Slow { response_ms: trouble.p95_ms? },
+                TroubleSign::SlowResponses => Self::Slow { response_ms: trouble.p95_ms? },
             });
         }
 

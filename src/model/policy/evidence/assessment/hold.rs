@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::evidence::quiet::new_clones_stay_until;
 use crate::model::policy::rule::decide::refusals_down;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
@@ -50,7 +50,7 @@ impl Hold {
 
     pub(super) fn of_removal(
         decision: &Decision,
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         evidence: Evidence<'_>,
     ) -> Option<Self> {
         let Evidence { observation, spec, policy, .. } = evidence;

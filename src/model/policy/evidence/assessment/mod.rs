@@ -27,7 +27,7 @@ pub(crate) use hold::{Hold, HoldEnd};
 pub(crate) use ruler::{Ruler, Side};
 pub(crate) use traffic::{format_estimate, format_rate};
 
-use super::diagnosis::{Diagnosis, Evidence};
+use super::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::cluster::{DropletId, Metric, Outliers};
 
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl Assessment {
     pub const METRICS_OF_SUSPECTS: [Metric; 2] = [Metric::Memory, Metric::OutboundBandwidth];
 
     pub fn new(
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         evidence: Evidence<'_>,
         stolen_percents: &BTreeMap<DropletId, f64>,
     ) -> Self {

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::cpu_line::{CpuLine, CpuPoint};
 use super::traffic::rate_at;
 use crate::model::cluster::{DropletId, LoadSample, Member, Metric, elapsed, last, quantile};
-use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::levels::{
     FULL_PERCENT, HIGH_STEAL_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT,
 };
@@ -41,7 +41,7 @@ pub(super) struct Processors {
 
 impl Processors {
     pub fn measure(
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         evidence: Evidence<'_>,
         stolen_percents: &BTreeMap<DropletId, f64>,
     ) -> Option<Self> {

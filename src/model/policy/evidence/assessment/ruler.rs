@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::what_if::{WhatIf, follows_requests};
 use super::{CapacityEstimate, CapacitySource, Hold, HoldEnd, format_rate};
 use crate::model::cluster::{Busy, Metric};
-use crate::model::policy::diagnosis::{Diagnosis, Evidence};
+use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::rule::evaluate::PROJECTION_MARGIN;
 use crate::model::policy::rule::forecast::SETTLED_AFTER;
 use crate::model::policy::target::LOOKBACK_STEPS;
@@ -76,7 +76,7 @@ impl Ruler {
     pub fn new(
         capacity: Option<&CapacityEstimate>,
         decision: &Decision,
-        diagnosis: &Diagnosis,
+        diagnosis: &LoadDiagnosis,
         evidence: Evidence<'_>,
     ) -> Option<Self> {
         let policy = evidence.policy;

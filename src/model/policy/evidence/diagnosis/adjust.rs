@@ -10,7 +10,7 @@
 
 use super::metric_trial::MetricTrial;
 use super::visitors::{Limit, VisitorTrial};
-use super::{Diagnosis, TrialStep, is_of_processors, only_droplet};
+use super::{LoadDiagnosis, TrialStep, is_of_processors, only_droplet};
 use crate::model::cluster::Metric;
 use crate::model::policy::rule::stepwise::{self, NO_SAY};
 use crate::model::policy::target::round_up;
@@ -68,7 +68,7 @@ pub struct Adjustment {
     pub basis: Basis,
 }
 
-impl Diagnosis {
+impl LoadDiagnosis {
     /// Lets a metric with a trial keep its clone until that is judged, and then ask for none.
     pub fn hold_for_trials(&self, needs: &mut [Need], current: usize) {
         for need in needs {

@@ -4,7 +4,7 @@
 use super::adjust::{Adjustment, Basis, needed_now};
 use super::spread::{Burden, Busiest, Spread};
 use super::visitors::{Limit, VisitorTrial};
-use super::{Cause, Diagnosis, TrialStep};
+use super::{LoadDiagnosis, LoadSource, TrialStep};
 use crate::model::cluster::{DropletId, Metric, SeriesHold};
 use crate::model::policy::rule::forecast::planned_limit;
 use crate::model::policy::{Decision, ForecastMode, Hold, HoldEnd, Policy, Reason, ScalingAction};
@@ -14,7 +14,7 @@ use crate::model::policy::{Decision, ForecastMode, Hold, HoldEnd, Policy, Reason
 pub(crate) struct Concern {
     pub basis: Basis,
     pub topic: Topic,
-    pub cause: Cause,
+    pub cause: LoadSource,
     pub droplet: Option<DropletId>,
     /// Whether it costs visitors or money.
     pub needs_attention: bool,
@@ -38,7 +38,7 @@ pub(crate) struct Floor {
     pub why: &'static str,
 }
 
-impl Diagnosis {
+impl LoadDiagnosis {
     /// Returns the concern that decides the count, and then the others, the worst first.
     pub fn concerns(&self, decision: &Decision) -> Vec<Concern> {
         let mut bases = Vec::new();
@@ -89,45 +89,45 @@ impl Diagnosis {
         let warning = |topic, cause| Concern { needs_attention: true, ..note(topic, cause) };
 
         Some(match basis {
-            Basis::Harm if self.is_stall() => warning(Topic::Load, Cause::Shared),
-            Basis::Harm => note(Topic::Load, Cause::Unknown),
-            Basis::Overload => note(Topic::Load, Cause::Traffic),
-            Basis::Outage => note(Topic::Load, Cause::Shared),
-            Basis::Limit => note(Topic::Limit, Cause::Traffic),
-            Basis::Bottleneck | Basis::HealthTrial => warning(Topic::Trial, Cause::Shared),
+            Basis::Harm if self.is_stall() => warning(Topic::Load, LoadSource::Shared),
+            Basis::Harm => note(Topic::Load, LoadSource::Unknown),
+            Basis::Overload => note(Topic::Load, LoadSource::Traffic),
+            Basis::Outage => note(Topic::Load, LoadSource::Shared),
+            Basis::Limit => note(Topic::Limit, LoadSource::Traffic),
+            Basis::Bottleneck | Basis::HealthTrial => warning(Topic::Trial, LoadSource::Shared),
             Basis::VisitorTrial => match self.visitors.trial? {
                 VisitorTrial::Halted { .. } => Concern {
                     needs_attention: self.visitors.harm.as_ref()?.is_serious(),
-                    ..note(Topic::Trial, Cause::Shared)
+                    ..note(Topic::Trial, LoadSource::Shared)
                 },
-                _ => note(Topic::Trial, Cause::Unknown),
+                _ => note(Topic::Trial, LoadSource::Unknown),
             },
             Basis::Trial(index) => match self.metric_trials.get(index)?.step {
-                TrialStep::Running { .. } => note(Topic::Trial, Cause::Unknown),
-                _ => warning(Topic::Trial, Cause::Shared),
+                TrialStep::Running { .. } => note(Topic::Trial, LoadSource::Unknown),
+                _ => warning(Topic::Trial, LoadSource::Shared),
             },
             Basis::OnlyDroplet => Concern {
                 droplet: Some(self.only_droplet.as_ref()?.id),
-                ..note(Topic::Load, Cause::OneDroplet)
+                ..note(Topic::Load, LoadSource::OneDroplet)
             },
             Basis::Spread => match &self.spread {
                 Spread::Even => return None,
-                Spread::Uneven(_) => warning(Topic::Load, Cause::UnevenWork),
+                Spread::Uneven(_) => warning(Topic::Load, LoadSource::UnevenWork),
                 Spread::Busiest(busiest) => Concern {
                     droplet: Some(busiest.id),
                     needs_attention: busiest.needs_attention(decision),
-                    ..note(Topic::Load, Cause::OneDroplet)
+                    ..note(Topic::Load, LoadSource::OneDroplet)
                 },
             },
             Basis::Noise | Basis::SmallSteps | Basis::ErroredBalancer => return None,
         })
     }
 
-    pub fn cause(&self, decision: &Decision) -> Cause {
+    pub fn cause(&self, decision: &Decision) -> LoadSource {
         match self.concerns(decision).iter().find(|concern| concern.topic != Topic::Limit) {
             Some(concern) => concern.cause,
-            None if self.is_measured => Cause::Traffic,
-            None => Cause::Unknown,
+            None if self.is_measured => LoadSource::Traffic,
+            None => LoadSource::Unknown,
         }
     }
 

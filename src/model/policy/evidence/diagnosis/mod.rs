@@ -56,7 +56,7 @@ use steady::Steady;
 use visitors::Visitors;
 pub(crate) use visitors::{
     Backfire, CLEARLY_MORE, HARMLESS_ERROR_SHARE, Halt, Limit, Plateau, RESPONSE_STEPS,
-    RecentTrouble, Symptom, VisitorTrial, fails_more_than_on_good_days, is_far_slower,
+    RecentTrouble, TroubleSign, VisitorTrial, fails_more_than_on_good_days, is_far_slower,
     is_mostly_served, known_good_load,
 };
 
@@ -100,7 +100,7 @@ impl Past<'_> {
 /// What the load means, in the one word that matters most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Cause {
+pub(crate) enum LoadSource {
     Traffic,
     OneDroplet,
     UnevenWork,
@@ -111,7 +111,7 @@ pub(crate) enum Cause {
 
 /// All that the evidence shows. Several things can be wrong at once.
 #[derive(Debug, Clone)]
-pub(crate) struct Diagnosis {
+pub(crate) struct LoadDiagnosis {
     pub at: Timestamp,
     min_droplets: usize,
     pub clone_price: Option<Price>,
@@ -147,7 +147,7 @@ pub(crate) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    pub fn diagnose(self) -> Diagnosis {
+    pub fn diagnose(self) -> LoadDiagnosis {
         diagnose(self.observation, self.spec, self.policy, self.past, self.ignores_errors)
     }
 
@@ -171,7 +171,7 @@ pub(crate) fn diagnose(
     policy: &Policy,
     past: Past<'_>,
     ignores_errors: bool,
-) -> Diagnosis {
+) -> LoadDiagnosis {
     let evidence = Evidence { observation, spec, policy, past, ignores_errors };
     let has_sample = observation.history.last().is_some_and(|last| evidence.is_fresh(last.at));
     let balancer = observation.load_balancer.as_ref();
@@ -185,7 +185,7 @@ pub(crate) fn diagnose(
     // Overload explains failing checks better than a broken check does.
     let health_trial = if visitors.show_overload() { None } else { HealthTrial::find(evidence) };
     let outage = Outage::find(evidence);
-    Diagnosis {
+    LoadDiagnosis {
         at: observation.at,
         min_droplets: policy.min,
         clone_price: observation.clone_price(spec),
@@ -208,7 +208,7 @@ pub(crate) fn diagnose(
     }
 }
 
-impl Diagnosis {
+impl LoadDiagnosis {
     /// Returns true if errors and response times could change this decision by thresholds. With
     /// targets, they can change any.
     pub fn depends_on_responses(&self, decision: &Decision) -> bool {

@@ -5,7 +5,7 @@
 use super::effect::{Addition, Effect};
 use super::limit::{PLANNED_SHARE, cpu_per_request};
 use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, TrafficStep, whole_droplets};
-use super::trouble::{ERROR_FACTOR, Symptom, Trouble};
+use super::trouble::{ERROR_FACTOR, Trouble, TroubleSign};
 use super::{MEMORY, Timeline, unanswered};
 use crate::model::cluster::{Certainty, LearnedLimit, elapsed, last, quantile};
 use crate::model::policy::levels::FULL_PERCENT;
@@ -34,7 +34,7 @@ pub(super) fn served_load(trouble: &Trouble, fine: f64, timeline: &Timeline<'_>)
         {
             droplets = droplets.max(whole_droplets(serving));
         }
-        if step.symptom == Some(Symptom::Errors) {
+        if step.symptom == Some(TroubleSign::Errors) {
             loads.push(step.successes / droplets / (1.0 - trouble.usual_error_share()));
         }
     }
@@ -46,7 +46,7 @@ pub(super) fn served_load(trouble: &Trouble, fine: f64, timeline: &Timeline<'_>)
 /// Returns true if the droplets have answered every request of the trouble, only late.
 pub(super) fn is_only_slow(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let mut symptoms = timeline.steps_of(trouble).iter().filter_map(|step| step.symptom);
-    symptoms.all(|symptom| symptom == Symptom::SlowResponses)
+    symptoms.all(|symptom| symptom == TroubleSign::SlowResponses)
 }
 
 /// Returns true if droplets have ended the trouble at a load that had been fine before.
@@ -192,7 +192,7 @@ pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>)
         timeline.steps_of(trouble).iter().take(QUEUEING_STEPS).take_while(|it| !it.is_in_release)
     };
     let has_queued = first_steps().any(|step| trouble.is_slow(step, timeline.target_ms()));
-    let has_failed = first_steps().any(|step| step.symptom == Some(Symptom::Errors));
+    let has_failed = first_steps().any(|step| step.symptom == Some(TroubleSign::Errors));
     if !trouble.is_over || !has_queued || !has_failed {
         return None;
     }

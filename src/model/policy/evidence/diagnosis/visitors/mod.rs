@@ -35,7 +35,7 @@ pub(super) use overload::Overload;
 use step::TrafficStep;
 pub(crate) use step::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served, known_good_load};
 pub(crate) use trial::{Halt, VisitorTrial};
-pub(crate) use trouble::Symptom;
+pub(crate) use trouble::TroubleSign;
 pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_far_slower};
 use trouble::{MAX_GAP_STEPS, Trouble};
 
@@ -103,7 +103,7 @@ pub struct Visitors {
 pub struct RecentTrouble {
     pub started_at: Timestamp,
     /// What the last bad sample showed.
-    pub symptom: Symptom,
+    pub symptom: TroubleSign,
     pub error_share: f64,
     /// Whether most of its errors are requests that got no response.
     pub is_unanswered: bool,
@@ -211,7 +211,7 @@ impl Visitors {
 impl RecentTrouble {
     /// Slow responses only need a person if they miss a target.
     pub fn is_serious(&self) -> bool {
-        self.misses_target || self.symptom == Symptom::Errors
+        self.misses_target || self.symptom == TroubleSign::Errors
     }
 
     fn new(trouble: &Trouble, known_good: Option<f64>, timeline: &Timeline<'_>) -> Self {

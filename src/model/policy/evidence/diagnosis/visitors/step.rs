@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use jiff::Timestamp;
 
 use super::Evidence;
-use super::trouble::Symptom;
+use super::trouble::TroubleSign;
 use crate::model::cluster::{FEW_RESPONSES, Observation, Responses};
 use crate::util::sort::Sort;
 
@@ -43,7 +43,7 @@ pub(super) struct TrafficStep {
     most_serving: Option<f64>,
     pub is_in_release: bool,
     /// What was wrong, if anything.
-    pub symptom: Option<Symptom>,
+    pub symptom: Option<TroubleSign>,
     /// A good step between two bad ones is a part of their trouble.
     pub is_in_trouble: bool,
     pub is_in_burst: bool,
@@ -61,7 +61,7 @@ impl TrafficStep {
     }
 
     pub fn is_failing(&self) -> bool {
-        self.symptom == Some(Symptom::Errors)
+        self.symptom == Some(TroubleSign::Errors)
     }
 
     pub fn load(&self) -> Option<f64> {

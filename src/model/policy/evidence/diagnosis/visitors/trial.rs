@@ -4,7 +4,7 @@
 use super::effect::{Addition, Effect};
 use super::limit::PLANNED_SHARE;
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep, differ};
-use super::trouble::{Symptom, Trouble};
+use super::trouble::{Trouble, TroubleSign};
 use super::{HOUR, Timeline};
 use crate::model::cluster::{Member, Metric, RecordedReason, ScalingRecord, elapsed};
 use crate::model::policy::target::round_up;
@@ -135,7 +135,7 @@ pub(super) fn is_trial(record: &ScalingRecord) -> bool {
 /// Returns the droplets with which the requests that fail now would be served too.
 fn droplets_for_errors(trouble: &Trouble, newest: &TrafficStep, present: usize) -> usize {
     let served_share = (1.0 - newest.error_share()) / (1.0 - trouble.usual_error_share());
-    if trouble.symptom != Symptom::Errors || served_share <= 0.0 {
+    if trouble.symptom != TroubleSign::Errors || served_share <= 0.0 {
         return present + 1;
     }
     round_up(present as f64 / (served_share * PLANNED_SHARE)).max(present + 1)

@@ -43,7 +43,7 @@ const USUAL_REFRESH_STEPS: u32 = 15;
 const REMOVAL_STEPS: u32 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Symptom {
+pub enum TroubleSign {
     Errors,
     SlowResponses,
 }
@@ -56,7 +56,7 @@ pub(super) struct Trouble {
     /// For a collapse, this can be before the oldest step.
     pub started_at: Timestamp,
     /// That of the last bad step.
-    pub symptom: Symptom,
+    pub symptom: TroubleSign,
     pub usual: Option<Usual>,
     /// Whether enough good steps have followed that the next bad one starts another period of trouble.
     pub is_over: bool,
@@ -216,7 +216,7 @@ pub(super) fn find_all(steps: &mut [TrafficStep], evidence: Evidence<'_>) -> Vec
 
         let follows_errors = steps[..index]
             .last()
-            .is_none_or(|it| it.symptom == Some(Symptom::Errors) || it.is_in_burst);
+            .is_none_or(|it| it.symptom == Some(TroubleSign::Errors) || it.is_in_burst);
         if !follows_errors && let Some(usual) = calm.usual {
             if steps[index - 1].symptom.is_none() {
                 bursts.note_good(&steps[index - 1]);
@@ -290,13 +290,13 @@ fn find_symptom(
     step: &TrafficStep,
     usual: Option<Usual>,
     target_ms: Option<f64>,
-) -> Option<Symptom> {
+) -> Option<TroubleSign> {
     if !step.is_in_burst && usual.is_some_and(|usual| usual.has_errors(&step.responses)) {
-        return Some(Symptom::Errors);
+        return Some(TroubleSign::Errors);
     }
     let is_slow = usual.is_some_and(|usual| usual.is_slow(&step.responses));
     if step.misses(target_ms) || (is_slow && !step.is_briefly_slow) {
-        return Some(Symptom::SlowResponses);
+        return Some(TroubleSign::SlowResponses);
     }
     None
 }
@@ -304,7 +304,7 @@ fn find_symptom(
 /// Starts a period of trouble at the last of these steps.
 fn begin(
     steps: &[TrafficStep],
-    symptom: Symptom,
+    symptom: TroubleSign,
     usual: Option<Usual>,
     evidence: Evidence<'_>,
 ) -> Trouble {
