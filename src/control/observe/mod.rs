@@ -38,13 +38,13 @@ pub(crate) use past::imbalance::Imbalance;
 pub(crate) use past::responses::read_recent_responses;
 pub use past::{Capacity, PastTraffic};
 pub(crate) use past::{PastLoad, read_traffic};
+use release::canary::CanaryReader;
+pub(crate) use release::canary::has_sticky_sessions;
 use release::rebuild::RebuildCheck;
 use release::snapshot_request::SnapshotCheck;
 pub(crate) use release::snapshots::{
     SnapshotUsesError, read_snapshot_uses, read_unneeded_snapshots,
 };
-use release::trial::CanaryReader;
-pub(crate) use release::trial::has_sticky_sessions;
 use resources::account_tags::AccountTags;
 pub(crate) use resources::certificates::CertificateWatch;
 pub(crate) use resources::creation::CreationTime;

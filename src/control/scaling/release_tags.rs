@@ -292,8 +292,8 @@ fn is_abandoned(tag: &AccountTag, observation: &Observation, prefix: &str) -> bo
 
     let Some(current) = &observation.release else {
         // Any other tag may be all that is left of a lost release.
-        let is_first_trial = release.is_some_and(|release| observation.is_first_trial(&release));
-        return is_first_trial || (record.is_some() && tag.is_attached);
+        let is_first_canary = release.is_some_and(|release| observation.is_first_canary(&release));
+        return is_first_canary || (record.is_some() && tag.is_attached);
     };
     match release {
         Some(release) => release.number > current.number,

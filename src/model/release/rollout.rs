@@ -56,7 +56,7 @@ impl<'a> Rollout<'a> {
         before.release_record().is_some_and(|record| record.id == self.record.id)
     }
 
-    pub fn is_trial(&self) -> bool {
+    pub fn is_at_canary(&self) -> bool {
         self.release.state == ReleaseState::Trial
     }
 
@@ -108,7 +108,7 @@ impl<'a> Rollout<'a> {
     pub fn brings_version(&self, member: &Member) -> bool {
         match member.role {
             Role::Clone => self.has_target(member),
-            Role::Base => self.returns_base() && !self.is_trial(),
+            Role::Base => self.returns_base() && !self.is_at_canary(),
             Role::Guest => false,
         }
     }
@@ -263,7 +263,7 @@ impl<'a> Rollout<'a> {
     /// Returns the base droplet if a canary or a lasting clone has to start beside it.
     fn base_to_replace(&self) -> Result<Vec<DropletId>, Refusal> {
         let is_lasting = self.needs_lasting_clone();
-        if !self.is_trial() && !is_lasting {
+        if !self.is_at_canary() && !is_lasting {
             return Ok(Vec::new());
         }
         self.require_image()?;
@@ -273,7 +273,7 @@ impl<'a> Rollout<'a> {
     }
 
     fn batch_size(&self, outdated: usize) -> usize {
-        if self.is_trial() {
+        if self.is_at_canary() {
             return 1;
         }
         let members = &self.observation.members;

@@ -205,11 +205,12 @@ pub(crate) async fn read_cpu(
 /// shows what the new version needs.
 fn choose(observation: &Observation) -> Vec<Member> {
     let distance = observation.serving().count().div_ceil(MOST_DROPLETS).max(1);
-    let is_trial = observation.release.as_ref().is_some_and(|it| it.state == ReleaseState::Trial);
+    let is_at_canary =
+        observation.release.as_ref().is_some_and(|it| it.state == ReleaseState::Trial);
 
     let mut chosen = Vec::new();
     for (index, member) in observation.serving().enumerate() {
-        if index % distance == 0 || (is_trial && member.replaces.is_some()) {
+        if index % distance == 0 || (is_at_canary && member.replaces.is_some()) {
             chosen.push(Member { is_sampled: true, ..member.clone() });
         }
     }

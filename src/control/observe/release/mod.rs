@@ -1,7 +1,7 @@
 //! Reads what only releases need: how a new version does, and the state of the snapshots.
 
+pub(super) mod canary;
 mod load;
 pub(super) mod rebuild;
 pub(super) mod snapshot_request;
 pub(super) mod snapshots;
-pub(super) mod trial;

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::assemble::{assemble, read_release};
 use super::creation;
 use super::resolve::{self, Resolved};
-use crate::control::observe::release::trial::{self, Unread};
+use crate::control::observe::release::canary::{self, Unread};
 use crate::control::observe::{ClusterObserver, health};
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{
@@ -111,7 +111,7 @@ impl ClusterObserver {
 
             // Only the plan needs the responses, so a rollback works without them.
             observation.responses =
-                trial::read_for_plan(cloud, &observation, &self.spec.timing).await;
+                canary::read_for_plan(cloud, &observation, &self.spec.timing).await;
 
             observation.clone_sizes = resolve::or_none(sizes)?;
             let images = resolve::or_none(images)?;
@@ -134,7 +134,7 @@ impl ClusterObserver {
         let step = self.spec.timing.metrics_step;
         let now = self.cloud.clock().now();
         let window = Window { start: now - step * steps, end: now };
-        trial::read_responses(&*self.cloud, observation, window, step).await
+        canary::read_responses(&*self.cloud, observation, window, step).await
     }
 
     /// Like [`Self::read`], with current health checks, for removals. If the token may not read

@@ -123,7 +123,7 @@ fn describe_goal(rollout: &Rollout<'_>) -> Vec<String> {
     let count = rollout.outdated().len();
     let has_room = rollout.observation.count() < rollout.policy.max;
     let replaced = match count {
-        0 if rollout.is_trial() && has_room => "it stays".to_owned(),
+        0 if rollout.is_at_canary() && has_room => "it stays".to_owned(),
         0 if rollout.needs_lasting_clone() => "1 clone is added".to_owned(),
         0 => "no clone has to be replaced".to_owned(),
         1 => "1 clone is replaced".to_owned(),
@@ -163,7 +163,7 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> Option<String> {
         Some(format!("One more clone ({price}) {retired}"))
     } else if rollout.record.returns_base {
         Some(format!("As soon as the canary has passed, {name} returns to the load balancer."))
-    } else if rollout.record.retires_base && rollout.is_trial() && base.is_in_rotation() {
+    } else if rollout.record.retires_base && rollout.is_at_canary() && base.is_in_rotation() {
         let old_price =
             rollout.observation.size(&rollout.release.in_use.size).and_then(|size| size.price);
         Some(format!("If it fails, one more clone ({}) {retired}", format_price(old_price)))
@@ -174,7 +174,7 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> Option<String> {
 
 fn remarks(rollout: &Rollout<'_>) -> String {
     let continuation = format!("If dropscale stops here, {}.", rollout.continuation());
-    if rollout.is_renewal() || !rollout.is_trial() {
+    if rollout.is_renewal() || !rollout.is_at_canary() {
         return continuation;
     }
     let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
@@ -183,7 +183,7 @@ fn remarks(rollout: &Rollout<'_>) -> String {
 
 /// Says what it costs and how long it takes, unless there is nothing to do.
 fn describe_effort(rollout: &Rollout<'_>) -> Vec<PlanLine> {
-    if rollout.successors_needed() == 0 && !rollout.is_trial() {
+    if rollout.successors_needed() == 0 && !rollout.is_at_canary() {
         return Vec::new();
     }
     let Some(effort) = rollout.effort() else {

@@ -187,6 +187,9 @@ pub(crate) fn replaces_from_fields(fields: &str) -> Option<(DropletId, Timestamp
 }
 
 /// What the load balancer reports about the droplets of a new version.
+///
+/// The manual calls this the canary. Elsewhere, a trial is a clone that autoscaling tries, but this name is
+/// released.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Trial {
     /// How many health checks in a row each droplet has passed.

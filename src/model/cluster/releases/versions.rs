@@ -167,7 +167,7 @@ impl Observation {
     }
 
     /// Returns true if a cluster without a release uses the same snapshot with this one.
-    pub(crate) fn is_first_trial(&self, release: &Release) -> bool {
+    pub(crate) fn is_first_canary(&self, release: &Release) -> bool {
         release.state == ReleaseState::Trial
             && self.snapshot.as_ref().is_some_and(|image| image.id == release.in_use.image)
     }

@@ -115,7 +115,7 @@ impl TagSearch<'_> {
     fn is_confirmed(&self, release: &Release) -> bool {
         // A first trial that has its other tags was never on the base droplet: its start failed.
         let is_failed_start =
-            self.observation.is_first_trial(release) && self.observation.releasing.is_some();
+            self.observation.is_first_canary(release) && self.observation.releasing.is_some();
         let is_running =
             self.running_tag(release).is_some() || self.observation.releasing.is_some();
         (self.has_clone_of(release.in_use.image) && !is_failed_start)

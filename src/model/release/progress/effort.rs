@@ -63,7 +63,7 @@ impl Rollout<'_> {
     /// Counts the rounds whose droplets have not been created yet.
     pub(super) fn later_rounds(&self) -> usize {
         let to_start = self.successors_to_start();
-        if to_start == 0 && !self.is_trial() {
+        if to_start == 0 && !self.is_at_canary() {
             return 0;
         }
 
@@ -75,7 +75,7 @@ impl Rollout<'_> {
 
         // The batches grow from the canary on, so the whole release is planned again.
         let mut started = under_way;
-        if !self.is_trial() {
+        if !self.is_at_canary() {
             started += self.successors_in_place();
         }
         rounds_left(&self.batches(started + to_start, room), started)

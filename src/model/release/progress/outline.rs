@@ -153,7 +153,7 @@ impl Outliner<'_> {
             Some(Verdict::NotChecked(_)) => {
                 (StepStatus::Incomplete, "healthy, but not checked further".to_owned())
             }
-            _ if self.rollout.is_trial() => (StepStatus::Running, self.version()),
+            _ if self.rollout.is_at_canary() => (StepStatus::Running, self.version()),
             _ => (StepStatus::Done, self.version()),
         };
         OutlineStep::new(StepKind::Canary, status, text)
@@ -183,7 +183,7 @@ impl Outliner<'_> {
         let name = &base.droplet.name;
         let step = |status, text| Some(OutlineStep::new(StepKind::Attach, status, text));
 
-        if self.rollout.is_trial() {
+        if self.rollout.is_at_canary() {
             return step(StepStatus::Pending, name.clone());
         }
         let Some(problem) = BaseProblem::of(base) else {
@@ -225,7 +225,7 @@ impl Outliner<'_> {
         let text = format!("{} with {}", plural(count.total, "droplet"), self.version());
 
         let is_complete = count.done == count.total;
-        let status = if self.rollout.is_trial() || (is_attaching && !is_complete) {
+        let status = if self.rollout.is_at_canary() || (is_attaching && !is_complete) {
             StepStatus::Pending
         } else if self.is_running && !is_attaching {
             StepStatus::Running

@@ -119,7 +119,7 @@ impl Deployment {
         let has_new_retirement = retires_base && !running.record.retires_base;
         let returns_base = running.record.returns_base
             || (has_new_retirement
-                && running.is_trial()
+                && running.is_at_canary()
                 && self.returns_base(retires_base, running.observation));
         let record = ReleaseRecord {
             retires_base,

@@ -50,7 +50,7 @@ impl Rollout<'_> {
                 disk_gib: known.disk_gib,
                 needs_gib: image.min_disk_gib,
             }),
-            None if self.is_trial() && self.observation.is_resized() => {
+            None if self.is_at_canary() && self.observation.is_resized() => {
                 let suggestion = suggest_size(&size, &self.observation.clone_sizes);
                 Err(NotReleased::UnknownSize { size, suggestion })
             }
@@ -80,7 +80,7 @@ impl Rollout<'_> {
         }
 
         let has_room = self.observation.count() < self.policy.max;
-        let keeps_canary = self.is_trial() && outdated.is_empty() && has_room;
+        let keeps_canary = self.is_at_canary() && outdated.is_empty() && has_room;
         if self.needs_lasting_clone() || keeps_canary {
             total += price;
         }

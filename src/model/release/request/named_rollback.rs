@@ -36,7 +36,7 @@ pub enum NoRollback {
         "{name} is in use, but {next} is on trial to replace it. Wait for the verdict, or roll \
          {next} back first with `{command}`"
     )]
-    OtherOnTrial { name: String, next: String, command: String },
+    OtherHasCanary { name: String, next: String, command: String },
     #[error("{name} is in use, but a rollback to it is still running. Wait for its end")]
     OtherRollingBack { name: String },
     #[error(
@@ -188,7 +188,7 @@ impl NamedRollback {
             return Err(NoRollback::ChangeWithdrawn { name });
         }
         if release.state == ReleaseState::Trial {
-            return Err(NoRollback::OtherOnTrial {
+            return Err(NoRollback::OtherHasCanary {
                 name,
                 next: observation.image_label(release.other.image),
                 command: rollback_command(release.other.image, observation),

@@ -1,5 +1,5 @@
-//! How many clones a release replaces at a time: one for the trial, then a twentieth, and then a
-//! fifth. Each batch waits for a whole trial, so small clusters get larger parts.
+//! How many clones a release replaces at a time: one for the canary, then a twentieth, and then a
+//! fifth. Each batch is watched as long as the canary, so small clusters get larger parts.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use crate::model::cluster::Timing;
 const FIRST_BATCH: BatchSize = BatchSize { part: 20, least: 3 };
 const LATER_BATCHES: BatchSize = BatchSize { part: 5, least: 6 };
 
-/// The first of the three samples of a trial ends half a step after the droplets serve, on average.
-pub(super) const TRIAL_HALF_STEPS: u32 = 7;
+/// The first of the three samples of a canary ends half a step after the droplets serve, on average.
+pub(super) const CANARY_HALF_STEPS: u32 = 7;
 
 struct BatchSize {
     /// The number of clones is divided by this.
@@ -24,7 +24,7 @@ impl BatchSize {
     }
 }
 
-/// Returns how many of this many clones each step of a release replaces, beginning with the trial.
+/// Returns how many of this many clones each step of a release replaces, beginning with the canary.
 pub fn release_batches(clones: usize) -> Vec<usize> {
     batches_within(clones, usize::MAX)
 }
@@ -44,7 +44,7 @@ pub(crate) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
 /// Returns about how long a step of a release takes. Droplets start and stop in a fraction of their
 /// timeouts.
 pub fn release_step_duration(timing: &Timing) -> Duration {
-    let trial = timing.metrics_step * TRIAL_HALF_STEPS / 2;
+    let trial = timing.metrics_step * CANARY_HALF_STEPS / 2;
     timing.boot / 6 + trial + removal_duration(timing)
 }
 

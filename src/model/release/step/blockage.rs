@@ -111,7 +111,7 @@ impl Rollout<'_> {
                 problem: Problem::MetricsUnread { .. } | Problem::CheckCannotRun { .. },
             } => self.advise_on_unread_health(),
             // During the canary, a rollback is the way out of all the rest.
-            _ if self.is_trial() => self.advise_rollback(),
+            _ if self.is_at_canary() => self.advise_rollback(),
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
                 self.advise_on_deleted_snapshot()
             }

@@ -352,7 +352,7 @@ impl Rollout<'_> {
         }
 
         // Without metrics, a further batch could not be judged.
-        if self.is_judged() && !self.is_trial() {
+        if self.is_judged() && !self.is_at_canary() {
             self.require_metrics()?;
         }
         Ok(self.addition(replaced, &[]))
@@ -395,7 +395,7 @@ impl Rollout<'_> {
             return self.wait_for_metrics(Waiting::Verdict);
         };
         // After the canary, only a failure changes the stored verdict.
-        if self.is_trial() || matches!(verdict, Verdict::Fails(_)) {
+        if self.is_at_canary() || matches!(verdict, Verdict::Fails(_)) {
             return Ok(NextStep::Do(StepAction::Judge(verdict)));
         }
         self.hand_over(successors)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::batches::TRIAL_HALF_STEPS;
+use super::batches::CANARY_HALF_STEPS;
 use crate::model::cluster::{
     ClusterSpec, DropletId, LoadSample, Member, Metric, Milestone, Nonce, Observation, elapsed,
     format_time_left,
@@ -47,16 +47,16 @@ pub(crate) struct LoadHold {
 #[derive(Debug, Clone, PartialEq)]
 enum HeldStep {
     /// The responses are bad, but the load explains that.
-    Verdict { end: TrialEnd },
+    Verdict { end: CanaryEnd },
     /// These droplets have been replaced, and the first of them would leave this load behind.
     Departure { droplets: Vec<DropletId>, load: RemainingLoad },
     /// These droplets have been replaced, but requests already fail with them.
     DepartureInOverload { droplets: Vec<DropletId> },
 }
 
-/// What happens to a trial if the overload lasts.
+/// What happens to a canary if the overload lasts.
 #[derive(Debug, Clone, PartialEq)]
-enum TrialEnd {
+enum CanaryEnd {
     NotChecked,
     Withdrawn,
     Blocked,
@@ -117,9 +117,9 @@ impl LoadHold {
         let mut text = match &self.held {
             HeldStep::Verdict { end } => {
                 let end = match end {
-                    TrialEnd::NotChecked => "its trial ends as not checked",
-                    TrialEnd::Withdrawn => "the release is withdrawn",
-                    TrialEnd::Blocked => "the release is withdrawn if the canary can be replaced",
+                    CanaryEnd::NotChecked => "its trial ends as not checked",
+                    CanaryEnd::Withdrawn => "the release is withdrawn",
+                    CanaryEnd::Blocked => "the release is withdrawn if the canary can be replaced",
                 };
                 format!("Waiting for less load before judging the version. In {time_left}, {end}")
             }
@@ -149,16 +149,17 @@ impl Rollout<'_> {
 
     fn hold_of_verdict(&self) -> Option<LoadHold> {
         let samples = self.sorted_samples();
-        let is_waited_for = self.is_trial() || matches!(self.evidence(), ResponseVerdict::Doubt(_));
+        let is_waited_for =
+            self.is_at_canary() || matches!(self.evidence(), ResponseVerdict::Doubt(_));
         if !samples.ends_with_overload() || samples.is_overload_lasting() || !is_waited_for {
             return None;
         }
         let end = if self.obstacle_to_acceptance().is_none() {
-            TrialEnd::NotChecked
+            CanaryEnd::NotChecked
         } else if self.limit_that_keeps_canary().is_some() {
-            TrialEnd::Blocked
+            CanaryEnd::Blocked
         } else {
-            TrialEnd::Withdrawn
+            CanaryEnd::Withdrawn
         };
         let held = HeldStep::Verdict { end };
         Some(self.hold(held, self.duration_of_steps(samples.steps_left_to_wait())))
@@ -316,7 +317,7 @@ impl Rollout<'_> {
         let observation = self.observation;
         let newest = observation.replacements().map(|clone| observation.booted_at(clone)).max();
         let age = elapsed(newest.unwrap_or(self.record.at), observation.at);
-        let trial = self.spec.timing.metrics_step * TRIAL_HALF_STEPS / 2;
+        let trial = self.spec.timing.metrics_step * CANARY_HALF_STEPS / 2;
         let waited = age.saturating_sub(observation.preparation_time() + trial);
         self.policy.paced(LONGEST_WAIT).saturating_sub(waited)
     }
@@ -330,7 +331,7 @@ impl Rollout<'_> {
         let observation = self.observation;
         let may_hand_over = |clone: &Member| {
             let is_proven = !self.is_judged() || passed_checks(clone, observation) >= CHECKS;
-            !self.has_target(clone) || (is_proven && !self.is_trial())
+            !self.has_target(clone) || (is_proven && !self.is_at_canary())
         };
         self.is_marked_busy()
             || observation.replacements().any(may_hand_over)

@@ -9,7 +9,7 @@ use crate::model::release::rollout::TEMPORARY;
 use crate::model::release::verdict::CHECKS;
 use crate::model::release::verdict::baseline::Baseline;
 use crate::model::release::verdict::evidence::ResponseVerdict;
-use crate::model::release::verdict::overload::TrialLoad;
+use crate::model::release::verdict::overload::CanaryLoad;
 
 impl Rollout<'_> {
     /// Returns what the responses have shown, if the release has to be withdrawn now.
@@ -25,20 +25,21 @@ impl Rollout<'_> {
         let limit = self.room(TEMPORARY).err()?;
         let trial = self.observation.trial.as_ref()?;
         let baseline = Baseline::new(trial, self);
-        let load = TrialLoad::new(self, &baseline);
+        let load = CanaryLoad::new(self, &baseline);
 
         let recent = last(&trial.since, CHECKS);
         let is_needed = recent.iter().any(|it| load.were_crowded(it) || baseline.is_overloaded(it));
         let is_helping =
             !baseline.errors_can_be_share(&Responses::sum(recent)?) && load.do_new_ones_work();
-        (self.is_trial() && is_needed && is_helping).then_some(limit)
+        (self.is_at_canary() && is_needed && is_helping).then_some(limit)
     }
 
     /// Returns what will withdraw the release if the overload lasts. Responses that are only as bad
     /// as before are no obstacle, so that a fix can be released during an outage.
     pub(super) fn obstacle_to_acceptance(&self) -> Option<ReleaseFailure> {
         let trial = self.observation.trial.as_ref()?;
-        let has_passed = !self.is_trial() && !self.observation.caveats(&self.record).was_overloaded;
+        let has_passed =
+            !self.is_at_canary() && !self.observation.caveats(&self.record).was_overloaded;
         match self.evidence() {
             ResponseVerdict::Against(_) => return None,
             ResponseVerdict::Fine if has_passed => return None,
@@ -56,12 +57,12 @@ impl Rollout<'_> {
 
         // Beside full processors or workers, a canary that works would have let more requests succeed.
         let sum = Responses::sum(recent)?;
-        let load = TrialLoad::new(self, &baseline);
+        let load = CanaryLoad::new(self, &baseline);
         let are_old_full =
             recent.iter().all(|it| load.were_crowded(it)) || load.is_work_unchanged();
         let is_useless =
             are_old_full && recent.iter().all(|it| baseline.may_hide_failing_share(it));
-        if self.is_trial() && is_useless && self.policy.release.error_rise.is_some() {
+        if self.is_at_canary() && is_useless && self.policy.release.error_rise.is_some() {
             let before = baseline.errors_before().unwrap_or(0.0);
             return Some(ReleaseFailure::Errors { before, since: sum.error_share() });
         }

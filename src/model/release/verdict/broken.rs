@@ -4,7 +4,7 @@
 
 use super::CHECKS;
 use super::baseline::{Baseline, DEVIATIONS, MATCH, chance, load_of, newly_failing};
-use super::overload::TrialLoad;
+use super::overload::CanaryLoad;
 use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed};
 use crate::model::release::Rollout;
 
@@ -33,7 +33,7 @@ impl Rollout<'_> {
         let [first, complete] = responses else { return None };
         let previous = trial.between.last().or(trial.before.last())?;
         let old_droplets = self.observation.serving().filter(|member| member.replaces.is_none());
-        if !self.is_trial() || old_droplets.count() < LEAST_OLD_DROPLETS {
+        if !self.is_at_canary() || old_droplets.count() < LEAST_OLD_DROPLETS {
             return None;
         }
 
@@ -66,14 +66,14 @@ impl Rollout<'_> {
         &self,
         responses: &[Responses],
         baseline: &Baseline<'_>,
-        load: &TrialLoad<'_>,
+        load: &CanaryLoad<'_>,
     ) -> Option<ReleaseFailure> {
         let limits = &self.policy.release;
         let whole_samples = responses.get(1..)?;
         let sum = Responses::sum(whole_samples)?;
         let is_enough = whole_samples.len() >= CHECKS
             && sum.server_errors >= limits.min_requests.unwrap_or(1.0);
-        if !self.is_trial() || limits.error_rise.is_none() || !is_enough {
+        if !self.is_at_canary() || limits.error_rise.is_none() || !is_enough {
             return None;
         }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::baseline::Baseline;
-use super::overload::{SortedSamples, TrialLoad};
+use super::overload::{CanaryLoad, SortedSamples};
 use super::quiet::ScatteredErrors;
 use super::suspicion::Suspicion;
 use super::{CHECKS, JUDGED_STEPS, passed_checks, since_joining};
@@ -24,13 +24,13 @@ pub(crate) enum ResponseVerdict {
 
 impl Rollout<'_> {
     pub(crate) fn evidence(&self) -> ResponseVerdict {
-        let Some(trial) = self.open_trial() else { return ResponseVerdict::Fine };
+        let Some(trial) = self.open_canary() else { return ResponseVerdict::Fine };
         let baseline = Baseline::new(trial, self);
         self.weigh(&trial.since, self.observation.at, trial, &baseline)
     }
 
     /// Returns the trial as long as its responses can reject the version.
-    fn open_trial(&self) -> Option<&Trial> {
+    fn open_canary(&self) -> Option<&Trial> {
         if !self.is_judged() || self.has_last_batch_passed() {
             return None;
         }
@@ -46,7 +46,7 @@ impl Rollout<'_> {
         trial: &Trial,
         baseline: &Baseline<'_>,
     ) -> ResponseVerdict {
-        let load = TrialLoad::new(self, baseline);
+        let load = CanaryLoad::new(self, baseline);
         let samples = load.sort(responses);
         if samples.overloaded.is_empty()
             && let Some(failure) = self.broken_canary(responses, trial, baseline)
@@ -156,7 +156,10 @@ impl Rollout<'_> {
 
         let is_base_settled =
             !self.needs_lasting_clone() || observation.base_member().is_some_and(has_successor);
-        if self.is_trial() || !is_base_settled || !self.outdated().into_iter().all(has_successor) {
+        if self.is_at_canary()
+            || !is_base_settled
+            || !self.outdated().into_iter().all(has_successor)
+        {
             return false;
         }
         // The verdict on the canary is stored.
@@ -185,7 +188,7 @@ impl Rollout<'_> {
 
     /// Returns true if only the CPU usage can tell whether some responses speak against the version.
     pub fn has_worse_responses(&self) -> bool {
-        let Some(trial) = self.open_trial() else { return false };
+        let Some(trial) = self.open_canary() else { return false };
         let baseline = Baseline::new(trial, self);
         let is_worse = |window: &[Responses]| baseline.compare(window).is_some();
         trial.since.chunks(1).chain(trial.since.windows(CHECKS)).any(is_worse)
@@ -196,9 +199,9 @@ impl Rollout<'_> {
 
     /// Returns the samples so far, divided by what they say about the version.
     pub(crate) fn sorted_samples(&self) -> SortedSamples {
-        let Some(trial) = self.open_trial() else { return SortedSamples::default() };
+        let Some(trial) = self.open_canary() else { return SortedSamples::default() };
         let baseline = Baseline::new(trial, self);
-        TrialLoad::new(self, &baseline).sort(&trial.since)
+        CanaryLoad::new(self, &baseline).sort(&trial.since)
     }
 
     /// Returns true if the newest responses are bad because of the load, and not of the version.
@@ -209,7 +212,7 @@ impl Rollout<'_> {
     /// Returns what the result has to say besides the verdict, including what is stored already.
     pub fn caveats(&self, has_sticky_sessions: bool) -> Caveats {
         let mut caveats = self.observation.caveats(&self.record);
-        if self.is_trial() {
+        if self.is_at_canary() {
             caveats.was_overloaded = self.sorted_samples().is_overload_lasting();
             caveats.has_sticky_sessions = has_sticky_sessions;
         }

@@ -41,7 +41,7 @@ impl Rollout<'_> {
         if sum.client_errors < self.policy.release.min_requests.unwrap_or(1.0) {
             return None;
         }
-        if !self.is_trial() {
+        if !self.is_at_canary() {
             let follows_share = whole_samples.len() >= CHECKS - 1
                 && self.has_grown_with_share(responses.get(1..CHECKS)?, &sum, baseline)?;
             return follows_share.then_some(ResponseVerdict::Against(failure));

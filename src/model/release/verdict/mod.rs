@@ -40,7 +40,7 @@ const COMPARED: [(Metric, f64); 3] =
 const QUIET_RESPONSE_LAG: usize = 2;
 
 /// This long after its boot, a droplet has failed if its health is still unknown or unsteady.
-const LONGEST_TRIAL_S: u64 = 3600;
+const LONGEST_CANARY_S: u64 = 3600;
 
 /// Describes in what the new droplets are clearly worse than the others. That alone does not reject
 /// their version. Response times are from different times, so they need a similar load.
@@ -96,7 +96,7 @@ pub(super) fn passed_checks(member: &Member, observation: &Observation) -> usize
 }
 
 /// Returns the problem that was found while the trial was read. That comes after all other metrics.
-fn trial_problem(observation: &Observation) -> Option<&Problem> {
+fn canary_problem(observation: &Observation) -> Option<&Problem> {
     observation.problems.last().filter(|problem| matches!(problem, Problem::MetricsUnread { .. }))
 }
 
@@ -111,7 +111,7 @@ fn times_error(observation: &Observation) -> Option<&String> {
     let trial = observation.trial.as_ref()?;
     let samples = || trial.before.iter().chain(&trial.between).chain(&trial.since);
     let lacks_times = samples().next().is_some() && samples().all(|sample| sample.p95_ms.is_none());
-    match trial_problem(observation) {
+    match canary_problem(observation) {
         Some(Problem::MetricsUnread { error, .. }) if lacks_times => Some(error),
         _ => None,
     }
@@ -139,7 +139,7 @@ impl Rollout<'_> {
         }
 
         if trial.is_none() {
-            return match trial_problem(self.observation) {
+            return match canary_problem(self.observation) {
                 Some(problem) => Err(problem.clone()),
                 None => Ok(()),
             };
@@ -192,17 +192,17 @@ impl Rollout<'_> {
         }
     }
 
-    fn is_trial_over(&self, clone: &Member) -> bool {
+    fn is_canary_time_over(&self, clone: &Member) -> bool {
         let observation = self.observation;
         let age = elapsed(observation.booted_at(clone), observation.at);
-        age.saturating_sub(observation.preparation_time()).as_secs() > LONGEST_TRIAL_S
+        age.saturating_sub(observation.preparation_time()).as_secs() > LONGEST_CANARY_S
     }
 
     /// Returns true if a droplet still misses too many checks to be proven, and no overload explains it.
     fn stays_unsteady(&self, clone: &Member) -> bool {
         clone.health == Health::Healthy
             && passed_checks(clone, self.observation) == 0
-            && self.is_trial_over(clone)
+            && self.is_canary_time_over(clone)
             && self.sorted_samples().overloaded.is_empty()
     }
 
@@ -211,7 +211,7 @@ impl Rollout<'_> {
         let observation = self.observation;
         let was_reported = self.spec.has_load_balancer() && passed_checks(clone, observation) > 0;
         clone.health == Health::Unknown
-            && self.is_trial_over(clone)
+            && self.is_canary_time_over(clone)
             && !was_reported
             && self.require_metrics().is_ok()
     }
@@ -278,7 +278,7 @@ impl Rollout<'_> {
         let longest_silence = self.duration_of_steps(CHECKS + response_lag(trial));
         let is_recent =
             |sample: &Responses| elapsed(sample.at, self.observation.at) < longest_silence;
-        self.is_trial()
+        self.is_at_canary()
             && !samples.overloaded.is_empty()
             && samples.counted.len() < self.samples_needed()
             && trial.since.last().is_some_and(is_recent)
@@ -290,7 +290,7 @@ impl Rollout<'_> {
         let requests = sum.map_or(0.0, |sum| sum.all * baseline.share);
         let unchecked = self.unchecked(requests);
 
-        let is_strict = self.record.is_strict && self.is_trial();
+        let is_strict = self.record.is_strict && self.is_at_canary();
         let lacks_times =
             self.policy.release.slowdown.is_some() && times_error(self.observation).is_some();
         if is_strict && (unchecked.is_some() || lacks_times) {
@@ -318,7 +318,7 @@ impl Rollout<'_> {
 
     /// Says why a trial that starts now will not be able to judge the responses.
     pub fn expected_unchecked(&self) -> Option<Unchecked> {
-        if !self.is_trial() {
+        if !self.is_at_canary() {
             return None;
         }
         let requests = match self.observation.recent_responses(&self.spec.timing) {

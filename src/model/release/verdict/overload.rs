@@ -59,7 +59,7 @@ impl SortedSamples {
 }
 
 /// How busy the old droplets were during a trial.
-pub(crate) struct TrialLoad<'a> {
+pub(crate) struct CanaryLoad<'a> {
     rollout: &'a Rollout<'a>,
     baseline: &'a Baseline<'a>,
     /// The number of new droplets, if those are full while the old ones have room.
@@ -70,7 +70,7 @@ pub(crate) struct TrialLoad<'a> {
     unchecked_share: f64,
 }
 
-impl<'a> TrialLoad<'a> {
+impl<'a> CanaryLoad<'a> {
     pub fn new(rollout: &'a Rollout<'a>, baseline: &'a Baseline<'a>) -> Self {
         let (new, old): (Vec<&Member>, Vec<&Member>) =
             rollout.observation.serving().partition(|member| rollout.brings_version(member));

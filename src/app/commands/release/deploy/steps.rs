@@ -349,7 +349,7 @@ mod tests {
 
     type Outline<'a> = &'a [(StepKind, StepStatus, &'a str)];
 
-    const TRIAL: Outline<'static> =
+    const CANARY: Outline<'static> =
         &[(Canary, Running, "v2"), (Attach, Pending, "base"), (Replace, Pending, "2")];
     const ATTACHING: Outline<'static> =
         &[(Canary, Done, "works"), (Attach, Running, "base"), (Replace, Pending, "2")];
@@ -379,7 +379,7 @@ mod tests {
     #[test]
     fn a_rejection_shows_its_reason_whatever_runs_when_it_arrives() {
         assert_eq!(
-            record_after(&[TRIAL, REPLACED, REJECTED_LATE]),
+            record_after(&[CANARY, REPLACED, REJECTED_LATE]),
             [
                 "Done Canary works",
                 "Done Attach base",
@@ -388,11 +388,11 @@ mod tests {
             ]
         );
         assert_eq!(
-            record_after(&[TRIAL, ATTACHING, REJECTED_LATE])[2..],
+            record_after(&[CANARY, ATTACHING, REJECTED_LATE])[2..],
             ["Failed Replace errors", "Done Roll back to v1"]
         );
         assert_eq!(
-            record_after(&[TRIAL, REJECTED_LATE, REJECTED_LATE]),
+            record_after(&[CANARY, REJECTED_LATE, REJECTED_LATE]),
             ["Failed Canary errors", "Done Roll back to v1"]
         );
     }
@@ -401,8 +401,8 @@ mod tests {
     fn a_base_droplet_that_returns_late_gets_its_tick() {
         let off: Outline<'_> =
             &[(Canary, Done, "works"), (Attach, Failed, "base is off"), (Replace, Running, "2")];
-        assert_eq!(record_after(&[TRIAL, off])[1], "Failed Attach base is off");
-        assert_eq!(record_after(&[TRIAL, off, REPLACED])[1], "Done Attach base");
+        assert_eq!(record_after(&[CANARY, off])[1], "Failed Attach base is off");
+        assert_eq!(record_after(&[CANARY, off, REPLACED])[1], "Done Attach base");
     }
 
     #[test]
@@ -412,7 +412,7 @@ mod tests {
         let attaching: Outline<'_> =
             &[(Canary, Done, "works"), (Attach, Running, "base"), (Replace, Done, "2")];
         assert_eq!(
-            record_after(&[TRIAL, ATTACHING, replacing, attaching, REPLACED]),
+            record_after(&[CANARY, ATTACHING, replacing, attaching, REPLACED]),
             ["Done Canary works", "Done Replace 2", "Done Attach base"]
         );
     }

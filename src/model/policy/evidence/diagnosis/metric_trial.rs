@@ -48,7 +48,7 @@ impl MetricTrial {
 
         let met_target = history.iter().rfind(|it| value_of(it).is_some_and(|old| old <= target));
         let trouble_since = met_target.map(|sample| sample.at);
-        let step = match Trial::find(metric, trouble_since, evidence) {
+        let step = match TriedClone::find(metric, trouble_since, evidence) {
             Some(trial) => trial.judge(metric, evidence),
             None => TrialStep::next(trouble_since, evidence),
         };
@@ -61,13 +61,13 @@ impl MetricTrial {
 }
 
 /// The newest clone, if it was added for the present trouble.
-struct Trial<'a> {
+struct TriedClone<'a> {
     clone: &'a Member,
     record: ScalingRecord,
     value_before: f64,
 }
 
-impl<'a> Trial<'a> {
+impl<'a> TriedClone<'a> {
     fn find(metric: Metric, since: Option<Timestamp>, evidence: Evidence<'a>) -> Option<Self> {
         let Evidence { observation, spec, .. } = evidence;
         let clones = observation.members.iter().filter(|member| member.role == Role::Clone);

@@ -90,7 +90,7 @@ impl Baseline<'_> {
         let observation = self.observation;
         let first_at = earlier.first()?.at;
         let mut old_droplets = observation.serving().filter(|it| !rollout.brings_version(it));
-        if !self.is_trial || !old_droplets.any(|it| observation.booted_at(it) > first_at) {
+        if !self.is_at_canary || !old_droplets.any(|it| observation.booted_at(it) > first_at) {
             return None;
         }
         let overloaded = earlier.iter().filter(|sample| self.is_overloaded(sample));

@@ -37,7 +37,7 @@ pub(super) fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
 pub(crate) struct Baseline<'a> {
     observation: &'a Observation,
     limits: &'a ReleasePolicy,
-    is_trial: bool,
+    is_at_canary: bool,
     /// The share of the traffic that the new version gets.
     pub share: f64,
     errors: Option<UsualValue>,
@@ -78,7 +78,7 @@ impl<'a> Baseline<'a> {
         let mut baseline = Self {
             observation,
             limits: &rollout.policy.release,
-            is_trial: rollout.is_trial(),
+            is_at_canary: rollout.is_at_canary(),
             share,
             errors: samples.usual(|step| Some(step.error_share()), chance_of_share),
             errors_before_overload: None,
@@ -223,7 +223,7 @@ impl<'a> Baseline<'a> {
     fn errors_beside_overload(&self, sum: &Responses) -> Option<UsualValue> {
         let usual = self.errors_before_overload?;
         let is_share_failing = (newly_failing(sum, usual.level) / self.share - 1.0).abs() <= MATCH;
-        (self.is_trial && is_share_failing && !self.have_queued(sum)).then_some(usual)
+        (self.is_at_canary && is_share_failing && !self.have_queued(sum)).then_some(usual)
     }
 
     /// Returns true if errors rose by more than is usual, and by more than `error_rise` allows.
@@ -242,7 +242,7 @@ impl<'a> Baseline<'a> {
     fn exceeds_max_errors(&self, sum: &Responses, share_before: f64) -> bool {
         // The absolute limit only applies to the canary. Later, the errors of a droplet that is not
         // replaced would seem to be those of the new ones.
-        if !self.is_trial {
+        if !self.is_at_canary {
             return false;
         }
         let Some(max_percent) = self.limits.max_errors else { return false };

@@ -83,7 +83,7 @@ impl Unread {
     }
 }
 
-/// Reads a trial only when there can be something new.
+/// Reads how the canary does, but only when there can be something new.
 #[derive(Debug, Clone, Default)]
 pub struct CanaryReader {
     /// Whether a release goes on if the error counts are unknown.
@@ -159,7 +159,7 @@ impl TimedCounts {
 }
 
 impl CanaryReader {
-    /// Adds the trial to an observation. There is none without a release, and while it adds or
+    /// Adds how the canary does to an observation. That is nothing without a release, and while it adds or
     /// removes droplets. Response times that lastingly cannot be read are left out, and are added
     /// as a problem.
     pub async fn fill_in(
@@ -177,7 +177,7 @@ impl CanaryReader {
         let trial = if spec.has_load_balancer() {
             self.read(cloud, &rollout).await?
         } else {
-            own_trial(observation, spec)
+            own_canary(observation, spec)
         };
         observation.trial = Some(trial);
         if spec.has_load_balancer()
@@ -227,7 +227,7 @@ impl CanaryReader {
     }
 
     /// A temporary error of the response times fails the reading at first. If the error lasts, the
-    /// trial goes on without them.
+    /// canary is judged without them.
     fn record_times_error(
         &mut self,
         error: CloudError,
@@ -242,7 +242,7 @@ impl CanaryReader {
         Ok(())
     }
 
-    /// Returns the trial. If the response times could not be read, also returns that error.
+    /// Returns how the canary does. If the response times could not be read, also returns that error.
     async fn compare(
         &mut self,
         cloud: &dyn DynCloud,
@@ -271,8 +271,11 @@ impl CanaryReader {
         let mut health = HealthChecks::default();
         health.add(&checks, &new_clones);
         let new_shares = new_shares(&health, rollout);
-        let steps =
-            responses.steps(rollout, &new_shares, rollout.record.is_strict && rollout.is_trial());
+        let steps = responses.steps(
+            rollout,
+            &new_shares,
+            rollout.record.is_strict && rollout.is_at_canary(),
+        );
         let before = steps.iter().filter(|it| it.at <= release_start).copied().collect();
         let during = steps.into_iter().filter(|it| it.at >= window.start).collect();
         let trial = summarize(observation, &health, &new_clones, before, during);
@@ -502,7 +505,7 @@ fn passing_since(health: &HealthChecks, droplet: &Droplet) -> Option<Timestamp> 
 
 /// Without a load balancer, a new droplet has passed one check for each step since its preparation:
 /// the first failure would have rejected it.
-fn own_trial(observation: &Observation, spec: &ClusterSpec) -> Trial {
+fn own_canary(observation: &Observation, spec: &ClusterSpec) -> Trial {
     let passed_checks = observation.replacements().map(|canary| {
         let since_boot = elapsed(observation.booted_at(canary), observation.at);
         let since_preparation = since_boot.saturating_sub(observation.preparation_time());
