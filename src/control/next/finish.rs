@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{Change, Operation, OperationState, has_unfinished};
-use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Member, Observation, Stage};
+use crate::model::cluster::{
+    Arrival, ClusterSpec, DropletId, Handover, Member, Observation, Stage,
+};
 use crate::model::findings::{Finding, FindingKind, findings};
 use crate::model::policy::{Decision, Refusal};
 
@@ -106,7 +108,7 @@ pub(super) fn resume(clones: &[DropletId], situation: Situation<'_>) -> Next {
     let is_slow = |clone: &Member| {
         let usual_end = match clone.stage() {
             Stage::Creating => Some(clone.droplet.created_at + spec.timing.boot),
-            _ if observation.is_unconfirmed(clone) => {
+            _ if observation.handover(clone) == Handover::Unconfirmed => {
                 clone.droplet.expected_healthy_at(&spec.timing)
             }
             _ => None,

@@ -44,7 +44,7 @@ fn awaited_clones(observation: &Observation) -> Vec<&Member> {
         .members
         .iter()
         .filter(|member| member.is_pending() && !member.is_draining())
-        .filter(|member| is_autoscaling || member.droplet.was_handed_over())
+        .filter(|member| is_autoscaling || member.droplet.has_handover_tag())
         .collect()
 }
 

@@ -13,7 +13,7 @@ impl OperationState {
     }
 
     pub(crate) fn has_unconfirmed(&self) -> bool {
-        self.kind.is_scaling && self.clones.iter().any(CloneProgress::is_unconfirmed)
+        self.kind.is_scaling && self.clones.iter().any(CloneProgress::is_left_to_balancer)
     }
 
     /// Adds the phases and the result of a later operation that has continued this one.

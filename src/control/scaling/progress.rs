@@ -170,7 +170,7 @@ impl CloneProgress {
     }
 
     /// Returns true if the operation has ended before the load balancer confirmed its new clone.
-    pub(crate) fn is_unconfirmed(&self) -> bool {
+    pub(crate) fn is_left_to_balancer(&self) -> bool {
         let has_entered = |phase| self.phases.iter().any(|state| state.phase == phase);
         let is_joining =
             has_entered(Phase::Boot) && has_entered(Phase::Attach) && !has_entered(Phase::Cleanup);
@@ -179,7 +179,7 @@ impl CloneProgress {
 
     /// Returns true if a scaling has left the end of this addition to a later operation.
     pub(crate) fn is_on_its_way(&self) -> bool {
-        self.is_left_to_cloud() || self.is_unconfirmed()
+        self.is_left_to_cloud() || self.is_left_to_balancer()
     }
 
     /// Returns true if the work on the clone has succeeded, with this as its last phase.

@@ -135,12 +135,12 @@ pub(crate) fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     for member in members {
         match member.stage() {
             Stage::Creating | Stage::Joining => {
-                if !member.droplet.was_handed_over() {
+                if !member.droplet.has_handover_tag() {
                     added.push(member);
                 }
             }
             Stage::Abandoned => {
-                if member.droplet.was_handed_over() {
+                if member.droplet.has_handover_tag() {
                     removed.push(member);
                 } else {
                     added.push(member);

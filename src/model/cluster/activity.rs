@@ -94,8 +94,8 @@ impl Observation {
 
         // Clones that were handed over only count if the operation has none of its own.
         let mut clones = marked(Member::is_pending);
-        if clones.iter().any(|clone| !self.is_handed_over(clone)) {
-            clones.retain(|clone| !self.is_handed_over(clone));
+        if clones.iter().any(|clone| !self.handover(clone).is_open()) {
+            clones.retain(|clone| !self.handover(clone).is_open());
         }
         let newest = clones.last()?;
         let usual_time =
@@ -119,7 +119,7 @@ impl Observation {
         match reason {
             Some(reason) if reason == RecordedReason::trial() => Addition::HealthTrial,
             Some(reason) if reason != RecordedReason::word("manual") => Addition::Automatic,
-            _ if self.is_handed_over(clone) => Addition::Automatic,
+            _ if self.handover(clone).is_open() => Addition::Automatic,
             _ => Addition::Requested,
         }
     }

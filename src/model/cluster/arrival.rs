@@ -19,6 +19,25 @@ pub(crate) enum Arrival {
     Failed,
 }
 
+/// Where a clone stands between its handover and the end of its addition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Handover {
+    /// No operation has handed the clone over, or its addition has ended.
+    None,
+    /// The load balancer can still confirm the clone in time.
+    Unconfirmed,
+    /// A recovery finishes or undoes the addition, as soon as the droplet exists.
+    Due,
+    /// A recovery has failed on the clone, which is now set aside.
+    Failed,
+}
+
+impl Handover {
+    pub fn is_open(self) -> bool {
+        matches!(self, Self::Unconfirmed | Self::Due)
+    }
+}
+
 impl Droplet {
     /// Returns the end of the wait for the load balancer, if an operation has left it to a later one.
     pub(crate) fn unconfirmed_until(&self) -> Option<Timestamp> {
@@ -29,8 +48,8 @@ impl Droplet {
             .min()
     }
 
-    /// Returns true if an operation has ended while it was on its way.
-    pub(crate) fn was_handed_over(&self) -> bool {
+    /// Returns true if an operation has ended while the droplet was on its way.
+    pub(crate) fn has_handover_tag(&self) -> bool {
         self.unconfirmed_until().is_some()
             || self.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
     }
@@ -44,8 +63,8 @@ impl Droplet {
 }
 
 impl Member {
-    /// Returns true if it was left to the load balancer and is not known to be healthy, whether or
-    /// not its time is over.
+    /// Returns true if the clone was left to the load balancer and is not known to be healthy. That
+    /// also holds after its time is over, unlike [`Handover::Unconfirmed`].
     pub(crate) fn lacks_confirmation(&self) -> bool {
         self.stage() == Stage::Joining
             && self.droplet.unconfirmed_until().is_some()
@@ -65,8 +84,21 @@ impl Observation {
         if self.is_set_aside(clone) { Arrival::Failed } else { Arrival::Pending }
     }
 
+    pub(crate) fn handover(&self, member: &Member) -> Handover {
+        let is_being_added = matches!(member.stage(), Stage::Creating | Stage::Joining);
+        if !is_being_added || !member.droplet.has_handover_tag() {
+            Handover::None
+        } else if self.awaits_balancer(member) {
+            Handover::Unconfirmed
+        } else if self.is_set_aside(member) {
+            Handover::Failed
+        } else {
+            Handover::Due
+        }
+    }
+
     /// Returns false as soon as a recovery can finish the addition, or has to undo it.
-    pub(crate) fn is_unconfirmed(&self, member: &Member) -> bool {
+    pub(super) fn awaits_balancer(&self, member: &Member) -> bool {
         let Some(balancer) = &self.load_balancer else { return false };
         let is_waiting = member.stage() == Stage::Joining
             && member.droplet.unconfirmed_until().is_some_and(|until| self.at < until);
@@ -79,7 +111,7 @@ impl Observation {
     }
 
     pub(crate) fn unconfirmed(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|member| self.is_unconfirmed(member))
+        self.members.iter().filter(|member| self.handover(member) == Handover::Unconfirmed)
     }
 
     /// The clones that wait for DigitalOcean, before their creation or after it.
@@ -92,18 +124,11 @@ impl Observation {
         self.members.iter().any(|member| member.is_pending() && !self.is_set_aside(member))
     }
 
-    /// Returns true from the handover of a clone until a recovery has ended or failed on it.
-    pub(crate) fn is_handed_over(&self, member: &Member) -> bool {
-        matches!(member.stage(), Stage::Creating | Stage::Joining)
-            && member.droplet.was_handed_over()
-            && !self.is_set_aside(member)
-    }
-
     /// Returns true if the next recovery only has clones that were handed over. It is the second
     /// half of their addition, so neither a pause nor the failure of another addition delays it.
     pub(crate) fn is_arrival_due(&self) -> bool {
         let clones = self.next_to_recover();
-        !clones.is_empty() && clones.iter().all(|clone| self.is_handed_over(clone))
+        !clones.is_empty() && clones.iter().all(|clone| self.handover(clone).is_open())
     }
 
     /// Returns true if removing these clones leaves nothing for the next recovery. That would only

@@ -29,7 +29,7 @@ mod time;
 pub use account::group::{Group, GroupId, Manager, Resources};
 pub use account::pool::{Pool, PoolEvent};
 pub(crate) use activity::{Activity, Addition};
-pub(crate) use arrival::Arrival;
+pub(crate) use arrival::{Arrival, Handover};
 pub(crate) use billing::bill::BalancerBilling;
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};

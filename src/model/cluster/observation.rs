@@ -271,7 +271,7 @@ impl Observation {
             Stage::Creating | Stage::Abandoned => {
                 member.is_rolling() || !member.is_being_created(self.at)
             }
-            Stage::Joining => !self.is_unconfirmed(member),
+            Stage::Joining => !self.awaits_balancer(member),
             Stage::Leaving => true,
             Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => member.is_rolling(),
         }

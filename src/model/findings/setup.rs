@@ -2,7 +2,7 @@
 
 use super::{Level, Notice, NoticeKind};
 use crate::model::cluster::{
-    Advice, Member, Metric, Observation, Problem, Remedy, Role, Scope, short_list,
+    Advice, Handover, Member, Metric, Observation, Problem, Remedy, Role, Scope, short_list,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{WaitingBase, deploy_command};
@@ -108,7 +108,7 @@ impl Notice {
     }
 
     pub fn unconfirmed(member: &Member, observation: &Observation) -> Option<Self> {
-        if !observation.is_unconfirmed(member) {
+        if observation.handover(member) != Handover::Unconfirmed {
             return None;
         }
         let until = member.droplet.unconfirmed_until()?.strftime("%H:%M UTC");

@@ -208,7 +208,7 @@ async fn choose<'a>(
 
     // A clone that the load balancer has confirmed serves, even if it still has its pending tag.
     let is_confirmed =
-        |clone: &Member| observation.is_handed_over(clone) && clone.health == Health::Healthy;
+        |clone: &Member| observation.handover(clone).is_open() && clone.health == Health::Healthy;
     let pending: Vec<&&Member> =
         members.iter().filter(|it| it.is_pending() && !is_confirmed(it)).collect();
     if pending.is_empty() {

@@ -270,7 +270,7 @@ async fn recover_addition(
     work.set_leftover(Some(Leftover::Visible));
     let reason_to_undo = find_reason_to_undo(work, observation, &clone).await;
     let readiness = find_readiness(work, observation.member(clone.id)).await?;
-    if was_handed_over(&clone) {
+    if was_left_to_cloud(&clone) {
         clone = creation::take_over(work, clone).await?;
     }
 
@@ -281,7 +281,7 @@ async fn recover_addition(
 }
 
 /// Returns true if an operation has ended while DigitalOcean was still creating the clone.
-fn was_handed_over(clone: &TaggedClone) -> bool {
+fn was_left_to_cloud(clone: &TaggedClone) -> bool {
     OperationTag::parse_adding(&clone.tag).is_some()
 }
 
@@ -308,7 +308,7 @@ async fn find_reason_to_undo(
         }
     }
 
-    if !was_handed_over(clone) && is_late(work, clone).await {
+    if !was_left_to_cloud(clone) && is_late(work, clone).await {
         return Some("it did not become ready in time");
     }
     None

@@ -108,7 +108,7 @@ impl<'a> Retry<'a> {
             if clone.is_draining() {
                 return wish == Wish::Count || !is_outdated(clone, observation);
             }
-            if observation.is_handed_over(clone) {
+            if observation.handover(clone).is_open() {
                 return clone.health == Health::Unhealthy && observation.mass_failure().is_none();
             }
             observation.is_stuck_addition(clone) && observation.is_deletion_stuck()
