@@ -11,10 +11,10 @@
 
 mod account;
 mod architecture;
+mod assumptions;
 mod backtest;
 mod common;
 mod config;
-mod differences;
 mod docs;
 mod jobs;
 mod logs;

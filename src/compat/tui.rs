@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 pub(crate) use super::context::ReleasedState;
 pub use super::worker::cluster_flag;
 use super::worker::{AppState, Command, convert, convert_states};
-use crate::app::commands::line::palette;
+use crate::app::commands::command_line::palette;
 use crate::config::keymap::released::KeyAction;
 use crate::control::worker as program;
 use crate::model::cluster::Droplet;

@@ -4,7 +4,7 @@ use dropscale::scaling::Change;
 use tokio::time::sleep;
 
 use super::cases::{Case, is_rejected};
-use crate::differences::site::{MINUTE, Site, TARGET};
+use crate::assumptions::site::{MINUTE, Site, TARGET};
 
 const SITE: &str = "workload.base = 90.0\nworkload.troubles = [\
     { kind = 'workers', count = 8, cpu = 0.5, timeout = '5s' }, \

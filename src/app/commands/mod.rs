@@ -1,11 +1,10 @@
-//! The commands, each with its arguments, in a folder for each section of `--help`. `line` lists and
+//! The commands, each with its arguments, in a folder for each section of `--help`. `command_line` lists and
 //! parses them. `operator` runs their operations, `steps` shows the progress, and `text` formats
 //! results for people.
 
+pub(crate) mod command_line;
 mod debug;
 mod find;
-pub(crate) mod line;
-mod more;
 mod operator;
 pub(crate) mod outputs;
 mod release;
@@ -14,20 +13,19 @@ mod start;
 mod steps;
 mod text;
 mod watch;
+mod without_cluster;
 
 use std::env;
 use std::ffi::OsString;
 
 use clap::Parser;
+pub use command_line::command as command_line;
+pub use command_line::help::{EXAMPLES, EXIT_CODES};
+pub use command_line::{Cli, CliCommand, accept_yes};
 pub use debug::logs::LogsArgs;
 pub use debug::run::RunArgs;
 pub use debug::ssh::SshArgs;
 pub use debug::unlock::UnlockArgs;
-pub use line::command as command_line;
-pub use line::help::{EXAMPLES, EXIT_CODES};
-pub use line::{Cli, CliCommand, accept_yes};
-pub use more::completions::complete;
-pub use more::simulate::SimulateArgs;
 pub use release::deploy::{DeployArgs, RollbackArgs};
 pub use scaling::backtest::{BacktestArgs, percent, positive};
 pub use scaling::limits::LimitsArgs;
@@ -45,15 +43,17 @@ pub use watch::history::HistoryArgs;
 pub use watch::info::InfoArgs;
 pub use watch::status::StatusArgs;
 pub use watch::top::TopArgs;
+pub use without_cluster::completions::complete;
+pub use without_cluster::simulate::SimulateArgs;
 
+use self::command_line::habits;
 use self::debug::{detach, logs, reboot, replace, run, ssh, unlock};
-use self::line::habits;
-use self::more::{completions, man, simulate};
 use self::release::{deploy, hosts};
 use self::scaling::{auto, backtest, limits, pause, scale};
 use self::start::doctor::{self, report};
 use self::start::{adopt, demo, init};
 use self::watch::{cost, history, info, interface, status, top};
+use self::without_cluster::{completions, man, simulate};
 use crate::app::program::cluster_flags::{ClusterFlags, LogFlags};
 pub use crate::app::program::console::{Console, Style};
 pub use crate::app::program::exit::{Exit, Failure};

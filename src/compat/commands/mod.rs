@@ -10,7 +10,7 @@ pub use args::{
 };
 use clap::{Parser, Subcommand};
 
-use crate::app::commands::line::help;
+use crate::app::commands::command_line::help;
 use crate::app::commands::{self as program, CliCommand as New, accept_yes};
 pub use crate::app::commands::{
     ColorChoice, Console, DropletCount, EXAMPLES, EXIT_CODES, Exit, Failure, Global, Output,

@@ -8,7 +8,7 @@ use fastrand::Rng;
 use super::checker::check;
 use super::run::run;
 use super::shift::{Ramp, Shift, Surge, Task};
-use crate::differences::reports::{FIRST_SEED, Reports};
+use crate::assumptions::reports::{FIRST_SEED, Reports};
 use crate::random::seeds::{chosen_seeds, try_seeds};
 use crate::random::traffic::day::{Kind, Workers};
 use crate::sample::sample;

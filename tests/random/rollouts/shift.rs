@@ -6,7 +6,7 @@ use std::time::Duration;
 use dropscale::simulator::Scenario;
 use dropscale::worker::ClusterSetup;
 
-use crate::differences::reports::Reports;
+use crate::assumptions::reports::Reports;
 
 /// What is wrong with the snapshots of [`Task::HangingRelease`] and [`Task::CostlyRelease`].
 const FLAWS: [&str; 2] = [

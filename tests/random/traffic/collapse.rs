@@ -4,7 +4,7 @@ use dropscale::simulator::{Traffic, World};
 
 use super::day::{Day, Kind, Trouble, Workers};
 use super::run::{outcomes, run_with_notifications};
-use crate::differences::site::{FORECAST, Site};
+use crate::assumptions::site::{FORECAST, Site};
 
 /// Visitors want 210 requests a second and each droplet serves 40, but those who wait leave.
 fn impatient_traffic(world: &World) -> Traffic {

@@ -6,7 +6,7 @@ use dropscale::simulator::Scenario;
 use dropscale::worker::ClusterSetup;
 use fastrand::Rng;
 
-use crate::differences::reports::Reports;
+use crate::assumptions::reports::Reports;
 
 pub const MAX_DROPLETS: usize = 14;
 

@@ -4,7 +4,7 @@ use tokio::time::sleep;
 
 use super::day::{Day, Kind, Trouble};
 use super::run::run_with_notifications;
-use crate::differences::site::{FORECAST, MINUTE, Site};
+use crate::assumptions::site::{FORECAST, MINUTE, Site};
 
 #[test]
 #[ignore = "slow: .ci/run runs it"]

@@ -7,7 +7,7 @@ use fastrand::Rng;
 use super::checker::check;
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::run::run;
-use crate::differences::reports::{FIRST_SEED, Reports};
+use crate::assumptions::reports::{FIRST_SEED, Reports};
 use crate::random::seeds::{chosen_seeds, try_seeds};
 use crate::sample::sample;
 

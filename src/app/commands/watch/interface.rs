@@ -492,7 +492,7 @@ pub fn show(
         handle.commands.clone(),
         TerminalSettings { options, appearance: Some(appearance) },
         recorder,
-        crate::app::commands::line::palette::parse,
+        crate::app::commands::command_line::palette::parse,
     );
 
     let state = handle.state.clone();

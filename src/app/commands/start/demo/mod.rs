@@ -11,8 +11,8 @@ use clap::Args;
 use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
-use crate::app::commands::more::simulate;
 use crate::app::commands::watch::interface;
+use crate::app::commands::without_cluster::simulate;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;

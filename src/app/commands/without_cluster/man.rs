@@ -3,8 +3,8 @@
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 
-use crate::app::commands::line::help::command_names;
-use crate::app::commands::{EXAMPLES, EXIT_CODES, line};
+use crate::app::commands::command_line::help::command_names;
+use crate::app::commands::{EXAMPLES, EXIT_CODES, command_line};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::config::fields;
@@ -42,7 +42,7 @@ const FILES: [(&str, &str, &str); 3] = [
 
 /// Prints the manual page.
 pub fn run(console: Console) -> Result<Exit, Failure> {
-    let man = Man::new(line::command());
+    let man = Man::new(command_line::command());
     let mut page = Vec::new();
     man.render_title(&mut page)?;
     man.render_name_section(&mut page)?;
@@ -69,7 +69,7 @@ fn introduction() -> Roff {
 
 fn add_commands(roff: &mut Roff) {
     roff.control("SH", ["COMMANDS"]);
-    let program = line::command();
+    let program = command_line::command();
     for command in command_names().filter_map(|name| program.find_subcommand(name)) {
         let name = format!("dropscale {}", command.get_name());
         let help =

@@ -9,8 +9,8 @@ use clap_complete::env::Shells;
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell};
 use tokio::time::timeout;
 
+use crate::app::commands::command_line;
 use crate::app::commands::find::UNHEALTHY;
-use crate::app::commands::line;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::block_on;
@@ -60,7 +60,7 @@ fn command_with_candidates() -> clap::Command {
     let guests = || droplets(|role| role == Role::Guest);
     let managed = || droplets(|role| role != Role::Guest);
 
-    offer(line::command(), "cluster", clusters)
+    offer(command_line::command(), "cluster", clusters)
         .mut_subcommand("down", |down| offer(down, "name", clones))
         .mut_subcommand("replace", |replace| offer(replace, "name", clones))
         .mut_subcommand("adopt", |adopt| offer(adopt, "names", guests))
@@ -98,7 +98,7 @@ fn droplets_or_unhealthy() -> Vec<CompletionCandidate> {
 /// Returns the flags on the command line that is being completed.
 fn flags() -> Flags {
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1);
-    let matches = line::command().ignore_errors(true).try_get_matches_from(words);
+    let matches = command_line::command().ignore_errors(true).try_get_matches_from(words);
     matches.and_then(|matches| Flags::from_arg_matches(&matches)).unwrap_or_default()
 }
 

@@ -5,7 +5,7 @@ use std::iter::successors;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use crate::app::commands::line;
+use crate::app::commands::command_line;
 use crate::config::{TimeUse, When};
 use crate::util::advice;
 
@@ -122,12 +122,12 @@ struct Options(Vec<clap::Arg>);
 
 impl Options {
     fn global() -> Self {
-        Self(line::command().get_arguments().cloned().collect())
+        Self(command_line::command().get_arguments().cloned().collect())
     }
 
     /// Returns the options of a command, with the global ones.
     fn of(command: &str) -> Self {
-        let program = line::command();
+        let program = command_line::command();
         let own =
             program.find_subcommand(command).into_iter().flat_map(clap::Command::get_arguments);
         Self(program.get_arguments().chain(own).cloned().collect())
@@ -206,7 +206,7 @@ pub fn find_meant(error: &clap::Error, words: &[String]) -> Option<Vec<String>> 
 }
 
 fn is_accepted(words: &[String]) -> bool {
-    line::command().no_binary_name(true).try_get_matches_from(words).is_ok()
+    command_line::command().no_binary_name(true).try_get_matches_from(words).is_ok()
 }
 
 fn replace_flags(words: &[String]) -> Vec<String> {
@@ -267,7 +267,8 @@ mod tests {
 
     fn meant(line: &str) -> Option<String> {
         let words = words(line);
-        let error = line::command().no_binary_name(true).try_get_matches_from(&words).unwrap_err();
+        let error =
+            command_line::command().no_binary_name(true).try_get_matches_from(&words).unwrap_err();
         find_meant(&error, &words).map(shell_words::join)
     }
 
@@ -342,7 +343,7 @@ mod tests {
             ("history --since", "2 days ago"),
             ("logs --since", "5 min"),
         ];
-        let mut parser = line::command().no_binary_name(true);
+        let mut parser = command_line::command().no_binary_name(true);
         let mut rng = fastrand::Rng::with_seed(1);
         for (command, time) in commands {
             for option in options {
