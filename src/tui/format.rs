@@ -5,7 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::model::cluster::{Bill, Cost, dollars, format_duration};
+use crate::model::cluster::{Bill, Cost, format_duration};
+use crate::util::amount::dollars;
 pub use crate::util::text::{fit, fit_name};
 
 /// Shown instead of an unknown value, which is never 0.

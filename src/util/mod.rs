@@ -2,6 +2,7 @@
 //! zones.
 
 pub(crate) mod advice;
+pub(crate) mod amount;
 pub(crate) mod hang;
 pub(crate) mod input;
 pub(crate) mod message;

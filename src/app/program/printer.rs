@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use crate::model::cluster::plural;
+use crate::util::amount::plural;
 
 /// Messages that wait for a reader. Further ones are dropped.
 const MAX_WAITING: usize = 256;

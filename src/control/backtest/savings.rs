@@ -8,9 +8,10 @@ use super::report::{BacktestInput, CapacityOrigin, Report};
 use super::{Bottlenecks, ReplayOutcome, Traffic};
 use crate::control::observe::PastLoad;
 use crate::model::cluster::{
-    ClusterSpec, Cost, Metric, Observation, Price, Timing, dollars, format_duration,
+    ClusterSpec, Cost, Metric, Observation, Price, Timing, format_duration,
 };
 use crate::model::policy::Policy;
+use crate::util::amount::dollars;
 
 /// The period that is replayed, and the least of it that must be known. A shorter one would lack
 /// the night or the peak.

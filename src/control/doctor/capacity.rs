@@ -2,9 +2,10 @@
 //! some, so these are notes, which change no exit code.
 
 use super::{Diagnosis, Topic};
-use crate::model::cluster::{Observation, plural};
+use crate::model::cluster::Observation;
 use crate::model::findings::{Finding, FindingKind, Level};
 use crate::model::policy::{Harm, Policy};
+use crate::util::amount::plural;
 
 /// `policy` has the limits that are in force now.
 pub(crate) fn check_capacity(

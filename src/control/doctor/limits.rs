@@ -2,8 +2,8 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::control::observe::steps_per_reading;
-use crate::model::cluster::plural;
 use crate::model::findings::Level;
+use crate::util::amount::plural;
 
 /// A limit that prevents scaling or delays it.
 #[derive(Debug, Clone, PartialEq, Eq)]

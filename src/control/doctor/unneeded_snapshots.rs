@@ -3,9 +3,10 @@
 use super::unchecked::how_to_read;
 use super::{Diagnosis, Topic};
 use crate::control::observe::SnapshotUsesError;
-use crate::model::cluster::{plural, short_list};
+use crate::model::cluster::short_list;
 use crate::model::findings::Level;
 use crate::model::release::{SnapshotRetention, UnneededSnapshot};
+use crate::util::amount::plural;
 
 pub(crate) fn check_unneeded_snapshots(
     unneeded: Result<Vec<UnneededSnapshot>, SnapshotUsesError>,

@@ -5,9 +5,10 @@ use serde::Serialize;
 use super::{Change, PlanText};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, plural, short_list,
+    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, short_list,
 };
 use crate::model::policy::{NotChanged, Policy, Refusal};
+use crate::util::amount::plural;
 
 /// The effect of an operation.
 #[derive(Debug, Clone, PartialEq, Serialize)]

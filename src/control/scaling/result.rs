@@ -2,8 +2,9 @@
 
 use super::{OperationState, Outcome};
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass, plural};
+use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass};
 use crate::model::policy::Refusal;
+use crate::util::amount::plural;
 use crate::util::message::Message;
 
 /// Tells the user how to finish an operation that was interrupted.

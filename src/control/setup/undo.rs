@@ -12,9 +12,10 @@ use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, Ta
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, Database, DropletId, Firewall, LoadBalancer, Observation, Presence, Role, Tag,
-    TagValue, elapsed, format_duration, format_time_left, plural,
+    TagValue, elapsed, format_duration, format_time_left,
 };
 use crate::model::policy::Refusal;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 /// Why the tags are not removed, or not all of them.

@@ -11,11 +11,10 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use super::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, OperationKind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
-use crate::model::cluster::{
-    DropletId, Role, Sample, ScalingRecord, elapsed, format_duration, plural,
-};
+use crate::model::cluster::{DropletId, Role, Sample, ScalingRecord, elapsed, format_duration};
 use crate::model::findings::{Level, Notice};
 use crate::model::policy::{Decision, Refusal};
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
 

@@ -9,9 +9,9 @@ use crate::control::scaling::{
 };
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Stage,
-    plural,
 };
 use crate::model::policy::{Policy, Refusal};
+use crate::util::amount::plural;
 
 pub(crate) struct ExpectedCluster<'a> {
     pub observation: Observation,

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::MAX_LINES_PER_SECOND;
 use crate::io::ssh::SshError;
-use crate::model::cluster::plural;
+use crate::util::amount::plural;
 
 /// A message about the log of one droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::group_digits;
 use super::request_table::RequestTable;
 use super::table::{Columns, TraceTable};
 use super::totals::RowFilter;
-use crate::model::cluster::plural;
+use crate::util::amount::plural;
 
 /// More names would fill the screen.
 const MAX_NAMES: usize = 20;

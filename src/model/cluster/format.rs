@@ -1,4 +1,4 @@
-//! Formats counts, lists of names, prices and durations, for every message of the program.
+//! Formats lists of names and durations, for every message of the program.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,11 +7,6 @@ use super::Observation;
 use crate::util::text::capitalize;
 
 use crate::util::sort::Sort;
-
-/// Formats a count with its noun: `1 droplet`, `3 droplets`.
-pub fn plural(count: usize, noun: &str) -> String {
-    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
-}
 
 /// Lists up to three names in their order, or the first two and the last one:
 /// `web146, web147 … web299`.
@@ -83,23 +78,9 @@ pub fn format_time_left(left: Duration) -> String {
     format_duration(Duration::from_secs(seconds_left(left)))
 }
 
-/// Formats dollars: `$6`, `$6.50`, `$1344`.
-pub fn dollars(amount: f64) -> String {
-    let has_cents = amount < 1000.0 && (amount - amount.round()).abs() >= 0.005;
-    if has_cents { format!("${amount:.2}") } else { format!("${amount:.0}") }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_one_is_singular() {
-        assert_eq!(
-            [0, 1, 3].map(|count| plural(count, "droplet")),
-            ["0 droplets", "1 droplet", "3 droplets"]
-        );
-    }
 
     #[test]
     fn long_lists_show_the_first_two_and_the_last() {
@@ -107,11 +88,6 @@ mod tests {
         assert_eq!(list(&["a", "b", "c"]), "a, b, c");
         assert_eq!(list(&["a", "b", "c", "d"]), "a, b … d");
         assert_eq!(list(&[]), "");
-    }
-
-    #[test]
-    fn money_is_short() {
-        assert_eq!([6.0, 6.5, 1344.4].map(dollars), ["$6", "$6.50", "$1344"]);
     }
 
     #[test]

@@ -34,7 +34,9 @@ pub(crate) use billing::bill::BalancerBilling;
 pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};
 pub use finishing::StuckDrain;
-pub use format::{dollars, format_duration, format_time_left, plural, seconds_left, short_list};
+pub use format::{format_duration, format_time_left, seconds_left, short_list};
+// These were released under this path.
+pub use crate::util::amount::{dollars, plural};
 pub(crate) use format::{round_estimate, start_sentence};
 pub use intake::Intake;
 pub use member::{MassFailure, Member};

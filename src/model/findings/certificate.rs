@@ -5,7 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{Level, Notice, NoticeKind};
-use crate::model::cluster::{Certificate, elapsed, format_duration, plural};
+use crate::model::cluster::{Certificate, elapsed, format_duration};
+use crate::util::amount::plural;
 
 const DAY: Duration = Duration::from_secs(86_400);
 

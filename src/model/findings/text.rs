@@ -5,8 +5,9 @@ use std::mem::discriminant;
 
 use super::{Finding, FindingKind, Level};
 use crate::model::cluster::{
-    Advice, DropletId, StuckDrain, dollars, format_duration, format_time_left, plural, short_list,
+    Advice, DropletId, StuckDrain, format_duration, format_time_left, short_list,
 };
+use crate::util::amount::{dollars, plural};
 
 /// What stands before a problem that has ended, and before that of a droplet that was deleted.
 pub const RESOLVED: &str = "Resolved";

@@ -7,9 +7,10 @@ use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
     Absence, Advice, ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Member,
-    Metric, Observation, Problem, Remedy, SERVING, Stage, Work, elapsed, format_time_left, plural,
+    Metric, Observation, Problem, Remedy, SERVING, Stage, Work, elapsed, format_time_left,
     seconds_left, short_list,
 };
+use crate::util::amount::plural;
 
 /// The reason why an operation is not started, or ended early on purpose.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]

@@ -9,9 +9,10 @@ use jiff::Timestamp;
 use super::{Deployment, ReleaseStart, is_replaceable};
 use crate::model::cluster::{
     ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState,
-    SnapshotProof, SnapshotRequest, Tag, TagValue, plural,
+    SnapshotProof, SnapshotRequest, Tag, TagValue,
 };
 use crate::model::policy::Policy;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 /// In US dollars a month. The API does not tell it.

@@ -8,7 +8,8 @@ use super::facts::{Facts, Section};
 use super::report::{Risk, SurveyReport, Topic};
 use super::sites;
 use super::start::is_application;
-use crate::model::cluster::{plural, short_list};
+use crate::model::cluster::short_list;
+use crate::util::amount::plural;
 
 const OUTDATED: Risk = Risk {
     topic: Topic::Snapshot,

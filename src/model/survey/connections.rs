@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use super::facts::Connections;
 use super::{Facts, Finding, Topic};
-use crate::model::cluster::plural;
+use crate::util::amount::plural;
 
 const CONSEQUENCE: &str = "If the database allows fewer, scaling up makes requests fail.";
 const REMEDY: &str = "Check its connection limit, and use a pool or lower `max` if needed";

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::facts::{Facts, Folder, Process, Section};
 use super::report::{Risk, SurveyReport, Topic};
 use super::start::is_application;
-use crate::model::cluster::plural;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 const DATABASE: Risk = Risk {

@@ -2,7 +2,7 @@
 
 use super::facts::{Facts, Process, Section};
 use super::report::{Risk, SurveyReport, Topic};
-use crate::model::cluster::plural;
+use crate::util::amount::plural;
 
 const JOB: Risk = Risk {
     topic: Topic::RunsOnce,

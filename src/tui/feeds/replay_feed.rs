@@ -1,12 +1,11 @@
 //! Reads the recording for the interface. It has its own thread, so that a slow disk delays
 //! nothing.
 
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use tokio::sync::watch;
 
@@ -17,7 +16,8 @@ use crate::control::recording::{
 };
 use crate::control::worker::{AppState, PastMetrics};
 use crate::io::live::LiveBatch;
-use crate::model::cluster::{DropletId, Observation, plural};
+use crate::model::cluster::{DropletId, Observation};
+use crate::util::amount::plural;
 
 /// How often the files are checked for new lines.
 const INTERVAL: Duration = Duration::from_secs(2);

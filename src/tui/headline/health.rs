@@ -6,13 +6,14 @@ use super::news::News;
 use super::row::{Part, Priority, Row, title};
 use super::{Viewpoint, harm};
 use crate::control::worker::ConnectionState;
-use crate::model::cluster::{Advice, Metric, plural};
+use crate::model::cluster::{Advice, Metric};
 use crate::model::findings::Level;
 use crate::model::policy::Fit;
 use crate::tui::status::Status;
 use crate::tui::status::health::outdated_for;
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 /// A first row about something that is wrong.

@@ -11,7 +11,7 @@ use super::action::Action;
 use super::row::{Part, Priority, Row};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
-use crate::model::cluster::{Busy, elapsed, format_duration, format_time_left, plural};
+use crate::model::cluster::{Busy, elapsed, format_duration, format_time_left};
 use crate::model::findings::CauseKind;
 use crate::model::policy::{Decision, Reason, Refusal, Ruler, ScalingAction};
 use crate::tui::format::clock;
@@ -21,6 +21,7 @@ use crate::tui::status::health::is_need_met_by_release;
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 use crate::tui::widgets::RunningOperation;
+use crate::util::amount::plural;
 
 pub struct Outlook {
     title: String,

@@ -14,12 +14,13 @@ use super::confirm::{FRAME_COLUMNS, FRAME_ROWS, NotConfirmed, TIME_TO_READ, WIDT
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Operation};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
-use crate::model::cluster::{Pause, Presence, elapsed, format_duration, plural};
+use crate::model::cluster::{Pause, Presence, elapsed, format_duration};
 use crate::model::policy::{ScalingAction, ScalingMode};
 use crate::tui::format::age;
 use crate::tui::status::autoscaling::{Autoscaling, format_end, other_scaler};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled, scrolled_text, wrap};
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 const PAUSES: [Duration; 4] = [

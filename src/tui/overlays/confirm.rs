@@ -19,7 +19,7 @@ use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, plural};
+use crate::model::cluster::{Advice, DropletId, PROTECT_TAG};
 use crate::model::findings::{Level, Place};
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::UnneededSnapshot;
@@ -29,6 +29,7 @@ use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{
     PAGE_ROWS, boxed_panel, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
 };
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 /// After the plan has changed, it cannot be confirmed for this long.

@@ -10,12 +10,13 @@ use super::{Confirm, List, ListEntry, Question, ResizeDialog};
 use crate::config::keymap::{Binding, KeyAction, KeyContext};
 use crate::control::scaling::{Change, Selection};
 use crate::control::worker::Command;
-use crate::model::cluster::{DropletId, elapsed, format_duration, plural};
+use crate::model::cluster::{DropletId, elapsed, format_duration};
 use crate::tui::command::{CommandError, Request, open_ssh};
 use crate::tui::status::autoscaling::other_scaler;
 use crate::tui::status::removal::OwnRemoval;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};
+use crate::util::amount::plural;
 
 const TURN_OFF: &str = "Turn autoscaling off here";
 

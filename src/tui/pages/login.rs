@@ -8,11 +8,11 @@ use ratatui::widgets::Paragraph;
 
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::io::ssh::check_running;
-use crate::model::cluster::plural;
 use crate::tui::format::date;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::wrap;
+use crate::util::amount::plural;
 
 const TEXT_WIDTH: u16 = 64;
 

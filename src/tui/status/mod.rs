@@ -19,9 +19,10 @@ use super::view::Context;
 use crate::control::scaling::{Kind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
+use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, ProblemList, Rank};
 use crate::model::policy::{Harm, Refusal, ScalingAction};
+use crate::util::amount::plural;
 use autoscaling::Autoscaling;
 use health::{is_backing_off, is_need_met_by_release, outdated_for, release_trouble};
 

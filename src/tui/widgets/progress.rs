@@ -16,7 +16,7 @@ use crate::control::scaling::{
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
     Droplet, DropletId, Observation, ReleaseState, elapsed, format_duration, format_time_left,
-    plural, short_list,
+    short_list,
 };
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
@@ -24,6 +24,7 @@ use crate::tui::format::{clock, fit_name};
 use crate::tui::status::removal::OwnRemoval;
 use crate::tui::status::waiting::{key_of_change, name_change};
 use crate::tui::view::Context;
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 const MAX_NAME_WIDTH: usize = 24;

@@ -10,8 +10,9 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::{Change, Operation, Plan, Shortage};
 use crate::control::worker::{ClusterController, Evaluation};
-use crate::model::cluster::{Member, Role, plural};
+use crate::model::cluster::{Member, Role};
 use crate::model::policy::Refusal;
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 const DETACH: &str = "Detach";

@@ -11,7 +11,8 @@ use crate::app::program::session::Session;
 use crate::control::next::{Overload, Purpose, SeriesStep, Turn, turn};
 use crate::control::scaling::{Change, Plan, after_addition};
 use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
-use crate::model::cluster::{DropletId, Member, Observation, plural};
+use crate::model::cluster::{DropletId, Member, Observation};
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 /// Returns the overload that stops a series before its first step.

@@ -9,9 +9,10 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::control::scaling::{CountedDroplets, OperationState, Outcome};
 use crate::control::worker::{ClusterController, Evaluation};
-use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Observation, plural};
+use crate::model::cluster::{Arrival, ClusterSpec, DropletId, Observation};
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
+use crate::util::amount::plural;
 
 /// Returns the new clones without which fewer than `wanted` droplets serve.
 pub fn needed_clones(wanted: usize, observation: &Observation) -> Vec<DropletId> {

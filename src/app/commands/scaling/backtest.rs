@@ -25,10 +25,11 @@ use crate::control::backtest::savings::{assumed_policy, mean_price};
 use crate::control::backtest::{Bottlenecks, ReplayOutcome, Traffic, chart};
 use crate::control::observe::{PastLoad, PastTraffic, read_traffic};
 use crate::io::trace::{self, Trace, TraceOptions, TraceSource, TraceUnit};
-use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
+use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration};
 use crate::model::policy::{
     ForecastMode, Past, Policy, Refusal, capped_cpu_targets, diagnose, format_rate,
 };
+use crate::util::amount::plural;
 
 #[derive(Debug, Clone, Args)]
 pub struct BacktestArgs {

@@ -21,10 +21,9 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{
-    DropletId, Observation, Role, format_duration, plural, start_sentence,
-};
+use crate::model::cluster::{DropletId, Observation, Role, format_duration, start_sentence};
 use crate::model::policy::{Assessment, Policy, Refusal};
+use crate::util::amount::plural;
 
 /// `scale` waits for a clone that is on its way, and for the substitute that autoscaling adds for it.
 const MAX_WAITS: u32 = 2;

@@ -18,9 +18,10 @@ use crate::app::program::session::Session;
 use crate::control::scaling::{AdoptError, adopt, check_adoptable, operation_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    ClusterSpec, Droplet, Observation, Role, clone_number, elapsed, format_duration, plural,
+    ClusterSpec, Droplet, Observation, Role, clone_number, elapsed, format_duration,
 };
 use crate::model::policy::Refusal;
+use crate::util::amount::plural;
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct AdoptArgs {

@@ -19,10 +19,10 @@ use crate::control::worker::Evaluation;
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration,
-    plural,
 };
 use crate::model::findings::{Level, LikelyCause};
 use crate::model::policy::{Policy, Rule};
+use crate::util::amount::plural;
 
 /// The age of data, in seconds or more.
 fn age(since: Timestamp, now: Timestamp) -> String {

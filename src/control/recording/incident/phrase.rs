@@ -7,7 +7,8 @@ use super::RecordedFacts;
 use super::episode::{Ending, Episode, EpisodeKind};
 use crate::control::recording::entry::{ReleaseResult, time};
 use crate::control::recording::symptom::RecordedSymptom;
-use crate::model::cluster::{format_duration, plural, short_list};
+use crate::model::cluster::{format_duration, short_list};
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
 

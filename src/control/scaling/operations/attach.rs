@@ -10,11 +10,12 @@ use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member,
-    Membership, PROTECT_TAG, Problem, RETIRED_TAG, Role, UNPREPARED_TAG, plural, short_list,
+    Membership, PROTECT_TAG, Problem, RETIRED_TAG, Role, UNPREPARED_TAG, short_list,
 };
 use crate::model::findings::attach_command;
 use crate::model::policy::{NotChanged, Refusal};
 use crate::model::release::WaitingBase;
+use crate::util::amount::plural;
 
 /// Plans to put this droplet back.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {

@@ -8,10 +8,11 @@ use crate::control::scaling::{Change, Plan, PlanLine, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     Advice, DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone,
-    Observation, PROTECT_TAG, Remedy, Role, TakeOut, plural,
+    Observation, PROTECT_TAG, Remedy, Role, TakeOut,
 };
 use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
 use crate::model::release::Rollout;
+use crate::util::amount::plural;
 
 const RELEASE_AND_RETURN: &str = "dropscale deploy --retire-base";
 

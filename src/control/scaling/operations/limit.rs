@@ -6,8 +6,9 @@ use crate::control::scaling::result::{Done, DropletResult, OperationError, Resul
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan};
 use crate::io::cloud::{ApiRequest, DynCloud};
-use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, TemporaryLimits, plural};
+use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, TemporaryLimits};
 use crate::model::policy::{Limits, Refusal};
+use crate::util::amount::plural;
 
 const SET: ResultText = ResultText::new(["apply on every machine"; 2]);
 const ENDED: ResultText = ResultText::new(["have ended"; 2]);

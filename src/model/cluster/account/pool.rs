@@ -5,7 +5,8 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use crate::model::cluster::{DropletId, Health, Metric, plural};
+use crate::model::cluster::{DropletId, Health, Metric};
+use crate::util::amount::plural;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pool {

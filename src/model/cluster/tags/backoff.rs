@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use super::fields::parse_unix_seconds;
 use super::tag::OF_RELEASE;
-use crate::model::cluster::{Tag, TagValue, Timing, elapsed, plural};
+use crate::model::cluster::{Tag, TagValue, Timing, elapsed};
+use crate::util::amount::plural;
 
 /// The kind of failure of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -3,10 +3,11 @@
 
 use super::signs::{Rise, Signs};
 use super::{CauseKind, LikelyCause, see_in_logs};
-use crate::model::cluster::{Advice, Metric, Remedy, elapsed, plural};
+use crate::model::cluster::{Advice, Metric, Remedy, elapsed};
 use crate::model::policy::diagnosis::Evidence;
 use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate, is_mostly_served};
+use crate::util::amount::plural;
 
 /// Shares of the work that the whole cluster did before. Overloaded droplets that rest between their
 /// health checks, or visitors who give up, can explain the first, but not the second.

@@ -4,11 +4,12 @@
 use super::signs::Signs;
 use super::{CauseKind, LikelyCause, see_in_logs};
 use crate::model::cluster::{
-    Advice, DropletId, Member, Metric, Remedy, Role, elapsed, plural, quantile, short_list,
+    Advice, DropletId, Member, Metric, Remedy, Role, elapsed, quantile, short_list,
 };
 use crate::model::findings::LoadText;
 use crate::model::policy::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
 use crate::model::policy::{Decision, ErrorLevel, NAME_WIDTH, ScalingAction};
+use crate::util::amount::plural;
 use crate::util::text::fit_name;
 
 /// A droplet that sends less than this share of what the others send serves fewer pages.

@@ -3,9 +3,10 @@
 use super::LoadText;
 use super::droplets::compare;
 use super::visitors::compare_with_limit;
-use crate::model::cluster::{Observation, RecordedReason, plural};
+use crate::model::cluster::{Observation, RecordedReason};
 use crate::model::policy::diagnosis::{Adjustment, Basis, HealthTrial, MetricTrial, TrialStep};
 use crate::model::policy::{Decision, Explanation, NAME_WIDTH, Reason, ScalingAction};
+use crate::util::amount::plural;
 use crate::util::text::fit_name;
 
 impl LoadText<'_> {

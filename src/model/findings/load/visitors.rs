@@ -2,12 +2,13 @@
 //! can check it against the charts. The cause and the advice are left to `findings::cause`.
 
 use super::{Description, LoadText};
-use crate::model::cluster::{Advice, Metric, Remedy, plural};
+use crate::model::cluster::{Advice, Metric, Remedy};
 use crate::model::findings::CauseKind;
 use crate::model::policy::diagnosis::{
     Backfire, Basis, Halt, Limit, Plateau, RecentTrouble, TroubleSign, VisitorTrial,
 };
 use crate::model::policy::first_fitting;
+use crate::util::amount::plural;
 
 /// A load of this many requests per second is given without a decimal.
 const WHOLE_LOAD: f64 = 10.0;

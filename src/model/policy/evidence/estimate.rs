@@ -1,6 +1,6 @@
 //! Estimates what another number of droplets would mean for the current traffic.
 
-use crate::model::cluster::{DropletId, Metric, Observation, Projection, elapsed, plural};
+use crate::model::cluster::{DropletId, Metric, Observation, Projection, elapsed};
 use crate::model::policy::rule::evaluate::compare_with_thresholds;
 use crate::model::policy::rule::forecast::planned_limit;
 use crate::model::policy::rule::stepwise;
@@ -8,6 +8,7 @@ use crate::model::policy::target::{
     PEAK_ALLOWANCE, droplets_at_target, hidden_load, is_saturated, round_up,
 };
 use crate::model::policy::{Decision, ForecastMode, Policy, RemainingLoad};
+use crate::util::amount::plural;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LoadLevel {

@@ -9,9 +9,10 @@ use super::diagnosis::fails_more_than_on_good_days;
 use super::estimate::SharedLoad;
 use super::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
 use super::uneven::{DropletWithJob, UnevenLoad, size_factor};
-use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed, plural};
+use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed};
 use crate::model::policy::Policy;
 use crate::model::policy::target::is_saturated;
+use crate::util::amount::plural;
 
 const FULL_CPU_PERCENT: f64 = 100.0;
 

@@ -3,13 +3,14 @@
 
 use super::explain::{NAME_WIDTH, first_fitting};
 use super::trend::Trend;
-use crate::model::cluster::{Metric, Observation, elapsed, format_duration, plural};
+use crate::model::cluster::{Metric, Observation, elapsed, format_duration};
 use crate::model::policy::evidence::quiet::new_clones_stay_until;
 use crate::model::policy::rule::forecast::{SETTLED_AFTER, planned_limit};
 use crate::model::policy::rule::stepwise;
 use crate::model::policy::rule::stepwise::NO_SAY;
 use crate::model::policy::target::{PEAK_ALLOWANCE, hidden_load, is_saturated, round_up};
 use crate::model::policy::{Decision, Forecast, Need, Rule, ScalingAction};
+use crate::util::amount::plural;
 use crate::util::text::fit_name;
 
 impl Decision {

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
-use crate::model::cluster::{Busy, Metric, Scope, format_duration, plural};
+use crate::model::cluster::{Busy, Metric, Scope, format_duration};
 use crate::model::policy::rule::forecast::BEFORE_REMOVAL;
 use crate::model::policy::rule::stepwise;
 use crate::model::policy::{Forecast, Need, Rule, ScalingAction, Surge};
+use crate::util::amount::plural;
 
 impl fmt::Display for ScalingAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -18,9 +18,10 @@ use super::{
 };
 use crate::model::cluster::{
     Caveats, ClusterSpec, DropletId, Observation, ReleaseFailure, ReleaseKind, ReleaseRecord,
-    ReleaseState, Role, Verdict, Version, format_time_left, plural, short_list,
+    ReleaseState, Role, Verdict, Version, format_time_left, short_list,
 };
 use crate::model::policy::{NotReleased, Policy};
+use crate::util::amount::plural;
 use crate::util::message::Message;
 
 /// Where the last release stands.

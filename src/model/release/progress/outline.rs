@@ -2,10 +2,11 @@
 //! the cluster, so it does not matter which machine or which version of dropscale makes them.
 
 use crate::model::cluster::{
-    ClusterSpec, Member, Observation, ReleaseKind, Role, Verdict, plural, short_list,
+    ClusterSpec, Member, Observation, ReleaseKind, Role, Verdict, short_list,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{BaseProblem, Deployment, ReleaseStart, Rollout, remark_on_times};
+use crate::util::amount::plural;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StepKind {

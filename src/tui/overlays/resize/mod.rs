@@ -27,11 +27,12 @@ use super::confirm::{
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Resize, Selection};
 use crate::control::worker::Command;
-use crate::model::cluster::{DropletId, plural};
+use crate::model::cluster::DropletId;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{
     boxed_panel, note, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
 };
+use crate::util::amount::plural;
 
 const MORE: KeyAction = KeyAction::Operate(KeyOperation::Up);
 const FEWER: KeyAction = KeyAction::Operate(KeyOperation::Down);

@@ -7,10 +7,11 @@ use super::choice::{Choice, Start, Wanted};
 use super::keep::Keep;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Kind, Plan, PlannedDroplets, Resize};
-use crate::model::cluster::{DropletId, Member, TemporaryLimits, plural};
+use crate::model::cluster::{DropletId, Member, TemporaryLimits};
 use crate::model::policy::Refusal;
 use crate::tui::view::Context;
 use crate::tui::widgets::RunningOperation;
+use crate::util::amount::plural;
 
 pub enum ProposedAction {
     Change(Box<Plan>),

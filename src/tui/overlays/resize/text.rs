@@ -11,7 +11,7 @@ use super::proposal::{Proposal, ProposedAction};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets, Selection};
 use crate::model::cluster::{
-    Advice, Cost, DropletId, Member, Metric, Remedy, dollars, format_duration, plural, short_list,
+    Advice, Cost, DropletId, Member, Metric, Remedy, format_duration, short_list,
 };
 use crate::model::policy::{
     CapacityEstimate, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode,
@@ -20,6 +20,7 @@ use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings}
 use crate::tui::status::autoscaling::{Autoscaling, other_scaler};
 use crate::tui::view::Context;
 use crate::tui::widgets::{Value, fit_span};
+use crate::util::amount::{dollars, plural};
 
 /// More droplets than this are not drawn one by one.
 const MAX_SYMBOLS: usize = 20;

@@ -8,12 +8,13 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use crate::control::observe::Gap;
-use crate::model::cluster::{Cost, Group, GroupId, dollars, plural, short_list};
+use crate::model::cluster::{Cost, Group, GroupId, short_list};
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
 use crate::tui::widgets::account::{configured_cluster, notes};
 use crate::tui::widgets::{highlight_row, wrap};
+use crate::util::amount::{dollars, plural};
 
 pub const MAX_NAME: usize = 30;
 

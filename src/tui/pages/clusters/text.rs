@@ -6,7 +6,7 @@ use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use crate::model::cluster::{Cost, plural};
+use crate::model::cluster::Cost;
 use crate::model::findings::{Level, Notice};
 use crate::tui::format::monthly;
 use crate::tui::headline::{self, Viewpoint};
@@ -14,6 +14,7 @@ use crate::tui::status::{connection_problem, repeats_failure};
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 use crate::tui::widgets::wrap;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 /// The most rows for each text, as a part of the page.

@@ -7,14 +7,14 @@ use crate::control::worker::{DropletDetail, Quantity};
 use crate::io::cloud::ActionStatus;
 use crate::io::live::{Gauge, LiveSample, format_bytes};
 use crate::model::cluster::{
-    LabelledSeries, Member, Metric, Role, Size, Unit, dollars, elapsed, format_duration,
-    is_reserved_tag,
+    LabelledSeries, Member, Metric, Role, Size, Unit, elapsed, format_duration, is_reserved_tag,
 };
 use crate::model::findings::Level;
 use crate::tui::format::{UNKNOWN, age, date};
 use crate::tui::live::Live;
 use crate::tui::view::Context;
 use crate::tui::widgets::{fact, value};
+use crate::util::amount::dollars;
 use crate::util::sort::Sort;
 
 const MAX_DISKS: usize = 3;

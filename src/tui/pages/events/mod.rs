@@ -23,7 +23,7 @@ use self::rows::{EventRow, Place, fold, join_operations};
 use crate::config::keymap::{KeyAction, PageName};
 use crate::control::recording::{Incident, Playback};
 use crate::control::worker::Event;
-use crate::model::cluster::{DropletId, plural};
+use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::export::report::markdown;
 use crate::tui::overlays::{EventDetails, Filter};
@@ -32,6 +32,7 @@ use crate::tui::widgets::{
     RowSelection, Timeline, draw_moment, draw_notes, note, panel, sample_near, wrap,
 };
 use crate::util::advice::add_flags;
+use crate::util::amount::plural;
 use crate::util::text::contains_ignoring_case;
 
 #[derive(Default)]

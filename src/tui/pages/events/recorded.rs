@@ -8,9 +8,10 @@ use jiff::Timestamp;
 use crate::control::recording::{FinalLogs, Incident, RecordedEvent};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::{Event, EventKind, Witness};
-use crate::model::cluster::{DropletId, plural};
+use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::tui::view::Context;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 /// A change in the number of droplets belongs to an operation that has started this long before.

@@ -24,7 +24,7 @@ pub use tail::LogTail;
 
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::io::logs::{Caveat, Digest, LogEnd, LogLine, LogQuery, ParsedBatch};
-use crate::model::cluster::{DropletId, LogSource, Member, Observation, elapsed, plural};
+use crate::model::cluster::{DropletId, LogSource, Member, Observation, elapsed};
 use crate::model::log_summary::{Expected, RowKey, Suspect, Tally};
 use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
@@ -33,6 +33,7 @@ use crate::tui::headline::LogFinding;
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{RowSelection, heading, indented, shorten, wrap};
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 /// How far the page goes back. The API reports a problem minutes after its cause.

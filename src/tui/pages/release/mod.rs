@@ -21,7 +21,7 @@ use crate::control::scaling::{Deployment, Outcome};
 use crate::control::worker::EventKind;
 use crate::model::cluster::{
     DropletId, Member, Metric, Observation, Release, ReleaseFailure, ReleaseRecord, ReleaseState,
-    Role, Trial, Verdict, Version, plural,
+    Role, Trial, Verdict, Version,
 };
 use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
@@ -30,6 +30,7 @@ use crate::tui::widgets::{
     ChartSubject, Charts, PendingRelease, awaits_metrics, draw_notes, final_log_lines, indented,
     note, panel, rows_of, value, wrap,
 };
+use crate::util::amount::plural;
 
 const VERSION_WIDTH: usize = 18;
 

@@ -4,15 +4,14 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::Comparison;
-use crate::model::cluster::{
-    Advice, Caveats, Member, ReleaseKind, ReleaseState, Remedy, Verdict, plural,
-};
+use crate::model::cluster::{Advice, Caveats, Member, ReleaseKind, ReleaseState, Remedy, Verdict};
 use crate::model::release::{
     NextStep, ReleaseProgress, StepAction, StepKind, StepStatus, Waiting, command_to_retire_base,
 };
 use crate::tui::widgets::{
     RunningOperation, format_minutes, is_attaching, release_clock, release_outline, release_steps,
 };
+use crate::util::amount::plural;
 
 impl Comparison<'_> {
     pub fn title(&self) -> Span<'static> {

@@ -9,12 +9,13 @@ use ratatui::text::{Line, Span};
 
 use super::Panel;
 use crate::control::backtest::savings::mean_price;
-use crate::model::cluster::{Sample, Series, dollars, elapsed};
+use crate::model::cluster::{Sample, Series, elapsed};
 use crate::model::policy::droplets_as_planned;
 use crate::tui::format::{age, at_least};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
 use crate::tui::widgets::{Period, fact, value};
+use crate::util::amount::dollars;
 
 /// A time during which the number of droplets did not change.
 struct Stretch {

@@ -6,13 +6,14 @@ use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
 
 use super::Panel;
-use crate::model::cluster::{elapsed, plural};
+use crate::model::cluster::elapsed;
 use crate::model::policy::{
     Decision, ForecastMode, Need, Reason, Rule, UnusedForecast, Vote, explain_wait,
 };
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 const MAX_LABEL: usize = 20;

@@ -7,13 +7,14 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::Panel;
-use crate::model::cluster::{Busy, Metric, elapsed, format_duration, plural};
+use crate::model::cluster::{Busy, Metric, elapsed, format_duration};
 use crate::model::policy::{
     CapacityEstimate, CapacitySource, Decision, Hold, HoldEnd, Ruler, Side, format_estimate,
 };
 use crate::tui::format::clock;
 use crate::tui::status::autoscaling::format_end;
 use crate::tui::view::Context;
+use crate::util::amount::plural;
 
 /// Without a capacity, the scale ends at this multiple of its highest value.
 const OPEN_END: f64 = 1.3;

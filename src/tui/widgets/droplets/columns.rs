@@ -2,8 +2,9 @@
 
 use super::DropletTable;
 use crate::config::column::Column;
-use crate::model::cluster::{Member, Metric, Scope, Unit, dollars};
+use crate::model::cluster::{Member, Metric, Scope, Unit};
 use crate::tui::live::Live;
+use crate::util::amount::dollars;
 use crate::util::sort::Sort;
 
 /// The space between two columns.

@@ -26,7 +26,7 @@ use crate::config::column::Column;
 use crate::io::live::{Anomaly, Gauge, ProgramUsage};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{
-    Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, dollars, elapsed, quantile,
+    Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, elapsed, quantile,
 };
 use crate::model::findings::FindingKind;
 use crate::tui::export::Records;
@@ -34,6 +34,7 @@ use crate::tui::format::{UNKNOWN, age, fit, fit_name};
 use crate::tui::status::{Status, stale_for};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
+use crate::util::amount::dollars;
 
 /// A filter leaves the table this many rows, so that the page stands still while it is typed.
 const KEPT_BY_FILTER: usize = 8;

@@ -10,7 +10,7 @@ use ratatui::text::{Line, Span};
 use super::{DropletTable, observed_at, version};
 use crate::config::keymap::KeyAction;
 use crate::io::live::Gauge;
-use crate::model::cluster::{Member, Metric, Unit, dollars, elapsed};
+use crate::model::cluster::{Member, Metric, Unit, elapsed};
 use crate::model::findings::Level;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
 use crate::tui::status::Status;
@@ -18,6 +18,7 @@ use crate::tui::view::Target;
 use crate::tui::widgets::graph::height;
 use crate::tui::widgets::live::level;
 use crate::tui::widgets::{RowSelection, Value, boxed_panel};
+use crate::util::amount::dollars;
 
 /// The smallest panel has two rows for its chart.
 const MIN_HEIGHT: u16 = 6;

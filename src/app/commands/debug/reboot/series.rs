@@ -17,7 +17,8 @@ use crate::app::program::session::Session;
 use crate::app::program::{Stream, json as documents};
 use crate::control::scaling::{Change, Plan};
 use crate::control::worker::{ClusterController, Driver, Evaluation, RebootSeries};
-use crate::model::cluster::{Member, Observation, Role, plural, short_list, start_sentence};
+use crate::model::cluster::{Member, Observation, Role, short_list, start_sentence};
+use crate::util::amount::plural;
 use crate::util::message::Message;
 
 pub async fn run(

@@ -16,8 +16,9 @@ use crate::app::program::session::Session;
 use crate::control::scaling::{Change, RollingTask};
 use crate::control::worker::{Driver, DriverError, Evaluation};
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError};
-use crate::model::cluster::{Droplet, DropletId, Observation, plural};
+use crate::model::cluster::{Droplet, DropletId, Observation};
 use crate::model::policy::{Refusal, RemainingLoad};
+use crate::util::amount::plural;
 
 const INTERRUPTED: &str = "interrupted";
 

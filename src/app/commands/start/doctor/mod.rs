@@ -37,10 +37,11 @@ use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::digitalocean::ScopeCheck;
 use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
 use crate::io::hook::{is_executable, program_name};
-use crate::model::cluster::{Metric, Observation, plural};
+use crate::model::cluster::{Metric, Observation};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::model::survey::REMEDIES_PAGE;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 #[derive(Debug, Clone, Default, Args)]

@@ -16,8 +16,9 @@ use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::control::setup::{
     Candidate, Ceiling, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose,
 };
-use crate::model::cluster::{Image, owning_cluster, plural};
+use crate::model::cluster::{Image, owning_cluster};
 use crate::model::policy::Policy;
+use crate::util::amount::plural;
 use crate::util::suggest::nearest;
 
 /// The variables of `scale.go` that name the parts of a cluster.

@@ -14,9 +14,10 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::config::NewCluster;
 use crate::control::scaling::{PlanLine, PlanText};
 use crate::control::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted, parse_domain};
-use crate::model::cluster::{Droplet, LoadBalancer, plural, short_list};
+use crate::model::cluster::{Droplet, LoadBalancer, short_list};
 use crate::model::findings::Level;
 use crate::model::survey::{REMEDIES_PAGE, www_twin};
+use crate::util::amount::plural;
 
 /// Describes what was found.
 pub fn found(proposal: &Proposal, style: Style) -> String {

@@ -15,7 +15,8 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::setup::{SNAPSHOT_MONTHLY_PER_GB, TagRemoval, UndoError};
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{ClusterSpec, Image, Observation, Price, Version, plural};
+use crate::model::cluster::{ClusterSpec, Image, Observation, Price, Version};
+use crate::util::amount::plural;
 
 impl From<UndoError> for Failure {
     fn from(error: UndoError) -> Self {

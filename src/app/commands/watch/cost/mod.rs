@@ -14,8 +14,9 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
 use crate::control::observe::read_unneeded_snapshots;
 use crate::io::cloud::{CloudErrorKind, DynCloud};
-use crate::model::cluster::{Bill, BillPart, InvoiceItem, Observation, Resources, plural};
+use crate::model::cluster::{Bill, BillPart, InvoiceItem, Observation, Resources};
 use crate::model::release::UnneededSnapshot;
+use crate::util::amount::plural;
 use crate::util::month::WantedMonth;
 
 #[derive(Debug, Clone, Default, Args)]

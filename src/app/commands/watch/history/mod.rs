@@ -30,9 +30,10 @@ use crate::control::recording::{
 };
 use crate::control::worker::PastMetrics;
 use crate::io::cloud::DropletAction;
-use crate::model::cluster::{DropletId, ScalingRecord, plural};
+use crate::model::cluster::{DropletId, ScalingRecord};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
+use crate::util::amount::plural;
 use crate::util::sort::Sort;
 use cloud::CloudHistory;
 use own::Identity;

@@ -9,7 +9,7 @@ use crate::app::program::console::Console;
 use crate::config::Config;
 use crate::control::journal::{Record, SERVICE_FOLDER};
 use crate::control::recording::{RecordedPeriod, RecordingKey, count_accounts};
-use crate::model::cluster::plural;
+use crate::util::amount::plural;
 
 /// What is known about the reader's cluster.
 pub struct Identity {

@@ -13,9 +13,10 @@ use crate::app::program::subject::{Subject, WatchedGroup};
 use crate::control::observe::CertificateWatch;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
-use crate::model::cluster::{Group, LoadBalancerId, Member, Metric, Observation, plural};
+use crate::model::cluster::{Group, LoadBalancerId, Member, Metric, Observation};
 use crate::model::findings::{Level, Notice, ProblemList, watched_findings};
 use crate::model::policy::Policy;
+use crate::util::amount::plural;
 
 const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metric::Disk];
 

@@ -9,8 +9,9 @@ use serde::Serialize;
 
 use super::processors::Processors;
 use super::traffic::{Traffic, format_estimate, format_rate};
-use crate::model::cluster::{DropletId, plural};
+use crate::model::cluster::DropletId;
 use crate::model::policy::diagnosis::{CLEARLY_MORE, Evidence, LoadDiagnosis};
+use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 /// From this share of the capacity on, a small rise makes requests fail.
