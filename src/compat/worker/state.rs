@@ -169,7 +169,7 @@ impl ClusterState {
             detail: state.detail,
             next_refresh: state.next_refresh,
             evaluation: None,
-            assessment: None,
+            group_assessment: None,
             metrics_outage: None,
             waiting: None,
             unconfirmed: None,

@@ -17,8 +17,9 @@ use crate::model::cluster::{
     Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
     ScalingRecord, Series, Unit,
 };
-use crate::model::findings::CauseHistory;
-use crate::model::findings::{Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList};
+use crate::model::findings::{
+    CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList,
+};
 use crate::model::policy::{
     Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
 };
@@ -112,8 +113,8 @@ pub struct ClusterState {
     pub next_refresh: Option<Timestamp>,
     /// All that the last refresh has worked out. A group that is only watched has none.
     pub(crate) evaluation: Option<Evaluation>,
-    /// That of the evaluation, or of a watched group.
-    pub(crate) assessment: Option<Arc<Assessment>>,
+    /// The assessment of a watched group, which has no evaluation.
+    pub(crate) group_assessment: Option<Arc<Assessment>>,
     /// Why metrics that decisions depend on are missing.
     pub(crate) metrics_outage: Option<Problem>,
     /// The confirmed change that waits for its turn, unless that is a number of droplets.
@@ -144,7 +145,7 @@ impl ClusterState {
             detail: None,
             next_refresh: None,
             evaluation: None,
-            assessment: None,
+            group_assessment: None,
             metrics_outage: None,
             waiting: None,
             unconfirmed: None,
@@ -226,6 +227,23 @@ impl ClusterState {
         }
     }
 
+    /// Stores an evaluation. The public fields share its parts, because a watched group and the programs
+    /// that use the library have those parts without an evaluation.
+    pub(super) fn set_evaluation(&mut self, evaluation: Evaluation) {
+        self.observation = Some(Arc::clone(&evaluation.observation));
+        self.policy = Arc::clone(&evaluation.policy);
+        self.decision = Some(Arc::clone(&evaluation.decision));
+        self.findings = Arc::clone(&evaluation.findings);
+        self.evaluation = Some(evaluation);
+    }
+
+    pub(crate) fn assessment(&self) -> Option<&Assessment> {
+        match &self.evaluation {
+            Some(evaluation) => Some(&evaluation.assessment),
+            None => self.group_assessment.as_deref(),
+        }
+    }
+
     pub(crate) fn cause(&self) -> Option<&LikelyCause> {
         self.evaluation.as_ref()?.cause()
     }
@@ -256,7 +274,7 @@ impl ClusterState {
     pub fn assess(&mut self) {
         let Some(evidence) = self.evidence() else {
             self.evaluation = None;
-            self.assessment = None;
+            self.group_assessment = None;
             return;
         };
         let diagnosis = evidence.diagnose();
@@ -276,11 +294,9 @@ impl ClusterState {
                 ignores_errors: evidence.ignores_errors,
                 stolen_percents,
             };
-            let evaluation = Evaluation::new(decided, &mut CauseHistory::default());
-            self.assessment = Some(Arc::clone(&evaluation.assessment));
-            self.evaluation = Some(evaluation);
+            self.evaluation = Some(Evaluation::new(decided, &mut CauseHistory::default()));
         } else {
-            self.assessment =
+            self.group_assessment =
                 Some(Arc::new(Assessment::new(&diagnosis, evidence, stolen_percents)));
             self.evaluation = None;
         }

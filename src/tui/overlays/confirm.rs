@@ -637,11 +637,7 @@ pub(super) fn warnings(context: &Context, mut warnings: Vec<String>) -> Vec<Stri
 }
 
 fn limit_warning(context: &Context, absent: DropletId) -> Option<String> {
-    context
-        .cluster
-        .assessment
-        .as_ref()?
-        .limit_warning(&[absent], context.cluster.observation.as_ref()?)
+    context.cluster.assessment()?.limit_warning(&[absent], context.cluster.observation.as_ref()?)
 }
 
 fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {

@@ -15,7 +15,7 @@ impl<'a> Context<'a> {
         if is_failing || stale_for(self.cluster, self.now).is_some() {
             return None;
         }
-        self.cluster.assessment.as_deref()
+        self.cluster.assessment()
     }
 
     /// Returns the capacity, unless its data is outdated.

@@ -4,10 +4,8 @@
 use super::{AlertKey, CANNOT_SCALE, NO_HELP};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::Member;
-use crate::model::cluster::{DropletId, Health, Work, short_list};
-use crate::model::findings::{Finding, FindingKind};
-use crate::model::findings::{GONE, NoticeKind, RESOLVED};
+use crate::model::cluster::{DropletId, Health, Member, Work, short_list};
+use crate::model::findings::{Finding, FindingKind, GONE, NoticeKind, RESOLVED};
 use crate::model::policy::ErrorLevel;
 
 /// Returns true if it is not known yet whether an event is over.
@@ -43,7 +41,7 @@ pub(super) fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
         AlertEvent::ServerErrors => {
             let Some(observation) = observation else { return true };
             let level = ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy);
-            let is_diluted = cluster.assessment.as_ref().is_some_and(|it| it.are_errors_diluted);
+            let is_diluted = cluster.assessment().is_some_and(|it| it.are_errors_diluted);
             level != ErrorLevel::Tolerated || is_diluted
         }
         _ => false,

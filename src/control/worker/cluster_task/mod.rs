@@ -354,7 +354,7 @@ impl<'a> ClusterTask<'a> {
         // Reads that fail are repeated, which must not delay the droplets for an overload.
         let is_overloaded =
             self.state.cause().is_some_and(|it| it.kind == CauseKind::Overload && !it.is_kept);
-        if !is_overloaded && self.state.assessment.as_ref().is_some_and(|it| it.needs_suspects()) {
+        if !is_overloaded && self.state.assessment().is_some_and(Assessment::needs_suspects) {
             metrics.extend(Assessment::METRICS_OF_SUSPECTS);
         }
         metrics
@@ -425,18 +425,13 @@ impl<'a> ClusterTask<'a> {
         self.log_changes(evaluation);
         self.count_arrivals(observation);
 
-        self.state.observation = Some(Arc::clone(observation));
-        self.state.policy = Arc::clone(&evaluation.policy);
+        self.state.set_evaluation(evaluation.clone());
         // The interface also needs the limits that come next.
         Arc::make_mut(&mut self.state.policy).schedule = controller.policy.explicit_schedule();
-        self.state.decision = Some(Arc::clone(&evaluation.decision));
-        self.state.findings = Arc::clone(&evaluation.findings);
         if self.state.log != *controller.observer.records() {
             self.state.log = Arc::clone(controller.observer.records());
         }
 
-        self.state.evaluation = Some(evaluation.clone());
-        self.state.assessment = Some(Arc::clone(&evaluation.assessment));
         self.state.metrics_outage = controller.observer.metrics_outage(observation);
 
         self.update_history(&controller);

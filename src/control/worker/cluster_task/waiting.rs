@@ -160,7 +160,7 @@ impl ClusterTask<'_> {
 
     fn limit_warning(&self, change: &Change) -> Option<String> {
         let absent = change.absent_droplet()?;
-        self.state.assessment.as_ref()?.limit_warning(&[absent], self.state.observation.as_ref()?)
+        self.state.assessment()?.limit_warning(&[absent], self.state.observation.as_ref()?)
     }
 
     /// Returns true while a change or a number of droplets only waits for the lock. What waits for a

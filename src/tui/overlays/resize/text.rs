@@ -66,7 +66,7 @@ impl<'a> Text<'a> {
 
         let mut capacity = None;
         if proposal.plan().is_some()
-            && let Some(assessment) = &context.cluster.assessment
+            && let Some(assessment) = context.cluster.assessment()
         {
             capacity = assessment.capacity_without(leaving_now(proposal).unwrap_or_default());
         }
@@ -360,7 +360,7 @@ impl<'a> Text<'a> {
 
         let cluster = self.context.cluster;
         let leaving = leaving_now(self.proposal)?;
-        let assessment = self.context.cluster.assessment.as_ref()?;
+        let assessment = self.context.cluster.assessment()?;
         assessment.removal_warning(leaving, cluster.observation.as_ref()?, &cluster.policy)
     }
 

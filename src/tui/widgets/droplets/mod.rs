@@ -65,7 +65,7 @@ impl<'a> DropletTable<'a> {
 
     fn sorted_by(context: &'a Context<'a>, column: Option<Column>) -> Self {
         let stale_after = context.cluster.policy.stale_after;
-        let outliers = match &context.cluster.assessment {
+        let outliers = match context.cluster.assessment() {
             Some(assessment) => assessment.outliers.clone(),
             None => Outliers::new(&[], context.now, stale_after),
         };
