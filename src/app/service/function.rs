@@ -213,7 +213,7 @@ async fn wait_for_arrival(running: &Running, mut addition: OperationState) -> Va
     let mut states = running.handle.state.clone();
     while states.changed().await.is_ok() {
         let Some(observation) = states.borrow().clusters[0].observation.clone() else { continue };
-        let is_current = Some(observation.at) >= addition.ended_at;
+        let is_current = addition.ended_at.is_none_or(|at| observation.at >= at);
         if is_current && clones.iter().all(|id| observation.arrival(*id) != Arrival::Pending) {
             addition.conclude_addition(Vec::new(), &observation);
             return operation(&addition);

@@ -95,7 +95,7 @@ fn is_served(request: &Request, is_error: bool) -> bool {
         return true;
     }
     let has_details = request.target.is_some() || request.duration_ms.is_some();
-    has_details && (!is_error || request.status >= Some(500))
+    has_details && (!is_error || request.status.is_some_and(|status| status >= 500))
 }
 
 fn error_facts(line: &str) -> LineFacts {

@@ -308,6 +308,6 @@ impl Row {
 
     pub fn is_slower_than(&self, threshold_ms: f32) -> bool {
         const MIN_REQUESTS: usize = 10;
-        self.counts.requests >= MIN_REQUESTS && self.p95_ms > Some(threshold_ms)
+        self.counts.requests >= MIN_REQUESTS && self.p95_ms.is_some_and(|ms| ms > threshold_ms)
     }
 }

@@ -284,8 +284,8 @@ impl Rules<'_> {
         for droplet in &self.counted.droplets {
             let own = Counts::of(droplet.requests().filter(|(record, _)| is_meant(record)));
             // Stray errors place nothing.
-            let share = own.share(own.with(outcome)).map(|share| share * MIN_RATIO);
-            if own.with(outcome) > 0 && share >= overall.share(overall.with(outcome)) {
+            let share = |counts: Counts| counts.share(counts.with(outcome)).unwrap_or(0.0);
+            if own.with(outcome) > 0 && share(own) * MIN_RATIO >= share(overall) {
                 place.names.push(droplet.name.to_owned());
             } else if self.lacks_log(droplet, outage.as_ref()) {
                 place.without_logs += 1;

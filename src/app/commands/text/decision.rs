@@ -44,7 +44,7 @@ pub fn with_decisive_readings(
             if member.is_sampled
                 && member.stage().is_running()
                 && let Some(Sample { at, value }) = series.last()
-                && Some(at) <= observation.last_scaled_at()
+                && observation.last_scaled_at().is_some_and(|scaled_at| at <= scaled_at)
             {
                 member.readings.entry(*metric).or_insert(Reading { value, at });
             }

@@ -164,7 +164,8 @@ fn member_row(
     for metric in metrics {
         cells.push(match member.readings.get(metric) {
             Some(reading)
-                if *metric == Metric::Cpu && Some(reading.at) <= observation.last_scaled_at() =>
+                if *metric == Metric::Cpu
+                    && observation.last_scaled_at().is_some_and(|at| reading.at <= at) =>
             {
                 plain(format!("{} ({} ago)", metric.format(reading.value), age(reading.at, now)))
             }

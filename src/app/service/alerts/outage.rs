@@ -42,7 +42,7 @@ impl Suffering {
             Harm::Errors { percent, .. } | Harm::UnusualErrors { percent, .. } => {
                 newest.error_share() * 100.0 >= percent / 2.0
             }
-            Harm::Slow { response_ms } => newest.p95_ms >= Some(response_ms / 2.0),
+            Harm::Slow { response_ms } => newest.p95_ms.is_some_and(|ms| ms >= response_ms / 2.0),
             Harm::Down => newest.error_share() >= 0.5,
             Harm::Overloaded { .. } => false,
         }

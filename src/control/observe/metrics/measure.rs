@@ -82,7 +82,7 @@ impl ClusterObserver {
             return;
         };
         let known_until = known.last().map(|step| step.at);
-        let is_newer = |step: &&Responses| Some(step.at) > known_until;
+        let is_newer = |step: &&Responses| known_until.is_none_or(|at| step.at > at);
         let newer: Vec<Responses> = trial.since.iter().filter(is_newer).copied().collect();
         if newer.is_empty() {
             return;

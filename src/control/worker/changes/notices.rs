@@ -53,7 +53,7 @@ impl ReportedNotices {
             }
             let subject = (notice.kind, notice.droplet);
             let level_before = self.by_subject.get(&subject).map(|reported| reported.level);
-            if level_before < Some(notice.level) {
+            if level_before.is_none_or(|level| level < notice.level) {
                 events.push(NewEvent::of_problem(&notice));
             }
             let level = level_before.unwrap_or(notice.level).max(notice.level);

@@ -144,9 +144,9 @@ fn is_each_nearly_idle(signs: &Signs<'_>) -> bool {
 pub(super) fn has_application_stopped(signs: &Signs<'_>) -> bool {
     let Evidence { observation, spec, .. } = signs.evidence;
     let recent = observation.recent_responses(&spec.timing).unwrap_or_default();
-    let do_all_fail_quickly = recent
-        .iter()
-        .all(|step| step.error_share() > ALL_FAIL && signs.last_slow_at < Some(step.at));
+    let do_all_fail_quickly = recent.iter().all(|step| {
+        step.error_share() > ALL_FAIL && signs.last_slow_at.is_none_or(|at| at < step.at)
+    });
     do_all_fail_quickly && is_each_nearly_idle(signs)
 }
 

@@ -33,7 +33,7 @@ const IDLE_SHARE: f64 = 0.2;
 pub(super) struct Rise {
     pub from: f64,
     pub to: f64,
-    /// Whether it had begun with the first bad sample.
+    /// Whether the first bad sample already shows the rise. A later one can be visitors who retry.
     pub came_first: bool,
 }
 
@@ -42,11 +42,11 @@ pub(super) struct Signs<'a> {
     pub evidence: Evidence<'a>,
     /// The droplets that are meant to get requests, whether or not they pass their check.
     pub droplets: Vec<&'a Member>,
-    /// Those among them whose application seems to have stopped, while others work.
+    /// The droplets whose application seems to have stopped, while others work.
     pub crashed: Vec<DropletId>,
     /// The time of the first bad sample.
     pub started_at: Timestamp,
-    /// That of the newest sample.
+    /// The share of server errors in the newest sample.
     pub error_share: f64,
     /// Whether any of the last samples has errors.
     pub has_errors: bool,
@@ -105,11 +105,13 @@ impl<'a> Signs<'a> {
             return Vec::new();
         }
 
-        let has_traffic_risen = self.change_of(|step| step.all) > Some(CLEARLY_MORE);
+        let has_traffic_risen =
+            self.change_of(|step| step.all).is_some_and(|factor| factor > CLEARLY_MORE);
         let has_crashed = |member: &Member| {
             let is_idle =
                 self.now(member, Metric::Cpu).is_some_and(|it| it < usual_percent * IDLE_SHARE);
-            let failed_first = member.failing_since <= Some(self.started_at) && !has_traffic_risen;
+            let failed_first =
+                member.failing_since.is_none_or(|at| at <= self.started_at) && !has_traffic_risen;
             member.health == Health::Unhealthy && (is_idle || failed_first)
         };
         self.droplets.iter().filter(|it| has_crashed(it)).map(|it| it.droplet.id).collect()
@@ -211,7 +213,9 @@ impl<'a> Signs<'a> {
     /// Returns true if a droplet has started to fail its health check during the trouble.
     pub fn do_checks_fail(&self) -> bool {
         let since = self.started_at - self.evidence.policy.metrics_step * JOINING_STEPS;
-        self.running().any(|it| it.health == Health::Unhealthy && it.failing_since >= Some(since))
+        self.running().any(|it| {
+            it.health == Health::Unhealthy && it.failing_since.is_some_and(|at| at >= since)
+        })
     }
 
     /// Returns how many of the droplets are older than the trouble.

@@ -23,7 +23,7 @@ pub(crate) const FULL_PERCENT: f64 = 95.0;
 /// What a processor reads that is never idle. It is a little less than 100%.
 pub(crate) const NEVER_IDLE_PERCENT: f64 = 98.0;
 
-/// The same levels as shares of the processors, which a load average can be compared with, too.
+/// The levels as shares of the processors, so that a load average can be compared with them too.
 pub(crate) const BUSY_SHARE: f64 = BUSY_PERCENT / 100.0;
 pub(crate) const CROWDED_SHARE: f64 = CROWDED_PERCENT / 100.0;
 pub(crate) const OVERLOADED_SHARE: f64 = OVERLOADED_PERCENT / 100.0;

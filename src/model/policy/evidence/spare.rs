@@ -21,9 +21,9 @@ const FULL_CPU_PERCENT: f64 = 100.0;
 pub(crate) struct RemainingLoad {
     /// The mean over the droplets that serve now.
     pub now_percent: f64,
-    /// That of the busiest droplet that remains. Above 100, requests fail.
+    /// The usage of the busiest droplet that remains. Above 100, requests fail.
     pub after_percent: f64,
-    /// The same if all work were shared alike, which can be compared with an earlier mean.
+    /// The usage if all work were shared alike, which can be compared with an earlier mean.
     pub shared_percent: f64,
     /// The part of `after_percent` that is a job of that droplet, so no other one can take it.
     job_percent: f64,

@@ -162,7 +162,7 @@ struct WorkLevel {
     /// The number of the step.
     step: i64,
     value: f64,
-    /// The same without and with the margin of error.
+    /// The value minus and plus its margin of error.
     low: f64,
     high: f64,
     /// What the requests do not explain, such as an hourly job.

@@ -207,7 +207,7 @@ struct Load {
     at: Timestamp,
     /// The metric's mean × the number of serving droplets.
     total: f64,
-    /// The same without and with the margin of error.
+    /// The total minus and plus its margin of error.
     low: f64,
     high: f64,
     is_guess: bool,

@@ -29,7 +29,7 @@ use crate::util::message::Message;
 pub struct ReleaseProgress {
     #[serde(rename = "state")]
     pub step: NextStep,
-    /// The same in words, or how it ended.
+    /// The step in words, or how the release ended.
     pub text: String,
     /// The verdict about the version, once there is one.
     pub verdict: Option<Verdict>,

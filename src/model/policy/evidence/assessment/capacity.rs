@@ -76,9 +76,9 @@ impl CapacityEstimate {
         let by_limit = diagnosis.learned_limit().map_or(f64::INFINITY, |limit| limit.load);
         let full_load = by_cpu.min(by_limit);
         // If the site has served clearly more before, this is an outage and no limit.
-        let shared_limit = visitors
-            .shared_limit
-            .filter(|limit| visitors.highest_good_rate <= Some(limit * CLEARLY_MORE));
+        let shared_limit = visitors.shared_limit.filter(|limit| {
+            visitors.highest_good_rate.is_none_or(|rate| rate <= limit * CLEARLY_MORE)
+        });
         // A total from the past says nothing about the droplets that serve now.
         if serving == 0 || (full_load.is_infinite() && visitors.plateau.is_none()) {
             return None;

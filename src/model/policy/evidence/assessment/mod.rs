@@ -51,7 +51,8 @@ impl Assessment {
     pub const METRICS: [Metric; 4] =
         [Metric::Cpu, Metric::Requests, Metric::Errors, Metric::ResponseTime];
 
-    /// These point to a droplet. They take three requests for each, so they are only needed during harm.
+    /// The metrics that can single out a failing droplet. Reading them takes three requests for each
+    /// droplet, so they are only read while visitors suffer.
     pub const METRICS_OF_SUSPECTS: [Metric; 2] = [Metric::Memory, Metric::OutboundBandwidth];
 
     pub fn new(

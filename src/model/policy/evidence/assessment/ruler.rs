@@ -154,7 +154,7 @@ impl Ruler {
 
             // Only a confirmed limit adds droplets, so requests would fail long before this mark.
             let is_learned = capacity.source(capacity.serving) == CapacitySource::LearnedLimit;
-            if is_learned && self.addition.mark > Some(capacity.total()) {
+            if is_learned && self.addition.mark.is_some_and(|mark| mark > capacity.total()) {
                 self.addition.mark = None;
                 self.addition.close("once visitors suffer, which would confirm the limit");
             }

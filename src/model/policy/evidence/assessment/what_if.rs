@@ -137,7 +137,7 @@ impl WhatIf<'_> {
         let p95_ms = quantile(recent.iter().filter_map(|step| step.p95_ms), 0);
         let all = rate * self.evidence.policy.metrics_step.as_secs_f64();
 
-        responses.retain(|step| Some(&step.at) < times.first());
+        responses.retain(|step| times.first().is_some_and(|first| step.at < *first));
         for &at in times {
             responses.push(Responses {
                 at,

@@ -216,7 +216,9 @@ impl LoadDiagnosis {
             ScalingAction::Up => {
                 let is_for_visitors =
                     matches!(adjustment.basis, Basis::Overload | Basis::VisitorTrial);
-                is_for_visitors || Some(adjustment.droplets) > needed_now(&decision.rules, current)
+                is_for_visitors
+                    || needed_now(&decision.rules, current)
+                        .is_none_or(|needed| adjustment.droplets > needed)
             }
             ScalingAction::Down => matches!(adjustment.basis, Basis::Trial(_) | Basis::Bottleneck),
         };

@@ -182,7 +182,8 @@ pub(super) fn known_good_load_of(samples: &[Responses], observation: &Observatio
     // The counts of older samples are guesses, which only a long release or overload relies on.
     let recent = last(samples, LOOKBACK_STEPS as usize);
     let oldest_count_at = measured_history(observation).first().map(|sample| sample.at);
-    let counted = &recent[recent.partition_point(|sample| Some(sample.at) < oldest_count_at)..];
+    let counted = &recent
+        [recent.partition_point(|sample| oldest_count_at.is_some_and(|at| sample.at < at))..];
     [counted, recent, samples].into_iter().find_map(|samples| known_good_load(loads(samples)))
 }
 

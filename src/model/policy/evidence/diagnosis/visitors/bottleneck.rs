@@ -107,8 +107,10 @@ fn steps_around_joining<'a>(
     let steps = &timeline.steps;
     let start = steps.partition_point(|step| step.at <= record.at);
     let serving_before = steps[..start].last()?.serving?;
-    let joining =
-        start + steps[start..].iter().position(|it| it.serving > Some(serving_before + 0.01))?;
+    let joining = start
+        + steps[start..]
+            .iter()
+            .position(|it| it.serving.is_some_and(|serving| serving > serving_before + 0.01))?;
 
     // A droplet opens its connections before any step counts it.
     let before = last(&steps[..joining], 2)

@@ -63,9 +63,9 @@ struct Ending {
     /// The requests per second of the first good samples. Unlike the samples of the trouble, they
     /// have no retries or bots, and no visitors are missing.
     rate: f64,
-    /// What they would have meant for the droplets of the start.
+    /// The load that this rate would have put on the droplets from the start of the trouble.
     demanded_load: f64,
-    /// The same for the droplets before the last addition, which were still too few.
+    /// The load that it would have put on the droplets before the last addition, which were still too few.
     last_bad_load: f64,
     load_after: f64,
 }

@@ -57,7 +57,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Retries and bots could otherwise raise the requests, and so the bill, without limit.
 const MAX_GROWTH: f64 = 4.0;
 
-/// The same once everything has timed out for long. A surge may need that many before any succeeds.
+/// The most growth once everything has timed out for long. A surge may need that many droplets before
+/// any request succeeds.
 const MAX_GROWTH_AFTER_TIMEOUTS: f64 = 8.0;
 
 /// What the rules conclude from the responses.

@@ -66,8 +66,9 @@ fn is_due(limit: &LearnedLimit, timeline: &Timeline<'_>) -> bool {
         return false;
     }
 
-    let is_slow_near_limit =
-        |step: &TrafficStep| step.is_briefly_slow && step.load() > Some(limit.load * ADDING_SHARE);
+    let is_slow_near_limit = |step: &TrafficStep| {
+        step.is_briefly_slow && step.load().is_some_and(|load| load > limit.load * ADDING_SHARE)
+    };
     timeline.troubles.is_empty() && !timeline.steps.iter().any(is_slow_near_limit)
 }
 
@@ -97,5 +98,6 @@ pub(super) fn may_have_caused(
 ) -> bool {
     let first = &timeline.steps[trouble.first];
     let load = trouble.droplets_at_start().map(|droplets| first.rate / droplets);
-    has_removed_before(first.at, timeline.evidence) && load > Some(limit.load * PLANNED_SHARE)
+    has_removed_before(first.at, timeline.evidence)
+        && load.is_some_and(|load| load > limit.load * PLANNED_SHARE)
 }

@@ -55,7 +55,7 @@ pub(super) struct Trouble {
     pub last: usize,
     /// For a collapse, this can be before the oldest step.
     pub started_at: Timestamp,
-    /// That of the last bad step.
+    /// What was wrong in the last bad step.
     pub symptom: TroubleSign,
     pub usual: Option<Usual>,
     /// Whether enough good steps have followed that the next bad one starts another period of trouble.
