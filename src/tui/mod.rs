@@ -13,9 +13,13 @@
 //! the same item. The last step of each frame removes control characters, and in ASCII mode
 //! everything that is not ASCII.
 
+// Views get the time from their context. clippy.toml names the methods.
+#![warn(clippy::disallowed_methods)]
+
 mod app;
 mod command;
 mod demo;
+#[expect(clippy::disallowed_methods, reason = "it waits for the real terminal")]
 mod event_loop;
 mod export;
 mod feeds;
@@ -32,9 +36,11 @@ mod overlays;
 mod pages;
 mod remedy;
 mod status;
+mod stopwatch;
 mod tab;
 #[doc(hidden)]
 pub mod task;
+#[expect(clippy::disallowed_methods, reason = "it waits for the real terminal")]
 mod terminal;
 mod theme;
 mod view;

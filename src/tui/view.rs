@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use ratatui::Frame;
@@ -162,6 +162,8 @@ pub struct ViewContext<'a> {
     pub options: &'a Options,
     /// The server's time. It stands still while the display is paused.
     pub now: Timestamp,
+    /// The time by which dialogs age. It also passes while the display is frozen.
+    pub(crate) instant: Instant,
     pub is_paused: bool,
     /// The live samples, while they are read.
     pub live: Option<&'a Live>,
@@ -255,6 +257,10 @@ impl<'a> Context<'a> {
     /// Starts a sentence. A name at its beginning stays as it is.
     pub fn sentence(&self, text: &str) -> String {
         start_sentence(text, self.cluster.observation.as_deref())
+    }
+
+    pub(crate) fn time_since(&self, at: Instant) -> Duration {
+        self.instant.saturating_duration_since(at)
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.

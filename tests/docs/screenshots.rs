@@ -53,6 +53,7 @@ fn draw(
 ) -> Buffer {
     let state = Arc::new(fixture.build());
     let mut app = App::showing(Arc::clone(&state), options);
+    app.stop_time_at(std::time::Instant::now());
     if let Some(key) = key {
         app.handle_event(&Event::Key(KeyCode::Char(key).into()));
     }

@@ -1,7 +1,5 @@
 //! Draws a frame: header, page, overlay and footer.
 
-use std::time::Instant;
-
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
@@ -19,7 +17,7 @@ impl App {
     pub fn draw(&mut self, frame: &mut Frame) {
         self.update_time();
         self.show_newest_past();
-        let now = Instant::now();
+        let now = self.instant();
         self.toasts.retain(|toast| toast.until > now);
         self.shared.targets.borrow_mut().clear();
 

@@ -31,6 +31,7 @@ use super::frame::Toast;
 use super::headline::LogFinding;
 use super::live::Live;
 use super::status::health::late_at;
+use super::stopwatch::Stopwatch;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use super::{Options, ReleasedState};
@@ -47,6 +48,7 @@ struct AppShared {
     state: Arc<AppState>,
     settings: Settings,
     now: Timestamp,
+    stopwatch: Stopwatch,
     is_paused: bool,
     live: Option<Live>,
     past: Option<RecordedPast>,
@@ -74,6 +76,7 @@ impl AppShared {
 
         Self {
             now: options.clock.now(),
+            stopwatch: Stopwatch::Running,
             options,
             state,
             settings,
@@ -98,6 +101,7 @@ impl AppShared {
             filter,
             options: &self.options,
             now: self.now,
+            instant: self.stopwatch.now(),
             is_paused: self.is_paused,
             live: self.live.as_ref(),
             recorded: self.past.as_ref().filter(|past| past.cluster == self.settings.cluster),
@@ -279,6 +283,16 @@ impl App {
         }
     }
 
+    /// Stops the time by which dialogs and messages age.
+    #[doc(hidden)]
+    pub fn stop_time_at(&mut self, at: Instant) {
+        self.shared.stopwatch = Stopwatch::StoppedAt(at);
+    }
+
+    pub(super) fn instant(&self) -> Instant {
+        self.shared.stopwatch.now()
+    }
+
     fn update_time(&mut self) {
         if !self.shared.is_paused {
             self.shared.now = self.server_time();
@@ -303,7 +317,7 @@ impl App {
             && self.shared.state.clusters.iter().any(ClusterState::is_operating);
         let interval = Duration::from_secs(if is_counting || self.reads_logs { 1 } else { 5 });
         let toasts =
-            self.toasts.iter().map(|toast| toast.until.saturating_duration_since(Instant::now()));
+            self.toasts.iter().map(|toast| toast.until.saturating_duration_since(self.instant()));
         toasts.chain(self.time_until_late()).min().map_or(interval, |end| end.min(interval))
     }
 

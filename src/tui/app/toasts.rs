@@ -1,7 +1,7 @@
 //! Short messages in the footer.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::App;
 use crate::control::worker::{AppState, ClusterState, Event, EventKind};
@@ -61,7 +61,7 @@ impl App {
     }
 
     pub(super) fn add_toast(&mut self, level: Level, text: String, is_of_dialog: bool) {
-        let until = Instant::now() + TOAST_DURATION;
+        let until = self.instant() + TOAST_DURATION;
         self.dismiss_toast(&text);
         self.toasts.push(Toast { level, text, until, is_of_dialog });
     }

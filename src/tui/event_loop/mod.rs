@@ -2,6 +2,7 @@
 //! otherwise waits. The control loop has its own thread, so a terminal that does not read stops
 //! nothing else.
 
+#[warn(clippy::disallowed_methods)]
 pub(super) mod mouse;
 
 use std::collections::VecDeque;

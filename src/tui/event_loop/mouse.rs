@@ -57,8 +57,9 @@ impl App {
     }
 
     fn click_target(&mut self, target: Target) {
-        let previous = self.pointer.clicked_at.replace(Instant::now());
-        let is_double = previous.is_some_and(|previous| previous.elapsed() < DOUBLE_CLICK);
+        let now = self.instant();
+        let previous = self.pointer.clicked_at.replace(now);
+        let is_double = previous.is_some_and(|previous| now - previous < DOUBLE_CLICK);
         match target {
             Target::Press(KeyAction::Accept) if is_double => {}
             Target::Press(action) => self.press(action),

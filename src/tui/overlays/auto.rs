@@ -1,14 +1,13 @@
 //! The dialog about autoscaling. It says who scales the cluster, turns autoscaling on or off here,
 //! and pauses or resumes it on every machine. Like any confirmation, it only does what was drawn.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
-use tokio::time::Instant;
 
 use super::confirm::{FRAME_COLUMNS, FRAME_ROWS, NotConfirmed, TIME_TO_READ, WIDTH};
 use crate::config::keymap::{KeyAction, KeyContext};
@@ -157,7 +156,8 @@ impl AutoDialog {
             return NotConfirmed::Impossible.report();
         };
         let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
-        let had_time_to_read = self.changed_at.is_none_or(|at| at.elapsed() > TIME_TO_READ);
+        let had_time_to_read =
+            self.changed_at.is_none_or(|at| context.time_since(at) > TIME_TO_READ);
         if choices != *drawn || !had_time_to_read {
             return NotConfirmed::Changed.report();
         }
@@ -307,7 +307,7 @@ impl View for AutoDialog {
             && *drawn != choices
         {
             if choices.iter().any(|choice| !drawn.contains(choice)) {
-                self.changed_at = Some(Instant::now());
+                self.changed_at = Some(context.instant);
             }
             self.selected = None;
         }

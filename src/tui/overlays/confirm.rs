@@ -223,12 +223,12 @@ pub struct Confirm {
     /// The dialog as it was last drawn.
     drawn: Option<Dialog>,
     changed_at: Option<Instant>,
-    opened_at: Instant,
+    /// When it was first drawn, or last refused a repeated answer.
+    shown_at: Option<Instant>,
 }
 
 impl Confirm {
     pub fn new(question: Question) -> Self {
-        let opened_at = Instant::now();
         Self {
             question,
             is_accept_selected: false,
@@ -236,13 +236,13 @@ impl Confirm {
             scroll: 0,
             drawn: None,
             changed_at: None,
-            opened_at,
+            shown_at: None,
         }
     }
 
     /// Like [`Self::new`], for a question that no key has opened. A `y` may be meant for another.
-    pub fn unexpected(question: Question) -> Self {
-        Self { changed_at: Some(Instant::now()), ..Self::new(question) }
+    pub fn unexpected(question: Question, now: Instant) -> Self {
+        Self { changed_at: Some(now), ..Self::new(question) }
     }
 
     fn describe_effect(&self, context: &Context) -> Dialog {
@@ -285,7 +285,8 @@ impl Confirm {
             return NotConfirmed::Impossible.report();
         }
         let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
-        let had_time_to_read = self.changed_at.is_none_or(|at| at.elapsed() > TIME_TO_READ);
+        let had_time_to_read =
+            self.changed_at.is_none_or(|at| context.time_since(at) > TIME_TO_READ);
         if drawn.effect != dialog.effect || !had_time_to_read {
             return NotConfirmed::Changed.report();
         }
@@ -299,9 +300,9 @@ impl Confirm {
 
     /// Returns true while the key or the click that has answered the first question could also
     /// answer this one.
-    fn is_repeated(&self) -> bool {
+    fn is_repeated(&self, context: &Context) -> bool {
         matches!(self.question, Question::InterruptJobs(_))
-            && self.opened_at.elapsed() < TIME_TO_READ
+            && self.shown_at.is_none_or(|at| context.time_since(at) < TIME_TO_READ)
     }
 
     /// Returns the label of the button that confirms.
@@ -344,12 +345,12 @@ impl View for Confirm {
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         Some(match action {
-            KeyAction::Accept if self.is_repeated() => {
-                self.opened_at = Instant::now();
+            KeyAction::Accept if self.is_repeated(context) => {
+                self.shown_at = Some(context.instant);
                 NotConfirmed::SecondQuestion.report()
             }
             // Enter may belong to the `y` that has answered the first question.
-            KeyAction::Open if self.is_repeated() && self.drawn.is_none() => Vec::new(),
+            KeyAction::Open if self.is_repeated(context) && self.drawn.is_none() => Vec::new(),
             KeyAction::Accept => self.accept(context),
             KeyAction::Open if self.is_accept_selected => self.accept(context),
             KeyAction::Open | KeyAction::Back => self.cancel(),
@@ -371,8 +372,9 @@ impl View for Confirm {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let dialog = self.describe_effect(context);
+        self.shown_at.get_or_insert(context.instant);
         if self.drawn.as_ref().is_some_and(|drawn| drawn.effect != dialog.effect) {
-            self.changed_at = Some(Instant::now());
+            self.changed_at = Some(context.instant);
             self.is_accept_selected = false;
         }
 

@@ -66,7 +66,11 @@ impl Screen {
     }
 
     pub fn of_published(state: AppState, options: Options, (width, height): (u16, u16)) -> Self {
-        let app = App::showing(Arc::new(state.clone()), options);
+        let mut app = App::showing(Arc::new(state.clone()), options);
+        // A test with a runtime has virtual time, which no stall affects.
+        if tokio::runtime::Handle::try_current().is_err() {
+            app.stop_time_at(std::time::Instant::now());
+        }
         let terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
         let mut screen = Self { app, state, terminal };
         screen.draw();

@@ -256,3 +256,16 @@ fn a_long_notice_leaves_the_keys_in_the_footer() {
     screen.expect("Digits select a cluster");
     assert!(screen.text().lines().last().unwrap().contains("u scale up"), "{}", screen.text());
 }
+
+#[test]
+fn a_notice_ends_by_the_time_that_the_interface_is_given() {
+    let mut screen = Screen::new(Fixture::new(3));
+    let start = std::time::Instant::now();
+    screen.app.stop_time_at(start);
+    screen.keys("2");
+    screen.expect("Digits select a cluster");
+
+    screen.app.stop_time_at(start + std::time::Duration::from_secs(60));
+    screen.draw();
+    screen.expect_absent("Digits select a cluster");
+}

@@ -7,6 +7,7 @@ mod proposal;
 mod text;
 
 use std::mem;
+use std::time::Instant;
 
 use choice::{Choice, Start, Wanted};
 use keep::Keep;
@@ -17,7 +18,6 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding};
 use text::{Text, warning};
-use tokio::time::Instant;
 
 use super::LimitsDialog;
 use super::confirm::{
@@ -144,7 +144,7 @@ impl ResizeDialog {
 
         let consent = proposal.as_ref().map(Proposal::consent).unwrap_or_default();
         if self.known.as_ref().is_some_and(|known| *known != consent) {
-            self.changed_at = Some(Instant::now());
+            self.changed_at = Some(context.instant);
             self.deselect_accept();
         }
         self.known = Some(consent);
@@ -157,8 +157,8 @@ impl ResizeDialog {
         }
     }
 
-    fn has_just_changed(&self) -> bool {
-        self.changed_at.is_some_and(|at| at.elapsed() <= TIME_TO_READ)
+    fn has_just_changed(&self, context: &Context) -> bool {
+        self.changed_at.is_some_and(|at| context.time_since(at) <= TIME_TO_READ)
     }
 
     /// Handles a key that changes the plan.
@@ -169,7 +169,7 @@ impl ResizeDialog {
         let is_too_high = proposal.limit().is_some() && *number > start.count;
         let is_too_low = proposal.limit().is_some() && *number < start.count;
         let lowest = if self.choice.may_delete { 1 } else { start.count };
-        let is_unexpected = self.reason.is_some() && self.has_just_changed();
+        let is_unexpected = self.reason.is_some() && self.has_just_changed(context);
 
         match action {
             // The user may not have noticed the question, and expects to add a droplet.
@@ -211,7 +211,7 @@ impl ResizeDialog {
             return NotConfirmed::Impossible.report();
         }
         let Some(drawn) = &self.drawn else { return NotConfirmed::NotShown.report() };
-        if drawn.consent != proposal.consent() || self.has_just_changed() {
+        if drawn.consent != proposal.consent() || self.has_just_changed(context) {
             return NotConfirmed::Changed.report();
         }
         if drawn.hides_names {
