@@ -3,7 +3,7 @@
 use dropscale::simulator::Flaw;
 use serde_json::Value;
 
-use super::{in_terminal, program, quick_config, run};
+use super::{AMPLE_TIME, in_terminal, program, quick_config, run};
 use crate::sample::sample;
 use crate::simulated_api::Api;
 
@@ -24,7 +24,7 @@ fn follow(api: &Api, text: &str, command: &str) -> Value {
 #[test]
 fn advice_selects_its_snapshot() {
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     for name in sample(3, NAMES) {
         let api = Api::new(1, 0.25);
         start_trial(&api, name);
@@ -54,7 +54,7 @@ fn start_trial(api: &Api, name: &str) {
 fn advice_selects_its_droplet() {
     let api = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let id = api.id("web001");
     api.world.with(|world| world.power_off(id));
     for name in NAMES {
@@ -68,7 +68,7 @@ fn advice_selects_its_droplet() {
 fn advice_removes_the_right_one_of_two_droplets_with_one_name() {
     let api = Api::new(2, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let id = api.id("web001");
     api.world.with(|world| world.power_off(id));
     api.world.with(|world| world.rename(id, "web002"));
@@ -87,7 +87,7 @@ fn suggested(text: &str) -> &str {
 fn the_advice_for_the_version_in_use_runs_as_it_is_printed() {
     let api = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let deploy = ["deploy", "snap", "--config", &path];
 
     let (_, document, _) = run(&api.url, &deploy);
@@ -105,7 +105,7 @@ fn the_advice_for_the_version_in_use_runs_as_it_is_printed() {
 fn every_suggested_command_has_the_configuration_once_and_is_understood() {
     let api = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     for line in [
         "deploy snap --dry-run",
         "rollback",

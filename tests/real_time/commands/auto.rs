@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
-use super::{program, quick, quick_config, run, terminate};
+use super::{AMPLE_TIME, program, quick, quick_config, run, terminate};
 use crate::poll;
 use crate::sample::sample;
 use crate::simulated_api::{Api, scenario};
@@ -124,7 +124,7 @@ fn a_pause_stops_autoscaling_but_not_manual_commands_until_it_ends() {
 fn a_target_adds_as_many_clones_as_needed_at_once() {
     let cloud = Api::new(1, 0.9);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let text = std::fs::read_to_string(&path).unwrap();
     // The simulated account has a sample each second.
     let text =
@@ -147,7 +147,7 @@ fn a_target_adds_as_many_clones_as_needed_at_once() {
 fn advice_changes_nothing() {
     let cloud = Api::new(1, 0.9);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let text = std::fs::read_to_string(&path).unwrap();
     std::fs::write(&path, text.replace("[clusters.web]", "[clusters.web]\nmode = 'advise'"))
         .unwrap();
@@ -163,7 +163,7 @@ fn the_spending_limit_counts_the_price_of_the_new_clone() {
     // Two droplets for $12 each. A clone of the configured size costs $24.
     let cloud = Api::new(1, 0.9);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let text = std::fs::read_to_string(&path).unwrap();
     let auto = |limit: u32| {
         let settings =
@@ -185,7 +185,7 @@ fn the_spending_limit_counts_the_price_of_the_new_clone() {
 fn status_shows_the_limits_of_the_schedule() {
     let cloud = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let text = std::fs::read_to_string(&path).unwrap();
     // One entry began an hour ago, and the other one begins in an hour.
     let at = |hours: i64| {

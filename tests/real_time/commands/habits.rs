@@ -11,6 +11,7 @@ use dropscale::simulator::{ApiFault, Flaw};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use super::AMPLE_TIME;
 use crate::commands::{program, quick_config, run};
 use crate::launcher;
 use crate::release::site::Site;
@@ -29,7 +30,7 @@ fn complete(home: &Path, api: &str, words: &[&str]) -> Vec<String> {
 fn clusters_and_droplets_are_completed() {
     let cloud = Api::new(2, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     assert_eq!(
         complete(home.path(), &cloud.url, &["--config", &path, "status", "--cluster", ""]),
         ["web"]
@@ -66,7 +67,7 @@ fn documents_can_be_yaml_and_tables_wide() {
 fn status_is_refreshed_until_the_program_is_stopped() {
     let cloud = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let mut command = program(home.path(), &cloud.url, &["--config", &path, "status", "--watch"]);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines().take(2);

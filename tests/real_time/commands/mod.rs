@@ -134,7 +134,10 @@ fn never_boots() -> Scenario {
     scenario
 }
 
-/// A configuration with short timeouts.
+/// The time for a boot that is meant to succeed. It is far longer than any stall of the machine.
+pub const AMPLE_TIME: &str = "2m";
+
+/// A configuration with short intervals, and this timeout for a boot.
 pub fn quick_config(home: &Path, boot: &str) -> String {
     let path = home.join("config.toml");
     let timing = format!(
@@ -150,7 +153,7 @@ pub fn quick_config(home: &Path, boot: &str) -> String {
 
 fn quick(api: &Api, arguments: &[&str]) -> (i32, Value, String) {
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     run(&api.url, &[&["--config", &path], arguments].concat())
 }
 
@@ -169,11 +172,13 @@ fn watch(api: &str, lines: usize) -> Vec<String> {
     logged
 }
 
-/// Runs `up` with this check of new droplets.
-fn up_with_check(api: &Api, check: &str) -> (i32, Value) {
+/// Runs `up` with this check of new droplets, which has this time to succeed.
+fn up_with_check(api: &Api, check: &str, time: &str) -> (i32, Value) {
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
-    let text = std::fs::read_to_string(&path).unwrap().replace("health = '5s'", "health = '2s'");
+    let path = quick_config(home.path(), AMPLE_TIME);
+    let text = std::fs::read_to_string(&path)
+        .unwrap()
+        .replace("health = '5s'", &format!("health = '{time}'"));
     std::fs::write(
         &path,
         format!("{text}[clusters.web.clone]\ncheck = ['/bin/sh', '-c', '{check}']\n"),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{in_terminal, keys, program, quick_config, run, written_to_terminal};
+use super::{AMPLE_TIME, in_terminal, keys, program, quick_config, run, written_to_terminal};
 use crate::simulated_api::Api;
 
 #[test]
@@ -103,7 +103,13 @@ fn a_terminal_breaks_no_word_of_a_result() {
     let home = tempfile::tempdir().unwrap();
     for arguments in [&["pause", "1h"][..], &["resume"], &["up", "--yes"]] {
         let mut command = program(home.path(), &api.url, arguments);
-        command.args(["--config", &quick_config(home.path(), "5s"), "--color", "never", "-q"]);
+        command.args([
+            "--config",
+            &quick_config(home.path(), AMPLE_TIME),
+            "--color",
+            "never",
+            "-q",
+        ]);
         let (code, written) = written_to_terminal(&command, "", 40);
         assert_eq!(code, 0, "{written}");
         assert!(written.lines().count() > 1, "{written}");

@@ -3,7 +3,7 @@
 use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
-use super::{in_terminal, keys, quick, quick_config, run, type_into};
+use super::{AMPLE_TIME, in_terminal, keys, quick, quick_config, run, type_into};
 use crate::jobs::commands::{QUICK, program};
 use crate::jobs::configuration;
 use crate::sample::sample;
@@ -59,7 +59,7 @@ fn reboot_changes_nothing_unless_it_is_confirmed_and_possible() {
         let arguments: Vec<&str> = ["reboot"].into_iter().chain(line.split(' ')).collect();
         assert_eq!(quick(&api, &arguments).0, expected, "{line}");
     }
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let (code, shown) = in_terminal(&api.url, &["--config", &path, "reboot", "web001"], "n\n");
     assert!(
         code == 3 && shown.contains("It leaves lb first") && shown.contains("Reboot it? [y/N]"),
@@ -204,7 +204,7 @@ fn without_health_results_a_series_needs_the_check_to_pass() {
         late.metrics.lag = std::time::Duration::from_secs(3600);
         let api = Api::of(&late);
         let home = tempfile::tempdir().unwrap();
-        let path = quick_config(home.path(), "2s");
+        let path = quick_config(home.path(), AMPLE_TIME);
         let text =
             std::fs::read_to_string(&path).unwrap().replace("health = '5s'", "health = '1s'");
         std::fs::write(&path, format!("{text}metrics_step = '1s'\n[clusters.web.clone]\n{check}"))
@@ -239,7 +239,7 @@ fn overload_stops_a_series_with_advice_that_means_the_rest_but_not_a_single_rebo
         api.world.with(|world| world.rename(id, name));
     }
     let home = tempfile::tempdir().unwrap();
-    let path = quick_config(home.path(), "2s");
+    let path = quick_config(home.path(), AMPLE_TIME);
     let reboot = |flags: &[&str]| {
         run(&api.url, &[&["--config", &path, "reboot", "--power-cycle"], flags].concat())
     };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use dropscale::simulator::{ApiError, ApiFault, Scenario};
 use serde_json::{Value, json};
 
-use super::TOKEN;
+use super::{AMPLE_TIME, TOKEN};
 use crate::launcher;
 use crate::rewritten_api::{items, remove, rewritten};
 use crate::sample::sample;
@@ -223,7 +223,7 @@ fn what_the_token_may_not_read_is_not_seen() {
 fn only_an_earlier_report_is_overwritten_and_none_is_written_without_a_valid_token() {
     let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
     let code = |url, arguments: &[&str]| doctor(url, home.path(), arguments).status.code().unwrap();
-    let config = super::quick_config(home.path(), "2s");
+    let config = super::quick_config(home.path(), AMPLE_TIME);
     for arguments in
         [&["config.toml"][..], &["-"], &["new", "--fix"], &["new", "--config", "missing.toml"]]
     {

@@ -167,7 +167,9 @@ fn scale_does_not_remove_too_many_after_an_interrupted_operation() {
 #[test]
 fn a_clone_that_does_not_boot_is_deleted_with_exit_code_1() {
     let cloud = Api::of(&never_boots());
-    let (code, document, _) = quick(&cloud, &["up", "--yes"]);
+    let home = tempfile::tempdir().unwrap();
+    let path = quick_config(home.path(), "2s");
+    let (code, document, _) = run(&cloud.url, &["--config", &path, "up", "--yes"]);
     assert_eq!((code, &document["success"]), (1, &json!(false)), "{document}");
     assert!(!document["msg"].as_str().unwrap().is_empty());
     assert_eq!(cloud.droplets(), ["base", "web001"], "no orphan");
@@ -230,7 +232,7 @@ fn a_new_droplet_gets_requests_only_after_the_users_check() {
                 );
             });
         });
-        let (code, document) = up_with_check(&api, "exit 7");
+        let (code, document) = up_with_check(&api, "exit 7", "2s");
         assert_eq!((code, api.droplets().len()), (1, 2), "{document}");
         assert!(
             document["msg"]
@@ -240,8 +242,11 @@ fn a_new_droplet_gets_requests_only_after_the_users_check() {
             "{document}"
         );
         assert!(!was_attached.load(Ordering::Relaxed), "it never got requests");
-        let (code, document) =
-            up_with_check(&api, "test $DROPSCALE_DROPLET = web002 -a -n \"$DROPSCALE_PRIVATE_IP\"");
+        let (code, document) = up_with_check(
+            &api,
+            "test $DROPSCALE_DROPLET = web002 -a -n \"$DROPSCALE_PRIVATE_IP\"",
+            super::AMPLE_TIME,
+        );
         assert!(code == 0 && is_attached(), "{document}");
     }
 }

@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
-use super::{in_terminal, program, quick, quick_config, run};
+use super::{AMPLE_TIME, in_terminal, program, quick, quick_config, run};
 use crate::poll;
 use crate::release::site::Site;
 use crate::sample::sample;
@@ -26,7 +26,7 @@ fn with_settings(
 }
 
 fn config(home: &std::path::Path, settings: &str) -> String {
-    let path = quick_config(home, "2s");
+    let path = quick_config(home, AMPLE_TIME);
     let timing = "[clusters.web.timing]\n";
     let quick_samples = "metrics_step = '1s'\nmetrics_window = '2s'\n";
     let text = std::fs::read_to_string(&path).unwrap();

@@ -76,8 +76,17 @@ fn a_command_that_floods_or_hangs_is_limited() {
         (code, document["droplets"][0]["skipped_bytes"].as_u64()),
         (0, Some(1_000_000 - 256 * 1024))
     );
-    let (code, out, _) = fleet.run(&["run", "--timeout", "1s", "--", "tail -f ~/app.log"]);
-    assert_eq!((code, out.as_str()), (1, "base: not finished after 1s. It may still be running\n"));
+    // After a stall, the time can be over before the command has started.
+    for timeout in ["1s", "10s", "5m"] {
+        let (code, out, _) =
+            fleet.run(&["run", "--timeout", timeout, "--", "echo started; tail -f ~/app.log"]);
+        assert_eq!(code, 1, "{out}");
+        if out.contains("started") {
+            let message = format!("not finished after {timeout}. It may still be running");
+            return assert!(out.contains(&message), "{out}");
+        }
+    }
+    panic!("the command has never started");
 }
 
 #[test]

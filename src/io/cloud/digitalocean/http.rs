@@ -322,8 +322,8 @@ mod tests {
         Refuse,
         /// Closes the connection after it has processed the first request.
         GoAway,
-        /// Only answers pings.
-        OnlyPing,
+        /// Answers the first request, and then only pings.
+        AnswerOnce,
         /// Answers nothing.
         Die,
     }
@@ -352,8 +352,10 @@ mod tests {
                 }
             });
             // On a busy machine, a working server can answer a ping late.
-            let timeout = if first == Behaviour::Die { TIMEOUT } else { NEVER };
+            let accepted = Arc::clone(&connections);
             let http = Http::with_clients(move || {
+                let will_die = first == Behaviour::Die && accepted.load(Ordering::SeqCst) == 0;
+                let timeout = if will_die { TIMEOUT } else { NEVER };
                 client_builder(&api_url, timeout).http2_prior_knowledge().build()
             })
             .unwrap();
@@ -381,6 +383,7 @@ mod tests {
         }
         let mut connection = h2::server::handshake(stream).await.unwrap();
         let mut unanswered = Vec::new();
+        let mut has_answered = false;
         while let Some(Ok((_, mut response))) = connection.accept().await {
             match behaviour {
                 Behaviour::Refuse if unanswered.is_empty() => {
@@ -391,8 +394,11 @@ mod tests {
                     connection.abrupt_shutdown(Reason::NO_ERROR);
                     unanswered.push(response);
                 }
-                Behaviour::OnlyPing => unanswered.push(response),
-                _ => drop(response.send_response(hyper::Response::new(()), true).unwrap()),
+                Behaviour::AnswerOnce if has_answered => unanswered.push(response),
+                _ => {
+                    response.send_response(hyper::Response::new(()), true).unwrap();
+                    has_answered = true;
+                }
             }
         }
     }
@@ -416,7 +422,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_on_which_a_request_timed_out_is_not_used_again() {
-        let test = Test::start(Behaviour::OnlyPing).await;
+        let test = Test::start(Behaviour::AnswerOnce).await;
+        // The short timeout must not have to cover the connection too.
+        assert_eq!(test.create_droplet(NEVER).await.unwrap(), 200);
         let failure = test.create_droplet(SOON).await.unwrap_err();
         assert!(failure.error.message.starts_with("no response within "), "{}", failure.error);
         assert_eq!(test.create_droplet(NEVER).await.unwrap(), 200);
