@@ -12,6 +12,9 @@ mod random {
 }
 #[path = "../tests/random/actors/run/mod.rs"]
 mod run;
+#[path = "../tests/simulation.rs"]
+#[expect(dead_code, reason = "the actors have their own clouds and nonces")]
+mod simulation;
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;

@@ -28,6 +28,7 @@ mod sample;
 mod scaling;
 mod sentences;
 mod setup;
+mod simulation;
 mod simulator;
 mod trace;
 mod tui;

@@ -1,19 +1,18 @@
 //! A cluster at DigitalOcean's pace, and what a person or the service does with it.
 
+use crate::simulation::Simulation;
 use std::future::pending;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::NotificationFeed;
 use dropscale::cloud::Cloud;
-use dropscale::cluster::{Nonce, ScalingRecord};
+use dropscale::cluster::ScalingRecord;
 use dropscale::control::worker::{Handle, start};
 use dropscale::doctor::{Facts, Program, diagnose};
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, OperationState, Outcome};
-use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud, TokioClock};
+use dropscale::simulator::{Flaw, Scenario, SharedWorld, SimulatedCloud};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup};
-use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
 
 pub const MINUTE: Duration = Duration::from_secs(60);
@@ -56,8 +55,7 @@ impl Site {
         let lines: Vec<&str> =
             SCENARIO.lines().filter(is_kept).chain(differences.lines()).collect();
         let scenario = Scenario::parse(&lines.join("\n"), "site").unwrap();
-        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
-        let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
+        let simulation = Simulation::start(&scenario, 1, EPOCH_S);
 
         let text = format!(
             "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\n\
@@ -66,16 +64,16 @@ impl Site {
         );
         let config = dropscale::config::parse_str(&text, "site").unwrap();
         let cluster = config.cluster();
-        let counter = AtomicU64::new(1);
+
         Self {
-            cloud: Arc::new(SimulatedCloud::new(world.clone(), clock)),
-            world,
+            cloud: Arc::new(simulation.cloud()),
+            world: simulation.world,
             setup: ClusterSetup {
                 spec: cluster.spec.clone(),
                 policy: cluster.policy.clone(),
                 auto: true,
             },
-            nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
+            nonces: simulation.nonces,
         }
     }
 

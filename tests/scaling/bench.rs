@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dropscale::cloud::{Clock, NewDroplet};
@@ -13,7 +12,7 @@ use dropscale::hook::{CloneHooks, ClusterSettings, Hooks, SharedSettings};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::{
-    Change, Operation, OperationState, Scaler, Selection, delete_tags, expired_tags,
+    Change, Nonces, Operation, OperationState, Scaler, Selection, delete_tags, expired_tags,
     has_unfinished, unused_tags,
 };
 use dropscale::simulator::{
@@ -24,6 +23,7 @@ use jiff::Timestamp;
 
 use crate::common::changes;
 use crate::random::actors::run::queue_workers::Workers;
+use crate::simulation::Simulation;
 
 /// When each test starts.
 pub const EPOCH: i64 = 1_780_000_000;
@@ -40,7 +40,7 @@ pub struct Bench {
     /// Takes precedence over the programs of `workers`.
     pub hooks: Option<Arc<dyn Hooks>>,
     pub settings: SharedSettings,
-    nonces: Arc<AtomicU64>,
+    nonces: Nonces,
 }
 
 /// A scenario with a base droplet, one clone and these settings.
@@ -58,11 +58,10 @@ impl Bench {
     }
 
     pub fn seeded(settings: &str, seed: u64) -> Self {
-        let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
         let scenario = scenario(settings);
         let mut spec = scenario.cluster_spec();
         spec.timing.metrics_step = Duration::from_secs(10);
-        let world = SharedWorld::new(&scenario, seed, Arc::new(clock)).unwrap();
+        let Simulation { world, clock, nonces } = Simulation::start(&scenario, seed, EPOCH);
         world.with(World::keep_log);
         Self {
             world,
@@ -72,7 +71,7 @@ impl Bench {
             workers: None,
             hooks: None,
             settings: SharedSettings::none(),
-            nonces: Arc::default(),
+            nonces,
         }
     }
 
@@ -99,15 +98,14 @@ impl Bench {
     }
 
     pub fn scaler(&self, cloud: &Arc<SimulatedCloud>) -> Scaler<SimulatedCloud> {
-        let nonces = Arc::clone(&self.nonces);
-        let next = Arc::new(move || Nonce::new(nonces.fetch_add(1, Ordering::Relaxed) + 1));
+        let next = Arc::clone(&self.nonces);
         Scaler::new(Arc::clone(cloud), Arc::clone(&self.spec), Arc::clone(&self.policy), next)
     }
 
     pub fn controller(&self) -> Controller<SimulatedCloud> {
-        let (spec, policy, nonces) =
+        let (spec, policy, next) =
             (Arc::clone(&self.spec), Arc::clone(&self.policy), Arc::clone(&self.nonces));
-        let next = Arc::new(move || Nonce::new(nonces.fetch_add(1, Ordering::Relaxed) + 1));
+
         Controller::new(self.cloud(3), spec, policy, &[], Duration::ZERO, next)
     }
 

@@ -8,9 +8,8 @@ use dropscale::NotificationFeed;
 use dropscale::cloud::Cloud;
 use dropscale::control::worker::{ClusterState, start};
 use dropscale::scaling::{Deployment, Nonces};
-use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
 use dropscale::worker::{ClusterSetup, Controller, Setup};
-use jiff::Timestamp;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fault::{Fault, newest};
@@ -19,6 +18,7 @@ use super::outcome::{EPOCH_S, Notification, Outcome, Tick, count_serving};
 use super::plan::{Driver, Form, JOBS_PER_DROPLET, Plan, RATE_PER_DROPLET};
 use crate::random::actors::run::queue_workers::{Queue, Workers};
 use crate::random::promises;
+use crate::simulation::Simulation;
 
 pub const TICK_S: u64 = 10;
 const JOB_TIME: Duration = Duration::from_secs(90);
@@ -67,8 +67,7 @@ fn loaded_per_serving(world: &World, form: Form) -> f64 {
 
 impl<'a> Stage<'a> {
     fn new(plan: &'a Plan) -> Self {
-        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
-        let world = SharedWorld::new(&plan.scenario(), plan.seed, clock).unwrap();
+        let world = Simulation::start(&plan.scenario(), plan.seed, EPOCH_S).world;
         world.with(World::add_past_creations);
         let guard = world.with(|world| Guard::new(plan, world));
 

@@ -23,12 +23,13 @@ use dropscale::recording::{
     record_state,
 };
 use dropscale::release::Deployment;
-use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, World};
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{Options, RecordedPast};
 use tempfile::TempDir;
 
 use crate::recording::cluster::{API, HOUR_S, RETENTION, RecordedCluster};
+use crate::simulation::Simulation;
 use crate::tui::screen::Screen;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -70,12 +71,8 @@ impl Night {
 
     fn new(scenario: &str, config: &str, seed: u64) -> Self {
         let scenario = Scenario::parse(scenario, "night").unwrap();
-        let world = SharedWorld::new(
-            &scenario,
-            seed,
-            Arc::new(TokioClock::starting_at(fixtures::now() - MINUTE * 540)),
-        )
-        .unwrap();
+        let start_s = (fixtures::now() - MINUTE * 540).as_second();
+        let world = Simulation::start(&scenario, seed, start_s).world;
         let config = parse_str(config, "night").unwrap();
         let spec = Arc::new(ClusterSpec {
             timing: config.cluster().spec.timing.clone(),

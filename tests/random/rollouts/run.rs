@@ -3,25 +3,24 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::future::pending;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{
-    Nonce, RecordedReason, Release, ReleaseState, Role, ScalingRecord, parse_replaces,
+    RecordedReason, Release, ReleaseState, Role, ScalingRecord, parse_replaces,
 };
 use dropscale::control::worker::{RebootSeries, Replacement};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::release::ReleaseProgress;
 use dropscale::scaling::{Change, Deployment, Nonces, Operation, Scaler};
-use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
 use dropscale::worker::{ClusterSetup, Controller, ReleaseError, Setup, start};
-use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::shift::{Shift, Task};
 use crate::random::monitor::{Monitor, Violation};
+use crate::simulation::Simulation;
 
 /// A sample of the metrics ends at this time.
 const EPOCH_S: i64 = 1_780_000_080;
@@ -165,14 +164,13 @@ fn removal_seconds(world: &World) -> Vec<u64> {
 
 impl Stage {
     fn new(shift: &Shift) -> Self {
-        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
-        let world = SharedWorld::new(&shift.scenario(), shift.seed, clock.clone()).unwrap();
-        let counter = AtomicU64::new(1);
+        let simulation = Simulation::start(&shift.scenario(), shift.seed, EPOCH_S);
+
         Self {
-            cloud: Arc::new(SimulatedCloud::new(world.clone(), clock)),
-            world,
+            cloud: Arc::new(simulation.cloud()),
+            world: simulation.world,
             setup: shift.setup(),
-            nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
+            nonces: simulation.nonces,
             is_strict: shift.is_strict,
             started_at: Instant::now(),
             outcome: Mutex::default(),

@@ -2,18 +2,17 @@
 
 use std::fmt;
 use std::future::pending;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::NotificationFeed;
 use dropscale::cloud::Cloud;
-use dropscale::cluster::{Nonce, RecordedReason, ScalingRecord, Series};
+use dropscale::cluster::{RecordedReason, ScalingRecord, Series};
 use dropscale::control::worker::{Handle, start};
 use dropscale::findings::Level;
 use dropscale::hook::{ClusterSettings, SharedSettings};
 use dropscale::scaling::Nonces;
-use dropscale::simulator::{SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::simulator::{SharedWorld, SimulatedCloud, World};
 use dropscale::worker::{ClusterSetup, Controller, EventKind, Setup};
 use jiff::Timestamp;
 use tokio::time::sleep;
@@ -21,6 +20,7 @@ use tokio::time::sleep;
 use super::day::{Day, Driver};
 use crate::random::monitor::{Monitor, Violation};
 use crate::sample::sample;
+use crate::simulation::Simulation;
 
 const EPOCH_S: i64 = 1_780_000_020;
 pub const MINUTE: Duration = Duration::from_secs(60);
@@ -248,19 +248,19 @@ pub fn run_with(day: &Day, scale: impl AsyncFnOnce(&Stage)) -> Outcome {
         .build()
         .unwrap();
     runtime.block_on(async {
-        let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(EPOCH_S).unwrap()));
-        let world = SharedWorld::new(&day.scenario(), day.seed, clock.clone()).unwrap();
+        let simulation = Simulation::start(&day.scenario(), day.seed, EPOCH_S);
+        let world = simulation.world.clone();
         if let Some((load, age_minutes)) = day.stored_limit {
             world.with(|world| store_limit(world, load, age_minutes, day.size));
         }
         let settings =
             ClusterSettings { ignores_errors: day.ignores_errors, ..ClusterSettings::default() };
         let settings = SharedSettings::new([("web".to_owned(), settings)]);
-        let counter = AtomicU64::new(1);
+
         let stage = Stage {
-            cloud: Arc::new(SimulatedCloud::new(world.clone(), clock).with_settings(settings)),
+            cloud: Arc::new(simulation.cloud().with_settings(settings)),
             setup: day.setup(),
-            nonces: Arc::new(move || Nonce::new(counter.fetch_add(1, Ordering::Relaxed))),
+            nonces: simulation.nonces,
             statements: Mutex::default(),
             notifications: Mutex::default(),
         };

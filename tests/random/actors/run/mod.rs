@@ -29,7 +29,6 @@ use std::time::Duration;
 use chaos::Chaos;
 use checker::Checker;
 use dropscale::simulator::{Call, SharedWorld, SshServers, TokioClock};
-use jiff::Timestamp;
 pub use plan::LATE_SEEDS;
 use plan::{Actor, ActorKind, Plan};
 use queue_workers::{Queue, Workers};
@@ -38,6 +37,7 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 
 use crate::random::promises;
+use crate::simulation::Simulation;
 
 /// When each run starts, in seconds since 1970.
 const EPOCH: i64 = 1_780_000_000;
@@ -233,8 +233,7 @@ struct RandomRun {
 
 impl RandomRun {
     fn begin(plan: Arc<Plan>, checker: Arc<Mutex<Checker>>) -> Self {
-        let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
-        let world = SharedWorld::new(&plan.scenario, plan.seed, Arc::new(clock)).unwrap();
+        let Simulation { world, clock, .. } = Simulation::start(&plan.scenario, plan.seed, EPOCH);
         let chaos = Arc::new(Mutex::new(Chaos::of(&plan)));
         let servers = plan.servers(&world);
         lock(&checker).servers = Some(servers.clone());
