@@ -1,6 +1,6 @@
 //! The tests that never wait: pure functions, screens in memory, and the engine in virtual time.
-//! Folders are named after topics. Whatever depends on the real clock is in `real_time`, which cargo
-//! runs afterwards, so that these tests cannot slow it down.
+//! Folders are named after topics. The tests that start dropscale or a server are in `real_time`,
+//! which cargo runs afterwards, so that these tests cannot slow them down.
 
 #![allow(
     clippy::unwrap_used,
