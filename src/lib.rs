@@ -39,6 +39,9 @@
 #[cfg(not(unix))]
 compile_error!("dropscale only runs on Linux and macOS");
 
+// `model` has the rules, without I/O. `io` reaches the outside world, and `control` uses both to read and
+// change a cluster. `app` and `tui` are what people start. `compat` only keeps the released paths and
+// types, so the program's own code is never there.
 mod app;
 mod compat;
 pub mod config;

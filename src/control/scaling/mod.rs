@@ -1,6 +1,7 @@
 //! Adds and removes clones, and finishes operations that were interrupted. Each step has a deadline
 //! and can be undone. It is recorded as a tag before it starts, so that dropscale can finish it
-//! from any machine.
+//! from any machine. An addition can also end early because a person needs the lock, which `run::aside`
+//! explains.
 //!
 //! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind,
 //! which plans it and composes it of the steps in `droplet`. `scaler` runs it from start to end,

@@ -1,7 +1,8 @@
 //! Clones that are *on their way*: DigitalOcean is still creating them, or the load balancer has not
 //! confirmed them. Either can take longer than others should wait for the lock, so the operation
 //! *hands the clone over* with a tag, and ends. Once the outcome is known, a recovery on any machine
-//! finishes the addition or undoes it.
+//! finishes the addition or undoes it. An operation also hands its clones over when a person needs the
+//! lock.
 
 use jiff::Timestamp;
 

@@ -211,7 +211,8 @@ pub struct Decision {
     pub wanted: ScalingAction,
     /// What to do now: `wanted`, or no change if something prevents it.
     pub action: ScalingAction,
-    /// Why `wanted` is what it is.
+    /// Why `wanted` is what it is, as far as the metrics and limits tell. Errors or slow responses can have
+    /// corrected the number since.
     #[serde(rename = "because")]
     pub reason: Reason,
     /// Everything that prevents the wanted action, the most important first.
@@ -262,7 +263,8 @@ impl Decision {
         }
     }
 
-    /// The reason in a few characters, for a scaling record.
+    /// The reason in a few characters, for a scaling record. If errors or slow responses have decided, the
+    /// program records those instead.
     pub fn logged_reason(&self) -> RecordedReason {
         match &self.reason {
             Reason::Target { need } => {

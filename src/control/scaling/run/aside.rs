@@ -1,6 +1,10 @@
 //! Lets autoscaling's addition step aside for a person. Nearly all of its time goes into two waits,
 //! for DigitalOcean's creation and for the health check. Once every clone is in one of them, the
 //! operation hands its clones over as if they were slow, and ends.
+//!
+//! `Change::is_urgent` says which changes go first. A command asks for that in `worker::driver::aside`,
+//! with a `WaitingPerson` tag, and the interface in `worker::cluster_task::waiting`. Afterwards, a
+//! recovery continues each clone from its `Handover`.
 
 use std::future::pending;
 use std::time::Duration;

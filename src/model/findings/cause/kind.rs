@@ -1,4 +1,4 @@
-//! The kinds of causes, and all that the outputs need to know about each of them.
+//! The kinds of causes, and what most outputs need to know about each of them.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CauseKind {

@@ -1,6 +1,7 @@
 //! The one likely cause of what visitors suffer, with its evidence and the next step. Totals cannot
 //! tell all causes apart, and a wrong answer costs a person more time than none. So each cause needs
-//! evidence of its own, and the rest is [`CauseKind::Unknown`]. No decision reads the result.
+//! evidence of its own, and the rest is [`CauseKind::Unknown`]. No decision reads the result, but it
+//! chooses which further metrics are read. Those are in `Assessment::METRICS_OF_SUSPECTS`.
 //!
 //! `signs` compares the cluster with the time before the trouble. `resources` looks for full memory, full
 //! disks and busy hosts, `suspects` for droplets that fail their requests, and `shared` for what affects

@@ -2,6 +2,8 @@
 //! calmer than theirs. Missing data prevents scaling down and never causes scaling up. A droplet is
 //! only removed if the others can take its load, and only droplets that pass their health check
 //! count.
+//!
+//! Targets take the steps that the parent module lists. The program starts at [`decide_after`].
 
 use std::cmp::Ordering;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! The sentences of a decision.
 //!
-//! `explain` has the whole sentence, `explain_need` its part about a target, and `phrases` the short
+//! `explain` has the sentence, `explain_need` its part about a target, and `phrases` the short
 //! parts about thresholds, the forecast and the fast path. `trend` and `unused_forecast` work out
-//! facts that only these sentences need.
+//! facts that only these sentences need. The sentences of the diagnosis are in `findings::load`.
 
 pub(super) mod explain;
 pub(super) mod explain_need;
