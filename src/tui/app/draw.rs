@@ -12,6 +12,7 @@ use crate::tui::headline::{self, Viewpoint};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Hint, Target, View};
 use crate::util::sort::Sort;
+use ratatui::widgets::Clear;
 
 impl App {
     pub fn draw(&mut self, frame: &mut Frame) {
@@ -52,13 +53,12 @@ impl App {
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
         let has_long_toast =
             self.toasts.last().is_some_and(|it| frame::needs_own_row(it, area.width));
-        let rows = [
-            Constraint::Length(1),
-            Constraint::Fill(1),
-            Constraint::Length(has_long_toast.into()),
-            Constraint::Length(1),
-        ];
-        let [header, body, toast_row, footer] = Layout::vertical(rows).areas(area);
+        let rows = [Constraint::Length(1), Constraint::Fill(1), Constraint::Length(1)];
+        let [header, mut body, footer] = Layout::vertical(rows).areas(area);
+        // The last row of a log or a dialog matters most. Other pages should not move instead.
+        if has_long_toast && (self.overlay.is_some() || self.tab() == Tab::Logs) {
+            body.height = body.height.saturating_sub(1);
+        }
         let last = self.pages.len() - 1;
         let location = self.location();
         let mut hints = self.page_hints();
@@ -92,7 +92,9 @@ impl App {
 
         let hint_area = match self.toasts.last() {
             Some(toast) if has_long_toast => {
-                frame::draw_toast(frame, toast_row, &context, toast);
+                let row_above = Rect { y: footer.y.saturating_sub(1), ..footer };
+                frame.render_widget(Clear, row_above);
+                frame::draw_toast(frame, row_above, &context, toast);
                 footer
             }
             Some(toast) => frame::draw_toast(frame, footer, &context, toast),
