@@ -215,10 +215,12 @@ print_bytes() {
 print_parts() {
   printf '%s\n' "$1" | while read -r low last size file; do
     [ -n "$file" ] || continue
-    trim=
-    [ "$low" -eq 0 ] || trim='1d;'
-    [ "$last" -eq "$size" ] || trim="$trim\$d"
-    print_bytes "$low" "$last" "$file" | sed "$trim"
+    first_line=$((low > 0 ? 2 : 1))
+    if [ "$last" -eq "$size" ]; then
+      print_bytes "$low" "$last" "$file" | tail -n "+$first_line"
+    else
+      print_bytes "$low" "$last" "$file" | tail -n "+$first_line" | sed '$d'
+    fi
     echo
   done
 }

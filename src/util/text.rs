@@ -18,9 +18,19 @@ pub fn clean(text: &str) -> Cow<'_, str> {
     Cow::Owned(cleaned.collect())
 }
 
+/// Returns true if a text only has visible ASCII characters and spaces. Our usual builds optimise little,
+/// and an iterator takes much longer there, which matters for a million lines of a log.
+pub fn is_plain_ascii(text: &str) -> bool {
+    let mut rest = text.as_bytes();
+    while let [b' '..=b'~', after @ ..] = rest {
+        rest = after;
+    }
+    rest.is_empty()
+}
+
 /// Makes control and invisible characters visible, such as `\x1b`. Tabs stay.
 pub fn escape(text: &str) -> Cow<'_, str> {
-    if text.chars().all(is_safe) {
+    if is_plain_ascii(text) || text.chars().all(is_safe) {
         return Cow::Borrowed(text);
     }
     let mut escaped = String::with_capacity(text.len());

@@ -14,13 +14,13 @@ use tokio::time::Instant;
 use super::formats::without_colors;
 use super::long_line::{self, LongLine, MAX_LINE_CHARS};
 use super::past::Cut;
-use super::request::{find_time_after, read_request};
+use super::request::{find_time_after, read_request, read_stock_line};
 use super::script::{JOURNAL_DENIED, MARK};
 use super::severity::is_inside_trace;
 use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::model::cluster::{LogSource, elapsed};
-use crate::util::text::escape;
+use crate::util::text::{escape, is_plain_ascii};
 use crate::util::zone::split_offset;
 
 /// A line without a time continues one that arrived at most this long ago, as in a stack trace.
@@ -288,7 +288,12 @@ impl LineParser {
         let now =
             self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
 
-        let stamp = split_time(text, now, zone).or_else(|| Some((request_time(text)?, text)));
+        // Most lines are a web server's, so one reading gives both their time and their severity.
+        let stock = read_stock_line(text);
+        let stamp = match stock {
+            Some((at, _)) => Some((at, text)),
+            None => split_time(text, now, zone).or_else(|| Some((request_time(text)?, text))),
+        };
         let (at, content) = match stamp {
             Some((at, without_stamp)) if elapsed(now, at) <= MAX_AHEAD => {
                 self.previous = Some(StampedLine { at, arrival });
@@ -296,9 +301,12 @@ impl LineParser {
             }
             _ => (self.time_of_continued_line(arrival).unwrap_or(now), text),
         };
-        // Docker and syslog give each line of a stack trace a time, so only its content tells.
-        let severity =
-            if is_inside_trace(content) { Severity::Info } else { Severity::of_text(text) };
+        let severity = match stock {
+            Some((_, status)) => Severity::of_stock_line(text, status),
+            // Docker and syslog give each line of a stack trace a time, so only its content tells.
+            None if is_inside_trace(content) => Severity::Info,
+            None => Severity::of_text(text),
+        };
 
         let content = self.keep_status(content);
         let path = path.unwrap_or(&self.file);
@@ -386,7 +394,7 @@ fn field_text(value: &Value) -> Cow<'_, str> {
 }
 
 fn printable(text: &str) -> String {
-    if text.len() <= MAX_LINE_CHARS && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+    if text.len() <= MAX_LINE_CHARS && is_plain_ascii(text) {
         return text.to_owned();
     }
     let text = escape(text);

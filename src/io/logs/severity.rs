@@ -99,12 +99,21 @@ impl Severity {
 
     /// Judges a line by its stated level and its HTTP status, or else by its words.
     pub(crate) fn of_text(text: &str) -> Self {
-        if let Some((_, status)) = read_stock_line(text)
-            && !may_state_level(text)
-        {
-            return if status >= 500 { Self::Error } else { Self::Info };
+        match read_stock_line(text) {
+            Some((_, status)) => Self::of_stock_line(text, status),
+            None => Self::of_any_format(text),
         }
+    }
 
+    /// Judges a line in the stock format of a web server, which has this status.
+    pub(super) fn of_stock_line(text: &str, status: u16) -> Self {
+        if may_state_level(text) {
+            return Self::of_any_format(text);
+        }
+        if status >= 500 { Self::Error } else { Self::Info }
+    }
+
+    fn of_any_format(text: &str) -> Self {
         let wrapped = wrapped_line(text);
         let decoded = decode_rsyslog(wrapped.as_deref().map_or(text, str::trim_end));
         let plain = without_colors(&decoded);
