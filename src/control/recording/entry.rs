@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::symptom::{RecordedSymptom, Sighting};
+use super::symptom::{Sighting, Symptom};
 use crate::control::worker::Witness;
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
@@ -205,7 +205,7 @@ pub struct RecordedEvent {
     pub ended: Option<(String, String)>,
     /// The anomaly that it reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub symptom: Option<RecordedSymptom>,
+    pub symptom: Option<Symptom>,
     /// Who has reported it, if a releasing process and a watching one may both report the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<Witness>,

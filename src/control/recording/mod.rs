@@ -28,6 +28,6 @@ pub(crate) use incident::{STORY_BEFORE_S, describe_calm};
 pub use reader::{RecordedPeriod, read_live};
 pub use replay::{Lane, Playback};
 pub use sampling::{LiveRecorder, RecentAnomalies, record_live};
-pub use symptom::RecordedSymptom;
+pub use symptom::Symptom;
 pub use watch::{StateRecorder, record_state};
 pub use writer::Recorder;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::Recorder;
 use super::entry::{RecordedEntry, RecordedEvent};
-use super::symptom::RecordedSymptom;
+use super::symptom::Symptom;
 use super::writer::Entries;
 use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::io::cloud::Clock;
@@ -213,7 +213,7 @@ impl LiveRecorder {
             if is_new {
                 let level = if anomaly.is_severe() { Level::Error } else { Level::Warning };
                 events.push(RecordedEvent {
-                    symptom: RecordedSymptom::of_anomaly(&anomaly),
+                    symptom: Symptom::of_anomaly(&anomaly),
                     ..RecordedEvent::new(now, level, Some(id.0), text)
                 });
             }

@@ -10,7 +10,7 @@ use crate::model::policy::{Decision, LoadDiagnosis, LoadSource, Refusal};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub enum RecordedSymptom {
+pub enum Symptom {
     Unhealthy,
     Off,
     DiskFull,
@@ -46,10 +46,10 @@ pub struct Sighting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub droplet: Option<u64>,
     #[serde(flatten)]
-    pub symptom: RecordedSymptom,
+    pub symptom: Symptom,
 }
 
-impl RecordedSymptom {
+impl Symptom {
     pub(super) fn of_anomaly(anomaly: &Anomaly) -> Option<Self> {
         Some(match anomaly {
             Anomaly::OomKill { .. } => Self::OutOfMemory,
@@ -71,9 +71,9 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     let mut sightings = Vec::new();
     for finding in cluster.findings.iter() {
         let symptom = match finding.kind {
-            FindingKind::Off => RecordedSymptom::Off,
-            FindingKind::DiskFull { .. } => RecordedSymptom::DiskFull,
-            FindingKind::ServerErrors { .. } => RecordedSymptom::ErrorWarning,
+            FindingKind::Off => Symptom::Off,
+            FindingKind::DiskFull { .. } => Symptom::DiskFull,
+            FindingKind::ServerErrors { .. } => Symptom::ErrorWarning,
             _ => continue,
         };
         sightings.push(Sighting { droplet: finding.droplet.map(|id| id.0), symptom });
@@ -83,8 +83,8 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
     sightings.extend(cluster.evaluation.as_ref().and_then(|it| diagnosed(&it.diagnosis, decision)));
     for refusal in &decision.blocked_by {
         let symptom = match refusal {
-            Refusal::AtMaximum { max, .. } => RecordedSymptom::AtMaximum { droplets: *max },
-            Refusal::SpendingLimit { .. } => RecordedSymptom::AtSpendingLimit,
+            Refusal::AtMaximum { max, .. } => Symptom::AtMaximum { droplets: *max },
+            Refusal::SpendingLimit { .. } => Symptom::AtSpendingLimit,
             _ => continue,
         };
         sightings.push(Sighting { droplet: None, symptom });
@@ -95,9 +95,9 @@ pub(super) fn sightings(cluster: &ClusterState) -> Vec<Sighting> {
 fn diagnosed(diagnosis: &LoadDiagnosis, decision: &Decision) -> Option<Sighting> {
     let concern = diagnosis.concerns(decision).into_iter().find(|it| it.needs_attention)?;
     let symptom = match concern.cause {
-        LoadSource::OneDroplet if diagnosis.has_overloaded_droplet() => RecordedSymptom::Busiest,
-        LoadSource::UnevenWork => RecordedSymptom::UnevenWork,
-        LoadSource::Shared if diagnosis.is_stall() => RecordedSymptom::Stall,
+        LoadSource::OneDroplet if diagnosis.has_overloaded_droplet() => Symptom::Busiest,
+        LoadSource::UnevenWork => Symptom::UnevenWork,
+        LoadSource::Shared if diagnosis.is_stall() => Symptom::Stall,
         _ => return None,
     };
     Some(Sighting { droplet: concern.droplet.map(|id| id.0), symptom })
@@ -112,11 +112,7 @@ mod tests {
         let text =
             r#"[{"droplet":7,"kind":"on_fire","degrees":451},{"kind":"at_maximum","droplets":6}]"#;
         let read: Vec<Sighting> = serde_json::from_str(text).unwrap();
-        let symptoms: Vec<RecordedSymptom> =
-            read.into_iter().map(|sighting| sighting.symptom).collect();
-        assert_eq!(
-            symptoms,
-            [RecordedSymptom::Unknown, RecordedSymptom::AtMaximum { droplets: 6 }]
-        );
+        let symptoms: Vec<Symptom> = read.into_iter().map(|sighting| sighting.symptom).collect();
+        assert_eq!(symptoms, [Symptom::Unknown, Symptom::AtMaximum { droplets: 6 }]);
     }
 }

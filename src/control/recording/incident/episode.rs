@@ -8,7 +8,7 @@ use super::{RecordedFacts, harm};
 use crate::control::recording::entry::{
     LaneState, RecordedEvent, RecordedRefresh, RecordedRelease, ReleaseResult,
 };
-use crate::control::recording::symptom::{RecordedSymptom, Sighting};
+use crate::control::recording::symptom::{Sighting, Symptom};
 use crate::control::scaling::OperationKind;
 use crate::model::cluster::{Metric, Sample};
 use crate::model::findings::Level;
@@ -46,13 +46,13 @@ pub enum EpisodeKind {
         /// The time between its start and its end for which samples are missing.
         unmeasured_s: i64,
     },
-    Symptom(RecordedSymptom),
+    Symptom(Symptom),
     Release(RecordedRelease),
     FailedOperation(&'static OperationKind),
 }
 
 impl Episode {
-    pub fn symptom(&self) -> Option<&RecordedSymptom> {
+    pub fn symptom(&self) -> Option<&Symptom> {
         if let EpisodeKind::Symptom(symptom) = &self.kind { Some(symptom) } else { None }
     }
 
@@ -70,18 +70,15 @@ impl Episode {
 
     /// Returns true if it is known from health checks, whose results arrive late.
     pub fn is_seen_late(&self) -> bool {
-        self.symptom() == Some(&RecordedSymptom::Unhealthy)
+        self.symptom() == Some(&Symptom::Unhealthy)
     }
 
     pub fn is_failed_droplet(&self) -> bool {
-        matches!(self.symptom(), Some(RecordedSymptom::Unhealthy | RecordedSymptom::Off))
+        matches!(self.symptom(), Some(Symptom::Unhealthy | Symptom::Off))
     }
 
     pub fn is_limit(&self) -> bool {
-        matches!(
-            self.symptom(),
-            Some(RecordedSymptom::AtMaximum { .. } | RecordedSymptom::AtSpendingLimit)
-        )
+        matches!(self.symptom(), Some(Symptom::AtMaximum { .. } | Symptom::AtSpendingLimit))
     }
 
     /// Returns true if it is an incident by itself. The others are only mentioned with one.
@@ -89,8 +86,7 @@ impl Episode {
         match &self.kind {
             EpisodeKind::Harm { is_serious, .. } => *is_serious,
             EpisodeKind::Release(release) => release.result == ReleaseResult::Rejected,
-            EpisodeKind::FailedOperation(_)
-            | EpisodeKind::Symptom(RecordedSymptom::OutOfMemory) => true,
+            EpisodeKind::FailedOperation(_) | EpisodeKind::Symptom(Symptom::OutOfMemory) => true,
             EpisodeKind::Symptom(_) if self.is_limit() => {
                 self.end - self.start >= LIMIT_STEPS * step_s
             }
@@ -102,17 +98,15 @@ impl Episode {
 /// Returns all episodes, the earliest first.
 pub fn find_episodes(facts: &RecordedFacts) -> Vec<Episode> {
     let mut all = symptoms(facts);
-    let warnings: Vec<&Episode> = all
-        .iter()
-        .filter(|episode| episode.symptom() == Some(&RecordedSymptom::ErrorWarning))
-        .collect();
+    let warnings: Vec<&Episode> =
+        all.iter().filter(|episode| episode.symptom() == Some(&Symptom::ErrorWarning)).collect();
     let errors = harm::errors(facts, &warnings);
     all.extend(errors);
     all.extend(harm::slowness(facts));
     all.extend(facts.events.iter().filter_map(episode_of_event));
     all.extend(facts.recording.releases.values().map(episode_of_release));
 
-    all.retain(|episode| episode.symptom() != Some(&RecordedSymptom::Unknown));
+    all.retain(|episode| episode.symptom() != Some(&Symptom::Unknown));
     remove_explained_load(&mut all);
     all.stable_sort_by_key(|episode| episode.start);
     all
@@ -121,11 +115,10 @@ pub fn find_episodes(facts: &RecordedFacts) -> Vec<Episode> {
 /// Leaves out that a droplet was the busiest one, if the program that caused it is known.
 fn remove_explained_load(episodes: &mut Vec<Episode>) {
     let runaways =
-        episodes.iter().filter(|it| matches!(it.symptom(), Some(RecordedSymptom::Runaway { .. })));
+        episodes.iter().filter(|it| matches!(it.symptom(), Some(Symptom::Runaway { .. })));
     let explained: BTreeSet<Option<u64>> = runaways.map(|episode| episode.droplet).collect();
-    episodes.retain(|it| {
-        it.symptom() != Some(&RecordedSymptom::Busiest) || !explained.contains(&it.droplet)
-    });
+    episodes
+        .retain(|it| it.symptom() != Some(&Symptom::Busiest) || !explained.contains(&it.droplet));
 }
 
 /// Returns an episode for a failed operation or an anomaly.
@@ -164,8 +157,8 @@ fn sightings(refresh: &RecordedRefresh) -> BTreeSet<Sighting> {
     let mut all: BTreeSet<Sighting> = refresh.symptoms.iter().flatten().cloned().collect();
     for id in refresh.droplets.get(&LaneState::Failing).into_iter().flatten() {
         // A droplet that is off fails its check, too.
-        if !all.contains(&Sighting { droplet: Some(*id), symptom: RecordedSymptom::Off }) {
-            all.insert(Sighting { droplet: Some(*id), symptom: RecordedSymptom::Unhealthy });
+        if !all.contains(&Sighting { droplet: Some(*id), symptom: Symptom::Off }) {
+            all.insert(Sighting { droplet: Some(*id), symptom: Symptom::Unhealthy });
         }
     }
     all
@@ -176,13 +169,13 @@ fn is_off(refresh: &RecordedRefresh, droplet: Option<u64>) -> bool {
         .symptoms
         .iter()
         .flatten()
-        .any(|sighting| sighting.droplet == droplet && sighting.symptom == RecordedSymptom::Off)
+        .any(|sighting| sighting.droplet == droplet && sighting.symptom == Symptom::Off)
 }
 
 /// Returns true if a refresh cannot tell whether a symptom is there.
 fn is_hidden(refresh: &RecordedRefresh, sighting: &Sighting) -> bool {
     match (&sighting.symptom, sighting.droplet) {
-        (RecordedSymptom::Unhealthy, Some(id)) => {
+        (Symptom::Unhealthy, Some(id)) => {
             refresh.unchecked.contains(&id) || is_off(refresh, Some(id))
         }
         _ => refresh.symptoms.is_none(),
@@ -195,12 +188,8 @@ fn rules_out(refresh: &RecordedRefresh, sighting: &Sighting) -> bool {
         |id| refresh.droplets.get(&LaneState::Outside).is_some_and(|ids| ids.contains(&id));
     match sighting.symptom {
         // Disks are read rarely, so one may have been full already.
-        RecordedSymptom::DiskFull => false,
-        RecordedSymptom::Unhealthy | RecordedSymptom::Off
-            if sighting.droplet.is_some_and(is_outside) =>
-        {
-            false
-        }
+        Symptom::DiskFull => false,
+        Symptom::Unhealthy | Symptom::Off if sighting.droplet.is_some_and(is_outside) => false,
         _ => !is_hidden(refresh, sighting),
     }
 }

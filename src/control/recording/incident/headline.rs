@@ -11,7 +11,7 @@ use super::response::{self, Departure, Fate, Response};
 use super::title::{self, Title};
 use super::{Group, RecordedFacts, rise};
 use crate::control::recording::entry::{RecordedRelease, ReleaseResult};
-use crate::control::recording::{Lane, RecordedSymptom};
+use crate::control::recording::{Lane, Symptom};
 use crate::model::cluster::Metric;
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -255,7 +255,7 @@ impl Story<'_> {
         self.episodes.iter().any(|episode| {
             let is_harm = matches!(
                 episode.kind,
-                EpisodeKind::Harm { .. } | EpisodeKind::Symptom(RecordedSymptom::ErrorWarning)
+                EpisodeKind::Harm { .. } | EpisodeKind::Symptom(Symptom::ErrorWarning)
             );
             !is_harm && episode.start <= to && episode.end >= from
         })

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::RecordedFacts;
 use super::episode::{Ending, Episode, EpisodeKind};
 use crate::control::recording::entry::{ReleaseResult, time};
-use crate::control::recording::symptom::RecordedSymptom;
+use crate::control::recording::symptom::Symptom;
 use crate::model::cluster::{format_duration, short_list};
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
@@ -157,39 +157,37 @@ pub fn what_happened(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<Phr
 
 fn describe_symptom(
     facts: &RecordedFacts,
-    symptom: &RecordedSymptom,
+    symptom: &Symptom,
     episodes: &[&Episode],
 ) -> Option<Phrase> {
     let (who, count) = droplets(facts, episodes);
     Some(match symptom {
-        RecordedSymptom::Unhealthy if count > 1 => who.with("failed their health checks"),
-        RecordedSymptom::Unhealthy => who.with("failed its health check"),
-        RecordedSymptom::Off => who.with("went off"),
-        RecordedSymptom::DiskFull => who.with("had a nearly full disk"),
-        RecordedSymptom::OutOfMemory => who.with("ran out of memory"),
-        RecordedSymptom::StolenCpu => who.with("lost CPU time to the host"),
-        RecordedSymptom::Stall => Phrase::plain(
+        Symptom::Unhealthy if count > 1 => who.with("failed their health checks"),
+        Symptom::Unhealthy => who.with("failed its health check"),
+        Symptom::Off => who.with("went off"),
+        Symptom::DiskFull => who.with("had a nearly full disk"),
+        Symptom::OutOfMemory => who.with("ran out of memory"),
+        Symptom::StolenCpu => who.with("lost CPU time to the host"),
+        Symptom::Stall => Phrase::plain(
             "the droplets had CPU to spare, so they may have been waiting for a database"
                 .to_owned(),
         ),
-        RecordedSymptom::UnevenWork => {
+        Symptom::UnevenWork => {
             Phrase::plain("old droplets were full while new ones idled".to_owned())
         }
-        RecordedSymptom::Busiest => who.with("had far more load than the other droplets"),
-        RecordedSymptom::Runaway { program } => {
+        Symptom::Busiest => who.with("had far more load than the other droplets"),
+        Symptom::Runaway { program } => {
             Phrase::named(format!("{program} ran away with the CPU on {}", who.text))
         }
-        RecordedSymptom::LowMemory { program } => {
+        Symptom::LowMemory { program } => {
             who.with(&format!("ran low on memory, with {program} using the most"))
         }
-        RecordedSymptom::AtMaximum { droplets } => Phrase::plain(format!(
+        Symptom::AtMaximum { droplets } => Phrase::plain(format!(
             "autoscaling hit the maximum of {}",
             plural(*droplets, "droplet")
         )),
-        RecordedSymptom::AtSpendingLimit => {
-            Phrase::plain("autoscaling hit the spending limit".to_owned())
-        }
-        RecordedSymptom::ErrorWarning | RecordedSymptom::Unknown => return None,
+        Symptom::AtSpendingLimit => Phrase::plain("autoscaling hit the spending limit".to_owned()),
+        Symptom::ErrorWarning | Symptom::Unknown => return None,
     })
 }
 
