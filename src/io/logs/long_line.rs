@@ -47,7 +47,7 @@ pub fn shorten(line: &str) -> LongLine {
 
 /// Keeps the character that ends the word and splits no escape sequence, so that quotes still match.
 fn cut_word(word: &str, limit: usize) -> String {
-    let content = word.trim_end_matches([' ', '"']).trim_end_matches('\\');
+    let content = word.trim_end_matches([' ', '"']);
     let mut start = first_chars(content, limit);
     if start == content {
         return word.to_owned();
@@ -58,7 +58,9 @@ fn cut_word(word: &str, limit: usize) -> String {
     {
         start = start[..last_escape].trim_end_matches('\\');
     }
-    format!("{start}…{}", &word[content.len()..])
+    let last_backslashes = content.len() - content.trim_end_matches('\\').len();
+    let escape = if last_backslashes % 2 == 1 { "\\" } else { "" };
+    format!("{start}…{escape}{}", &word[content.len()..])
 }
 
 fn first_chars(text: &str, count: usize) -> &str {
@@ -90,6 +92,12 @@ mod tests {
             let line = format!(r#"::1 - - {time} "GET {target} HTTP/1.1" 502 5 "-" "curl""#);
             prop_assert_eq!(status_after_cut(&line), Some(502));
         }
+    }
+
+    #[test]
+    fn a_query_of_only_backslashes_is_shortened_too() {
+        let record = json!({ "uri": format!("/?{}", "\\".repeat(5000)), "status": 502 });
+        assert_eq!(status_after_cut(&record.to_string()), Some(502));
     }
 
     #[test]
