@@ -163,6 +163,18 @@ proptest! {
 }
 
 #[test]
+fn a_droplet_is_named_although_the_others_count_another_copy_of_its_log() {
+    let setup = Setup {
+        file: "/var/log/nginx/access.log",
+        is_rotated: true,
+        second_layer: Some("/srv/back.log"),
+        has_other_site: true,
+        ..Setup::default()
+    };
+    assert!(gist(&summarise_site(&setup, 1, Some(499))).starts_with("web2 leaves"));
+}
+
+#[test]
 fn two_sites_with_the_same_paths_both_count() {
     let mut rng = Rng::with_seed(1);
     let mut output = String::new();

@@ -72,10 +72,10 @@ impl Breakdown {
             && (!self.shares_logs_with(others) || is_worse(&self.logs, &others.logs))
     }
 
-    /// Returns false if the droplets name their logs differently, or run different servers.
+    /// Returns false if the droplets name their logs differently, or have kept different copies of one.
     fn shares_logs_with(&self, others: &Self) -> bool {
         let shared = self.logs.iter().zip(&others.logs).filter(|(own, _)| own.all > 0);
-        shared.map(|(_, other)| other.all).sum::<usize>() * 2 > others.total.all
+        shared.map(|(_, other)| other.all).sum::<usize>() * 10 > others.total.all * 9
     }
 }
 
