@@ -29,7 +29,7 @@ const LONGEST_BUFFERING_S: i64 = 60;
 pub struct Expected {
     /// The droplets that get requests, with the time from which on they should have.
     pub serving: BTreeMap<DropletId, Timestamp>,
-    /// The droplets of which lines could not be read.
+    /// The droplets whose logs were not read completely.
     pub unread: BTreeSet<DropletId>,
     /// Until then, all logs were read. A droplet that was read early lacks the lines after it.
     pub read_until: Option<Timestamp>,
@@ -71,7 +71,7 @@ pub struct Silence {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Gaps {
     pub shortfall: Option<Shortfall>,
-    /// The names of the serving droplets of which lines could not be read.
+    /// The names of the serving droplets whose logs were not read completely.
     pub unread: Vec<String>,
     /// At most one for each droplet: the one that lasts, or else the longest.
     pub silences: Vec<Silence>,

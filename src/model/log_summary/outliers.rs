@@ -133,7 +133,7 @@ fn is_worse(own: &[Verdicts], others: &[Verdicts], total: Verdicts) -> bool {
         && expected_on_others >= MIN_FAILURES as f64
 }
 
-/// Returns false if the requests went wrong at a time of which the others have no log. They may have
+/// Returns false if the requests failed while the other droplets logged nothing. Those may have
 /// failed as well before a rotation, or not have existed yet.
 fn has_witnesses(droplet: &DropletLog, others: &[&DropletLog], judge: Judge) -> bool {
     let mut witnessed = Verdicts::default();

@@ -49,7 +49,7 @@ pub struct ErrorRow {
     pub place: Place,
     pub first_at: Timestamp,
     pub last_at: Timestamp,
-    /// `None` if it may have begun before the logs that were read.
+    /// When the error started. `None` if that may be earlier than the oldest line that was read.
     pub started_at: Option<Timestamp>,
     /// The counts in equal parts of the period.
     pub steps: [usize; STEPS],

@@ -8,7 +8,7 @@ use crate::util::sort::Sort;
 
 const TIMES_THE_USUAL: f32 = 3.0;
 
-/// Nobody notices a request that is quicker, however long the others take.
+/// A droplet that responds faster than this is never slow, even if the others are much faster.
 const MIN_SLOW_MS: f32 = 100.0;
 
 /// The figure by which droplets are compared.

@@ -64,7 +64,7 @@ impl<'a> Context<'a> {
 
         // The droplets of a watched group may be off on purpose.
         let is_watched = self.cluster.group.is_some();
-        // Without its load balancer, nobody knows which droplets serve.
+        // If the load balancer was not found, it is unknown which droplets serve.
         let lacks_balancer = self.cluster.spec.has_load_balancer()
             && self.cluster.observation.as_ref().is_some_and(|seen| seen.load_balancer.is_none());
         if harm == Harm::Down && (is_watched || lacks_balancer) { None } else { Some(harm) }
