@@ -24,7 +24,8 @@ type Screens = [Buffer; BACKGROUNDS.len()];
 
 /// Returns the screens, each with the requests per second and the number of serving droplets.
 async fn record() -> Vec<(Screens, (f64, usize))> {
-    let VirtualDemo { worker, options: demo } = start(1, fixtures::options()).await;
+    let VirtualDemo { worker, options: demo } =
+        start(1, fixtures::now(), fixtures::options()).await;
     let Ok(mut terminal) = Terminal::new(TestBackend::new(100, 32));
     let mut frames = Vec::new();
     for _ in 0..FRAMES {

@@ -10,6 +10,7 @@ use dropscale::VirtualDemo;
 use dropscale::simulator::Scenario;
 use dropscale::tui::task::Task;
 use dropscale::tui::{Options, fixtures};
+use jiff::Timestamp;
 use regex::Regex;
 
 use super::project;
@@ -22,16 +23,20 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The cluster has followed the traffic up and down by then.
 const FIRST_KEY_S: u64 = 65;
 
-pub async fn start(seed: u64, options: Options) -> VirtualDemo {
+pub async fn start(seed: u64, now: Timestamp, options: Options) -> VirtualDemo {
     let path = project("assets/scenarios/shop.toml");
     let scenario = Scenario::named_or_file(path.to_str().unwrap()).unwrap();
     let config = fs::read_to_string(project("assets/demo.toml")).unwrap();
-    VirtualDemo::start(&scenario, &config, seed, fixtures::now(), options).await.unwrap()
+    VirtualDemo::start(&scenario, &config, seed, now, options).await.unwrap()
 }
 
 /// Returns the screen of each second. Each group of keys is pressed at its second.
 async fn play(seed: u64, keys: &[(u64, &str)], length_s: u64) -> Vec<String> {
-    let VirtualDemo { worker, options } = start(seed, fixtures::options()).await;
+    play_from(fixtures::now(), seed, keys, length_s).await
+}
+
+async fn play_from(now: Timestamp, seed: u64, keys: &[(u64, &str)], length_s: u64) -> Vec<String> {
+    let VirtualDemo { worker, options } = start(seed, now, fixtures::options()).await;
     let state = (**worker.state.borrow()).clone();
     let mut screen = Screen::of_published(state, options, (120, 36));
 
@@ -89,6 +94,21 @@ async fn check_story(name: &str, keys: &[(u64, &str)], length_s: u64) {
 #[tokio::test(start_paused = true)]
 async fn untouched_the_demo_has_one_rise_and_one_fall() {
     check_story("untouched", &[], 120).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn whenever_the_demo_starts_the_rise_and_the_fall_take_one_step_each() {
+    let change = Regex::new("[▲▼] ([0-9] → [0-9]): requests").unwrap();
+    // The metrics have a step of three seconds.
+    for offset_ms in (0..3000).step_by(300) {
+        let now = fixtures::now() + Duration::from_millis(offset_ms);
+        let screens = play_from(now, DEFAULT_SEED, &[], FIRST_KEY_S).await;
+
+        let last = screens.last().unwrap();
+        let changes: Vec<_> = change.captures_iter(last).map(|found| found[1].to_owned()).collect();
+        assert_eq!(changes, ["8 → 6", "6 → 8"], "{offset_ms} ms:\n{last}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

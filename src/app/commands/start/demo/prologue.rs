@@ -106,7 +106,10 @@ impl Prologue {
     ) -> Result<SharedWorld, Failure> {
         let start = self.start_before(end, scenario);
         let clock = Arc::new(TokioClock::starting_at(start));
-        let scenario_start = if self.is_in_scenario { start } else { end };
+        // The scenario starts with a sample, too. Otherwise a sample could show half of a jump of the
+        // traffic, and the cluster would follow it in two steps.
+        let scenario_start =
+            if self.is_in_scenario { start } else { start + self.tick * self.length };
         Ok(SharedWorld::before_start(scenario, seed, clock, scenario_start)?)
     }
 

@@ -11,8 +11,10 @@ use crate::app::program::exit::Failure;
 use crate::app::program::session::random_nonces;
 use crate::control::worker::{self, Handle, Setup};
 use crate::io::hook::{Processes, SharedSettings};
+use crate::model::cluster::elapsed;
 use crate::simulator::{Scenario, SimulatedCloud};
 use crate::tui::Options;
+use tokio::time::sleep;
 
 pub struct VirtualDemo {
     pub worker: Handle,
@@ -34,6 +36,8 @@ impl VirtualDemo {
         let world = SHOP.create_world(scenario, seed, now)?;
         SHOP.serve(&world, cluster.clone(), Arc::clone(&recorder), now).await;
         recorder.finish();
+        // The prologue ends with a sample, but the control loop starts whenever the demo does.
+        sleep(elapsed(world.clock().now(), now)).await;
 
         let clock = Arc::clone(world.clock());
         let cloud = Arc::new(SimulatedCloud::new(world.clone(), Arc::clone(&clock)));
