@@ -263,3 +263,25 @@ fn the_end_of_errors_is_not_the_newest_event_once_they_are_back() {
     });
     screen.expect_absent("rare again");
 }
+
+#[test]
+fn the_column_of_outbound_traffic_stays_between_two_reads() {
+    let metric = Metric::OutboundBandwidth;
+    let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (120, 36));
+    screen.update_observation(|seen| {
+        for member in &mut seen.members {
+            member.readings.remove(&metric);
+        }
+    });
+    let set_past = |state: &mut AppState, samples: &[Sample]| {
+        for metrics in Arc::make_mut(&mut state.clusters[0].history).droplets.values_mut() {
+            metrics.insert(metric, Series::new(samples.iter().copied()));
+        }
+    };
+
+    screen.update(|state| set_past(state, &[]));
+    screen.expect_absent(" OUT ");
+    screen.update(|state| set_past(state, &[Sample { at: fixtures::now(), value: 8.5 }]));
+    screen.expect(" OUT ");
+    screen.expect("8.5 Mbps");
+}

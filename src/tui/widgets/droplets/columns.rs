@@ -4,6 +4,7 @@ use super::DropletTable;
 use crate::config::column::Column;
 use crate::model::cluster::{Member, Metric, Scope, Unit};
 use crate::tui::live::Live;
+use crate::tui::widgets::value;
 use crate::util::amount::dollars;
 use crate::util::sort::Sort;
 
@@ -244,10 +245,14 @@ impl DropletTable<'_> {
     }
 
     /// Outbound traffic is only read with the requests that scaling leaves, so it may be missing.
+    /// An older sample counts, so that the column stays between two reads.
     fn knows_outbound(&self) -> bool {
-        let has_reading =
-            |member: &&Member| member.readings.contains_key(&Metric::OutboundBandwidth);
-        self.is_live() || self.members.iter().any(has_reading)
+        let metric = Metric::OutboundBandwidth;
+        let was_read = |member: &&Member| {
+            let past = value::series(self.context.cluster, metric, Some(member));
+            member.readings.contains_key(&metric) || past.is_some_and(|series| !series.is_empty())
+        };
+        self.is_live() || self.members.iter().any(was_read)
     }
 }
 
