@@ -73,8 +73,11 @@ fn describe_harm(harm: Harm, context: &Context) -> Row {
         Harm::Down => start(level, "Down", context),
         Harm::Errors { percent, are_unanswered }
         | Harm::UnusualErrors { percent, are_unanswered } => {
+            let share = Harm::format_error_share(percent);
             let outcome = if are_unanswered { "unanswered" } else { "fail" };
-            start(level, &format!("{} {outcome}", Harm::format_error_share(percent)), context)
+            let short = Part::new(Priority::Always, with_symbol(&format!("{share} {outcome}")));
+            let long = with_symbol(&format!("{share} of requests {outcome}"));
+            Row::new(short.or_longer(Priority::Medium, long))
         }
         Harm::Overloaded { .. } => with_figure("Overloaded", harm.evidence()),
         Harm::Slow { response_ms } => with_figure("Slow", Metric::ResponseTime.format(response_ms)),

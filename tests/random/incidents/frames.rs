@@ -36,8 +36,9 @@ static QUOTED_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("(has )?CPU ([0-9]
 static MEAN_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("at ([0-9]+)% CPU"));
 static OPERATION: LazyLock<Regex> = LazyLock::new(|| pattern("^[A-Z][a-z]+ing .*(left|so far)"));
 static DIALOG_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("CPU +([0-9]+)% →"));
-static HARM: LazyLock<Regex> =
-    LazyLock::new(|| pattern("^[✗!] (Down|[0-9.]+% (fail|unanswered)|Overloaded|Slow,)"));
+static HARM: LazyLock<Regex> = LazyLock::new(|| {
+    pattern("^[✗!] (Down|[0-9.]+% (of requests )?(fail|unanswered)|Overloaded|Slow,)")
+});
 static RELEASE: LazyLock<Regex> = LazyLock::new(|| pattern("(?i)releasing|rolling back"));
 
 /// A tab at one size, and where its parts were in the first frame.
@@ -224,7 +225,7 @@ async fn every_frame_of_the_demo_stands_still_and_leads_with_the_news() {
         }
     }
 
-    for news in ["Adding", "Releasing web-v3", "% fail", "No connection"] {
+    for news in ["Adding", "Releasing web-v3", "% of requests fail", "No connection"] {
         let headlines = &frames.headlines;
         assert!(headlines.iter().any(|row| row.contains(news)), "{news}: {headlines:#?}");
     }

@@ -37,7 +37,8 @@ pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<S
     let title = headline.split("  ").next().unwrap();
     let is_slow = title == "! Slow" || title.starts_with("! Slow, ");
     let is_overloaded = title.starts_with("! Overloaded");
-    let has_errors = title.ends_with("% fail") || title.ends_with("% unanswered");
+    let has_errors =
+        title.contains('%') && (title.ends_with(" fail") || title.ends_with(" unanswered"));
     let is_down = title == "✗ Down";
     let has_harm = is_slow || is_overloaded || has_errors || is_down;
     let is_diagnosed = status.contains("responses take") || status.contains("requests fail");

@@ -228,7 +228,7 @@ fn steal_is_no_backup_and_leaves_no_room() {
 #[ignore = "slow: .ci/run runs it"]
 fn the_errors_of_a_crawler_have_no_known_cause() {
     let day = site(25).with(soon(Kind::UsualErrors(0.12))).with_step(2, 120.0);
-    let status = expect_at_end(&day, &["12% fail", "T shows what fails"]);
+    let status = expect_at_end(&day, &["12% of requests fail", "T shows what fails"]);
     assert!(status.contains("No cause is known"), "{status}");
     assert!(!status.contains("database") && !notified(&day).says("database"), "{status}");
 }

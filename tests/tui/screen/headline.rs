@@ -146,7 +146,7 @@ fn one_sample_with_errors_ends_healthy() {
     assert!(row(&screen, 0).contains("✗ errors"), "{}", screen.text());
     let first = row(&screen, 1);
     assert!(
-        first.starts_with("✗ 42% fail    ") && first.ends_with("T shows what fails"),
+        first.starts_with("✗ 42% of requests fail    ") && first.ends_with("T shows what fails"),
         "{first}"
     );
 }

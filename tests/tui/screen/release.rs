@@ -200,7 +200,7 @@ fn errors_that_outlast_a_rollback_are_shown_with_it() {
             dropscale::cluster::Responses { at, all, server_errors, ..Default::default() };
         seen.responses = Some(vec![failing]);
     });
-    screen.expect("25% fail  web-next was rejected");
+    screen.expect("25% of requests fail  web-next was rejected");
 
     screen.keys("R");
     assert_eq!(screen.text().matches("6.7%").count(), 1, "{}", screen.text());

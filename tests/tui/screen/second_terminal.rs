@@ -176,7 +176,7 @@ async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_it
     let mut overview = Watcher::open(&bench, "").await;
     let _deploy = release_elsewhere(&bench, "bad").await;
 
-    overview.frames_until("% fail").await;
+    overview.frames_until("% of requests fail").await;
     overview.screen.expect("t rolls back");
 
     overview.frames_until("bad was rejected").await;
