@@ -26,6 +26,7 @@ pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote}
 pub(crate) use evidence::assessment::{
     Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, Fit, Harm, Hold,
     HoldEnd, LASTING_SAMPLES, Ruler, Side, are_errors_high_twice, format_estimate, format_rate,
+    format_requests,
 };
 pub(crate) use evidence::diagnosis::{
     CLEARLY_MORE, Evidence, LoadDiagnosis, LoadSource, LostTraffic, Past, RESPONSE_STEPS,

@@ -11,9 +11,11 @@ use super::action::Action;
 use super::row::{Part, Priority, Row};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
-use crate::model::cluster::{Busy, elapsed, format_duration, format_time_left};
+use crate::model::cluster::{Busy, Metric, elapsed, format_duration, format_time_left};
 use crate::model::findings::CauseKind;
-use crate::model::policy::{Decision, Reason, Refusal, Ruler, ScalingAction};
+use crate::model::policy::{
+    CapacitySource, Decision, Reason, Refusal, Ruler, ScalingAction, format_requests,
+};
 use crate::tui::format::clock;
 use crate::tui::live::Live;
 use crate::tui::status::autoscaling::Autoscaling;
@@ -231,13 +233,24 @@ fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
 
     let is_on = Autoscaling::of(context.cluster).is_on();
     let (adds, removes) = if is_on { ("adds", "removes") } else { ("would add", "remove") };
-    let when = match metric {
-        Some(metric) => format!("if {} is above", metric.title()),
-        None => "above".to_owned(),
+    let mark = ruler.format(add_at);
+    let [short, long] = match metric {
+        Some(metric) => {
+            ["one", "a droplet"].map(|what| format!("{what} if {} is above {mark}", metric.title()))
+        }
+        None => {
+            [format!("one above {mark}"), format!("a droplet above {}", format_requests(add_at))]
+        }
     };
-    let start = format!("Autoscaling {adds} one {when} {}", ruler.format(add_at));
 
-    let mut row = Row::new(Part::new(Priority::Always, start));
+    let mut start = Part::new(Priority::Always, format!("Autoscaling {adds} {short}"))
+        .or_longer(Priority::Medium, format!("Autoscaling {adds} {long}"));
+    if metric.is_none() && follows_cpu_target(decision, context) {
+        let with_purpose = format!("To keep the CPU at its target, autoscaling {adds} {long}");
+        start = start.or_longer(Priority::Low, with_purpose);
+    }
+
+    let mut row = Row::new(start);
     if let Some(mark) = removal.mark
         && removal.conditions.is_empty()
     {
@@ -249,6 +262,14 @@ fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
         row.continue_with(Priority::High, ". The minimum is reached");
     }
     Some(row)
+}
+
+/// Returns true if nothing but a target for the CPU sets the marks.
+fn follows_cpu_target(decision: &Decision, context: &Context) -> bool {
+    let has_only_cpu_target = context.cluster.policy.targets.keys().eq([&Metric::Cpu]);
+    let is_full_by_cpu =
+        context.capacity().is_some_and(|it| it.source(it.serving) == CapacitySource::Cpu);
+    has_only_cpu_target && is_full_by_cpu && !decision.has_full_forecast()
 }
 
 /// Describes the obstacles that the first row does not have.

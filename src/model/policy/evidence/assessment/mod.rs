@@ -25,7 +25,7 @@ pub(crate) use errors::{ErrorLevel, LASTING_SAMPLES, are_errors_high_twice};
 pub(crate) use harm::Harm;
 pub(crate) use hold::{Hold, HoldEnd};
 pub(crate) use ruler::{Ruler, Side};
-pub(crate) use traffic::{format_estimate, format_rate};
+pub(crate) use traffic::{format_estimate, format_rate, format_requests};
 
 use super::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::cluster::{DropletId, Metric, Outliers};

@@ -54,7 +54,16 @@ fn to_rate(step: &Responses, evidence: Evidence<'_>) -> Sample {
 
 /// Formats requests per second, with a decimal only if they are few.
 pub(crate) fn format_rate(rate: f64) -> String {
-    if rate < 9.95 { format!("{rate:.1}/s") } else { format!("{rate:.0}/s") }
+    format!("{}/s", format_number(rate))
+}
+
+/// Like [`format_rate`], where nothing else says that these are requests.
+pub(crate) fn format_requests(rate: f64) -> String {
+    format!("{} requests/s", format_number(rate))
+}
+
+fn format_number(rate: f64) -> String {
+    if rate < 9.95 { format!("{rate:.1}") } else { format!("{rate:.0}") }
 }
 
 /// Like [`format_rate`], in two significant digits.
