@@ -137,7 +137,8 @@ async fn each_key_of_the_demo_tells_a_short_story() {
 #[ignore = "slow: .ci/run runs it"]
 async fn on_other_seeds_the_capacity_stays_and_the_cluster_grows_and_shrinks_once() {
     let heading =
-        Regex::new("(?s)Requests [0-9]+/s of about ([0-9]+)/s.* ([0-9]+) serving[ ,]").unwrap();
+        Regex::new("(?s)Requests [0-9]+/s, capacity about ([0-9]+)/s.* ([0-9]+) serving[ ,]")
+            .unwrap();
     for seed in 1..=6 {
         let screens = play(seed, &[], 120).await;
         let mut counts = Vec::new();

@@ -230,14 +230,8 @@ impl Graph {
     }
 
     /// Writes a name beside a line of steps, at the first place that is free. Above the line is best,
-    /// below it is next, and else the name interrupts it. Returns false if it has no room.
-    pub fn label_steps(
-        self,
-        buffer: &mut Buffer,
-        values: &[Option<f64>],
-        top: f64,
-        name: &Span,
-    ) -> bool {
+    /// below it is next, and else the name interrupts it.
+    pub fn label_steps(self, buffer: &mut Buffer, values: &[Option<f64>], top: f64, name: &Span) {
         const GAP_TO_SCALE: u16 = 4;
 
         let width = u16::try_from(name.width()).unwrap_or(u16::MAX);
@@ -263,11 +257,10 @@ impl Graph {
                     && place.positions().all(is_free)
                 {
                     buffer.set_span(place.x, place.y, name, width);
-                    return true;
+                    return;
                 }
             }
         }
-        false
     }
 }
 

@@ -133,12 +133,12 @@ fn arrange(
 }
 
 /// Says how old the newest sample of a chart is, in whole minutes, so that the screen rarely changes.
+/// A sample of the last minute needs no note.
 fn describe_age(subject: ChartSubject, context: &Context) -> Option<String> {
     let (ChartSubject::Total(metric) | ChartSubject::Metric(metric)) = subject else { return None };
     let newest = value::series(context.cluster, metric, None)?.last()?;
     let time = elapsed(newest.at, context.now);
-    let time = if time.as_secs() < 60 { "<1m".to_owned() } else { age(time) };
-    Some(format!("data {time} old"))
+    Some(if time.as_secs() < 60 { String::new() } else { format!("data {} old", age(time)) })
 }
 
 /// With `shows_age`, the first chart that has samples says how old they are.

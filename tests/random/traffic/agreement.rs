@@ -45,8 +45,11 @@ pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<S
     let doctor_has_errors =
         doctor.contains("requests fail (") || doctor.contains("are server errors");
 
-    let capacity_in =
-        |text: &str| Some(text.split_once("/s of about ")?.1.split_once("/s")?.0.to_owned());
+    let capacity_in = |text: &str| {
+        let forms = ["/s of about ", "/s, capacity about ", "/s, capacity "];
+        let (_, rest) = forms.iter().find_map(|form| text.split_once(form))?;
+        Some(rest.split_once("/s")?.0.to_owned())
+    };
     let has_chart = overview.contains("╭ Requests");
     // During an operation, the dialog plans for the droplets after it, and `down` has no plan.
     let has_plan = dialog.contains("Deletes") && !dialog.contains("after this operation");

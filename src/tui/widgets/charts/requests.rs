@@ -38,16 +38,8 @@ impl Charts<'_> {
         };
         self.finish(frame, chart, heading, &Curve { values: &rates, top, style }, &[]);
         chart.graph.draw_steps(frame.buffer_mut(), &limits, top, theme.capacity);
-        for name in ["what the droplets can take", "capacity"] {
-            if chart.graph.label_steps(
-                frame.buffer_mut(),
-                &limits,
-                top,
-                &Span::styled(name, theme.capacity),
-            ) {
-                break;
-            }
-        }
+        let name = Span::styled("capacity", theme.capacity);
+        chart.graph.label_steps(frame.buffer_mut(), &limits, top, &name);
     }
 
     /// Returns the capacity along the chart, where it is at most `most`.
@@ -71,13 +63,23 @@ impl Charts<'_> {
         limits
     }
 
-    /// Adds "of about 630/s", or as much of that as fits.
+    /// Adds ", capacity about 630/s", or as much of that as fits beside the note.
     fn add_total(&self, heading: &mut Heading, chart: &Chart, total: f64) {
+        const NOTE_PADDING: usize = 3;
+        const FORMS: [&str; 3] = [", capacity about ", ", capacity ", " of "];
+
         let theme = self.context.theme();
         let total = Span::styled(format_estimate(total), theme.capacity).bold();
         let room =
             chart.room_beside_value(heading).saturating_sub(heading.name.len() + total.width());
-        if let Some(words) = [" of about ", " of "].into_iter().find(|words| words.len() <= room) {
+        let note_width = heading.note.width();
+        let beside_note =
+            if note_width == 0 { room } else { room.saturating_sub(note_width + NOTE_PADDING) };
+
+        let [long, short, _] = FORMS;
+        let with_note = [long, short].into_iter().find(|words| words.len() <= beside_note);
+        let without_note = FORMS.into_iter().find(|words| words.len() <= room);
+        if let Some(words) = with_note.or(without_note) {
             heading.value.extend([Span::styled(words, theme.label), total]);
         }
     }
