@@ -135,6 +135,17 @@ async fn each_key_of_the_demo_tells_a_short_story() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
+async fn the_charts_keep_their_places_during_a_fault() {
+    let order = Regex::new("╭ CPU .*╭ Response p95 .*╭ Server errors ").unwrap();
+    let screens = play(DEFAULT_SEED, &[(FIRST_KEY_S, "F")], FIRST_KEY_S + 30).await;
+    assert!(screens.last().unwrap().contains("% of requests fail"));
+    for screen in &screens[1..] {
+        assert!(order.is_match(screen), "{screen}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn on_other_seeds_the_capacity_stays_and_the_cluster_grows_and_shrinks_once() {
     let heading =
         Regex::new("(?s)Requests [0-9]+/s, capacity about ([0-9]+)/s.* ([0-9]+) serving[ ,]")

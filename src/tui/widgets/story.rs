@@ -122,6 +122,12 @@ fn arrange(
 ) -> Vec<ChartSubject> {
     subjects.truncate(max_count);
 
+    // A chart keeps its place when its metric gets a problem.
+    let usual = subjects_with(&[], context);
+    subjects.stable_sort_by_key(|subject| {
+        usual.iter().position(|it| it == subject).unwrap_or(usual.len())
+    });
+
     let traffic = traffic(context);
     subjects.stable_sort_by_key(|subject| match subject {
         _ if Some(*subject) == traffic => 0,
