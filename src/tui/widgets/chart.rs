@@ -26,7 +26,7 @@ pub struct Heading<'a> {
     pub name: &'a str,
     pub value: Line<'a>,
     /// More about it, if there is room.
-    pub note: Span<'a>,
+    pub note: Line<'a>,
 }
 
 pub struct Chart<'a> {
@@ -71,8 +71,27 @@ impl<'a> Chart<'a> {
         self.graph.draw(frame.buffer_mut(), curve);
     }
 
+    pub fn is_in_lowest_row(&self, value: f64, top: f64) -> bool {
+        self.graph.y_of(value / top) + 1 >= self.graph.area.bottom()
+    }
+
+    /// Writes a name into the first part of a guide that the values leave free.
+    pub fn label_guide(&self, frame: &mut Frame, value: f64, top: f64, name: &str) {
+        let name = Span::styled(format!(" {name} "), self.theme.label);
+        let width = u16::try_from(name.width()).unwrap_or(u16::MAX);
+        let y = self.graph.y_of(value / top);
+        let buffer = frame.buffer_mut();
+
+        // A dot stays on each side of it.
+        let is_guide = |x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == GUIDE);
+        let mut columns = self.graph.area.left()..self.graph.area.right();
+        if let Some(x) = columns.find(|&x| (x..=x + width + 1).all(is_guide)) {
+            buffer.set_span(x + 1, y, &name, width);
+        }
+    }
+
     /// Returns true if this note has room beside a heading.
-    pub fn fits(&self, heading: &Heading, note: &Span) -> bool {
+    pub fn fits(&self, heading: &Heading, note: &Line) -> bool {
         heading.name.len() + note.width() + 3 <= self.room_beside_value(heading)
     }
 
@@ -86,7 +105,7 @@ impl<'a> Chart<'a> {
             vec![fit(heading.name, self.room_beside_value(&heading)).bold(), " ".into()];
         title.extend(heading.value.spans);
 
-        let note = note(if note_fits { heading.note } else { Span::default() });
+        let note = note(if note_fits { heading.note } else { Line::default() });
         frame.render_widget(panel(self.theme, title).title(note), self.area);
     }
 

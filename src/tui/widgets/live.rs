@@ -81,7 +81,7 @@ pub fn draw_chart(
     if member.is_none() && !gauge.is_percent() {
         value.push_span(Span::styled(" each", theme.label));
     }
-    let heading = Heading { name: gauge.title(), value, note: Span::styled(note, theme.label) };
+    let heading = Heading { name: gauge.title(), value, note: Line::styled(note, theme.label) };
 
     let top = if gauge.is_percent() { 100.0 } else { round_up(highest(&values).max(1.0)) };
     let style = &|_, number| gauge_style(theme, gauge, number);

@@ -75,12 +75,17 @@ pub fn heading<'a>(theme: &Theme, title: impl Into<Line<'a>>) -> Block<'a> {
 }
 
 /// Returns a text for the right end of a border.
-pub fn note(text: Span<'_>) -> Line<'_> {
-    if text.content.is_empty() {
-        Line::default()
-    } else {
-        Line::from(vec![" ".into(), text, " ".into()]).right_aligned()
+pub fn note<'a>(text: impl Into<Line<'a>>) -> Line<'a> {
+    let text = text.into();
+    if text.width() == 0 {
+        return Line::default();
     }
+    let mut line = Line::from(" ");
+    line.extend(
+        text.spans.into_iter().map(|span| Span { style: text.style.patch(span.style), ..span }),
+    );
+    line.push_span(" ");
+    line.right_aligned()
 }
 
 /// Returns the part of an area for text that has no border.

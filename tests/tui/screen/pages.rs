@@ -17,12 +17,10 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Screen, clone, run};
 
 #[test]
-fn droplets_are_only_called_missing_while_they_are() {
-    for (cpu, note) in [
-        ([90.0, 90.0], "▄ too few now"),
-        ([90.0, 20.0], "▄ too few then"),
-        ([20.0, 20.0], " allowed"),
-    ] {
+fn missing_droplets_are_only_a_warning_while_they_are_missing() {
+    for (cpu, is_warning) in
+        [([90.0, 90.0], Some(true)), ([90.0, 20.0], Some(false)), ([20.0, 20.0], None)]
+    {
         let mut screen = Screen::new(Fixture::new(3));
         screen.update(|state| {
             let cluster = &mut state.clusters[0];
@@ -32,7 +30,11 @@ fn droplets_are_only_called_missing_while_they_are() {
             let samples = times.into_iter().zip(cpu).map(|(at, value)| Sample { at, value });
             Arc::make_mut(&mut cluster.history).cluster.insert(Metric::Cpu, Series::new(samples));
         });
-        screen.expect(note);
+
+        // The symbol always has the colour of a warning, and its words follow two columns later.
+        let cells = &screen.buffer().content;
+        let legend = cells.windows(3).find(|it| it[0].symbol() == "▄" && it[2].symbol() == "=");
+        assert_eq!(legend.map(|it| it[0].fg == it[2].fg), is_warning, "{}", screen.text());
     }
 }
 

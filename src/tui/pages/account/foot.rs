@@ -144,7 +144,7 @@ fn draw_needed(
     let top = serving.iter().flatten().copied().fold(current, usize::max) + 1;
 
     let value = Span::styled(format!("instead of {current}"), theme.label).into();
-    let heading = Heading { name: "Droplets with autoscaling", value, note: Span::default() };
+    let heading = Heading { name: "Droplets with autoscaling", value, note: Line::default() };
     chart.draw(
         frame,
         heading,

@@ -1,5 +1,6 @@
 //! The charts of the API's samples. Those of a page share their period and their cursor.
 
+mod guide;
 mod requests;
 
 use jiff::Timestamp;
@@ -8,6 +9,7 @@ use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
+use self::guide::Guide;
 use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, highest};
 use super::{Period, RunningOperation, Value, end_with, value};
@@ -145,7 +147,7 @@ impl<'a> Charts<'a> {
         let heading = Heading {
             name: metric.title(),
             value: self.value(&chart, series, metric, current.span(context)),
-            note: Span::styled(note, context.theme().label),
+            note: Line::styled(note, context.theme().label),
         };
         let values = match series {
             Some(series) => self.period.values(series, chart.capacity(), metric.busy()),
@@ -173,7 +175,7 @@ impl<'a> Charts<'a> {
             .collect();
 
         let mean = value::mean(members, metric);
-        let heading = Heading { name, value: number(mean, metric).into(), note: Span::default() };
+        let heading = Heading { name, value: number(mean, metric).into(), note: Line::default() };
         self.draw_metric(frame, &chart, metric, heading, &end_with(values, mean));
     }
 
@@ -182,11 +184,16 @@ impl<'a> Charts<'a> {
         frame: &mut Frame,
         chart: &Chart,
         metric: Metric,
-        heading: Heading,
+        mut heading: Heading,
         values: &[Option<f64>],
     ) {
         let limits = MetricLimits::new(metric, &self.context.cluster.policy);
-        let guides: Vec<f64> = [limits.down, limits.limit()].into_iter().flatten().collect();
+        let top = round_up(limits.top(highest(values)));
+        let mut guides = Guide::all(&limits);
+        // Even no errors cover the lowest row, so the number there would seem to be their value.
+        let is_misleading = |value| metric == Metric::Errors && chart.is_in_lowest_row(value, top);
+        guides.retain(|guide| guide.value < top && !is_misleading(guide.value));
+
         let style = &|index: usize, height| {
             // If low values are busy, colouring by height would make every column warm below.
             let value = match metric.busy() {
@@ -196,8 +203,29 @@ impl<'a> Charts<'a> {
             self.context.theme().zone(limits.zone(value))
         };
 
-        let top = round_up(limits.top(highest(values)));
-        self.finish(frame, chart, heading, &Curve { values, top, style }, &guides);
+        // The border explains a single guide if it has the room. Otherwise a name interrupts the line.
+        let mut has_legend = false;
+        if let [only] = &guides[..]
+            && heading.note.width() == 0
+            && values.iter().any(Option::is_some)
+        {
+            let legend = format!("{} {}", only.before_value, metric.format(only.value));
+            let legend = Line::styled(legend, self.context.theme().label);
+            has_legend = chart.fits(&heading, &legend);
+            if has_legend {
+                heading.note = legend;
+            }
+        }
+
+        let levels: Vec<f64> = guides.iter().map(|guide| guide.value).collect();
+        self.finish(frame, chart, heading, &Curve { values, top, style }, &levels);
+        if !has_legend {
+            guides.reverse();
+            guides.dedup_by_key(|guide| chart.graph.y_of(guide.value / top));
+            for guide in guides {
+                chart.label_guide(frame, guide.value, top, guide.name);
+            }
+        }
     }
 
     fn total(&self, frame: &mut Frame, chart: &Chart, metric: Metric) {
@@ -218,7 +246,7 @@ impl<'a> Charts<'a> {
         let values = &self.period.values(&series, chart.capacity(), Busy::High);
         let curve =
             Curve { values, top: round_up(highest(values).max(1.0) * 1.05), style: &|_, _| calm };
-        let note = Span::styled(self.note, context.theme().label);
+        let note = Line::styled(self.note, context.theme().label);
         self.finish(frame, chart, Heading { name, value, note }, &curve, &[]);
     }
 
@@ -266,11 +294,11 @@ impl<'a> Charts<'a> {
         &self,
         chart: &Chart,
         value: Line<'static>,
-        shortage: Option<Span<'static>>,
+        shortage: Option<Line<'static>>,
     ) -> Heading<'static> {
         let policy = &self.context.cluster.policy;
         let label = self.context.theme().label;
-        let heading = Heading { name: "Droplets", value, note: Span::default() };
+        let heading = Heading { name: "Droplets", value, note: Line::default() };
         let Some(limits) = describe_limits(self.context) else {
             return Heading { note: shortage.unwrap_or_default(), ..heading };
         };
@@ -279,11 +307,13 @@ impl<'a> Charts<'a> {
         let mut notes = Vec::new();
         if let Some(shortage) = shortage {
             for limits in [&limits, &numbers] {
-                notes.push(Span::styled(format!("{shortage} · {limits}"), shortage.style));
+                let mut note = shortage.clone();
+                note.push_span(format!(" · {limits}"));
+                notes.push(note);
             }
         }
-        notes.extend([Span::styled(limits, label), Span::styled(numbers, label)]);
-        let shortest = Span::styled(format!("{}-{}", policy.min, policy.max), label);
+        notes.extend([Line::styled(limits, label), Line::styled(numbers, label)]);
+        let shortest = Line::styled(format!("{}-{}", policy.min, policy.max), label);
         let note = notes.into_iter().find(|note| chart.fits(&heading, note)).unwrap_or(shortest);
         Heading { note, ..heading }
     }
@@ -294,15 +324,14 @@ impl<'a> Charts<'a> {
         &self,
         raised: &[Option<f64>],
         serving: &[Option<f64>],
-    ) -> Option<Span<'static>> {
+    ) -> Option<Line<'static>> {
         let theme = self.context.theme();
         if raised == serving {
             return None;
         }
-        if self.ends_now && self.is_short_now() {
-            return Some(Span::styled("▄ too few now", theme.warning));
-        }
-        Some(Span::styled("▄ too few then", theme.label))
+        let is_warning = self.ends_now && self.is_short_now();
+        let words = Line::from(vec![Span::styled("▄", theme.warning), " = too few".into()]);
+        Some(words.style(if is_warning { theme.warning } else { theme.label }))
     }
 
     fn is_short_now(&self) -> bool {

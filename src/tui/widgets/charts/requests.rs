@@ -2,7 +2,7 @@
 
 use ratatui::Frame;
 use ratatui::style::Stylize;
-use ratatui::text::Span;
+use ratatui::text::{Line, Span};
 
 use super::Charts;
 use crate::model::cluster::{Busy, Metric};
@@ -25,7 +25,7 @@ impl Charts<'_> {
         let now = Span::styled(format_rate(capacity.traffic.rate), theme.calm).bold();
         let value = self.value(chart, Some(&series), Metric::Requests, now);
         let mut heading =
-            Heading { name: "Requests", value, note: Span::styled(self.note, theme.label) };
+            Heading { name: "Requests", value, note: Line::styled(self.note, theme.label) };
         if self.cursor.is_none()
             && let Some(total) = capacity.credible_total()
         {
