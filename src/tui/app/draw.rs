@@ -101,13 +101,15 @@ impl App {
             None => footer,
         };
         let mut hint_area = draw_overflow(frame, hint_area, overflow.warnings);
+        let mut invited = None;
         if let Some(invitation) = self.demo.invitation(&context, *tab)
             && self.overlay.is_none()
         {
-            hints.retain(|(action, _)| Some(*action) != invitation.action);
+            invited = invitation.action;
+            hints.retain(|(action, _)| Some(*action) != invited);
             hint_area = frame::draw_invitation(frame, hint_area, &context, &invitation);
         }
-        frame::draw_footer(frame, hint_area, &context, keys, &hints);
+        frame::draw_footer(frame, hint_area, &context, keys, &hints, invited);
     }
 }
 

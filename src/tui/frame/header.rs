@@ -162,15 +162,15 @@ fn fit_states(context: &Context, room: usize, is_narrow: bool) -> States {
     let tight_usual = without_padding(&usual);
     let tight = without_padding(&bare);
 
-    // If all is well, the symbol says enough, and the headline says it anyway.
+    // If all is well, the headline says so anyway, and a symbol without its word would be a riddle.
     let nothing = Span::default();
     let forms = if status.level == Level::Done {
         [
             [&long, &usual],
-            [&symbol, &usual],
-            [&symbol, &tight_usual],
+            [&nothing, &usual],
             [&nothing, &tight_usual],
-            [&symbol, &bare],
+            [&nothing, &bare],
+            [&nothing, &tight],
         ]
     } else {
         [[&long, &usual], [&long, &bare], [&long, &tight], [&short, &bare], [&short, &tight]]

@@ -40,19 +40,21 @@ pub struct Toast {
 }
 
 /// Draws the keys that are useful here. Those that do not fit are left out, except for help and
-/// quit.
+/// quit. Help is left out, too, while the demo has `invited` to press it.
 pub fn draw_footer(
     frame: &mut Frame,
     area: Rect,
     context: &Context,
     keys: KeyContext,
     hints: &[Hint],
+    invited: Option<KeyAction>,
 ) {
     let general: &[Hint] = match keys {
         KeyContext::Page => &[(KeyAction::Help, "help"), (KeyAction::Quit, "quit")],
         _ => &[],
     };
-    let general = format_hints(general, keys, context);
+    let mut general = format_hints(general, keys, context);
+    general.retain(|hint| Some(hint.action) != invited);
     let reserved = general.iter().map(|hint| hint.line.width()).sum();
 
     let mut room = usize::from(area.width).saturating_sub(reserved);

@@ -191,7 +191,7 @@ fn a_narrow_header_shortens_its_words_and_keeps_its_gaps() {
     let busy = || Fixture::new(6).max(30).findings();
     let overloaded = |fixture| super::headline::with_targets(fixture, &[(100.0, 100.0); 2]);
     for (state, end) in [
-        (Fixture::new(3).build(), "w Why  ●         AUTO ON"),
+        (Fixture::new(3).build(), "w Why            AUTO ON"),
         (overloaded(busy()), "w Why  ✗ too few  AUTO ON"),
         (overloaded(busy().manual()), "w Why  ✗ too few  no auto"),
     ] {
