@@ -107,7 +107,7 @@ fn thresholds_add_nothing_for_visitors() {
 #[test]
 fn a_trouble_right_after_a_removal_takes_it_back_and_teaches_a_limit() {
     let story = Story::new(4).fine(30, 160.0).scales_to(3).overloaded(1, 160.0, 10.0 / 160.0);
-    assert_eq!(story.cause(), "requests have failed since the last removal");
+    assert_eq!(story.cause(), "requests fail, perhaps because of the last removal");
 
     let story = story.scales_to(4).fine(12, 160.0);
     let limit = story.limit().unwrap();
@@ -376,7 +376,7 @@ fn slowness_needs_three_samples_in_a_row_and_then_counts_from_the_first() {
     let twice = slow(Story::new(4).fine(30, 100.0).scales_to(3), 2);
     assert!(!twice.diagnosis().has_harm() && twice.desired() == 3);
     assert!(!slow(twice.clone().fine(1, 100.0), 2).diagnosis().has_harm());
-    assert_eq!(slow(twice, 1).cause(), "responses have been slow since the last removal");
+    assert_eq!(slow(twice, 1).cause(), "responses are slow, perhaps because of the last removal");
 }
 
 #[test]
@@ -418,5 +418,5 @@ fn only_a_clone_that_was_added_for_this_trouble_did_not_help() {
 #[test]
 fn an_addition_for_visitors_quotes_no_metric_that_is_within_its_target() {
     let story = known_good().overloaded(1, 186.0, 36.0 / 186.0);
-    assert_eq!(story.decision().why(), "the cluster needs more droplets than its targets ask for");
+    assert_eq!(story.decision().why(), "more is needed than the targets ask for");
 }

@@ -116,7 +116,7 @@ impl News {
             && context.cluster.group.is_none()
         {
             brief = format!("{} is off", only.name);
-            what = format!("{brief}, and serves nobody");
+            what = format!("{brief}, and gets no requests");
         }
 
         Self {

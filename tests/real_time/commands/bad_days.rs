@@ -49,7 +49,7 @@ fn a_busy_base_droplet_is_named_and_adds_no_clone() {
 fn a_stalled_database_is_named_and_gets_one_trial() {
     let site = site(scenario(3, 0.55), 60, |world, _| world.stall_database(true));
     site.run("status -o text", 0)
-        .says("40% of the requests fail, so one clone is tried")
+        .says("40% of the requests fail, so one more droplet is tried")
         .says("seem to wait for something");
 
     let status = site.run("status -o json", 0).document;

@@ -102,7 +102,7 @@ fn explain_health_trial(trial: &HealthTrial, decision: &Decision, explanation: &
     let is_addition = decision.wanted == ScalingAction::Up;
     match &trial.step {
         TrialStep::Due if is_addition && trial.limits(&decision.reason, &decision.rules) => {
-            "most droplets fail the health check, so one clone is tried"
+            "most droplets fail the health check, so one more is tried"
                 .clone_into(&mut explanation.cause);
             explanation.recorded = RecordedReason::trial();
         }
@@ -130,5 +130,5 @@ pub(super) fn describe_recent_load(decision: &Decision) -> String {
 
 fn describe_noise(decision: &Decision) -> String {
     let load = quote_load(decision);
-    format!("{load}, but the load is steady and only varies by chance")
+    format!("{load}, but the load goes up and down")
 }

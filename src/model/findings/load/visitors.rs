@@ -67,9 +67,9 @@ impl LoadText<'_> {
                 "visitors suffer, which ends the test of the learned limit".to_owned()
             }
             _ if !self.diagnosis.visitors.overload?.is_taken_back => self.describe_harm(harm),
-            TroubleSign::Errors => "requests have failed since the last removal".to_owned(),
+            TroubleSign::Errors => "requests fail, perhaps because of the last removal".to_owned(),
             TroubleSign::SlowResponses => {
-                "responses have been slow since the last removal".to_owned()
+                "responses are slow, perhaps because of the last removal".to_owned()
             }
         };
         let effect = "Autoscaling returns to a load that was fine, whatever the CPU says.";
@@ -88,8 +88,12 @@ impl LoadText<'_> {
         let has_other_cause =
             self.cause.is_some_and(|it| it.is_beyond_scaling() || it.mark().is_some());
         let (outcome, effect) = match trial {
-            VisitorTrial::Due { .. } => ("so one clone is tried", "More follow only if it helps."),
-            VisitorTrial::Running => ("and a clone is on trial", "More follow only if it helps."),
+            VisitorTrial::Due { .. } => {
+                ("so one more droplet is tried", "More follow only if it helps.")
+            }
+            VisitorTrial::Running => {
+                ("and a new droplet is on trial", "More follow only if it helps.")
+            }
             VisitorTrial::Unclear { .. }
             | VisitorTrial::Helped { .. }
             | VisitorTrial::Overrun { .. }
@@ -225,8 +229,8 @@ impl LoadText<'_> {
                 ": one more did not help"
             }
             _ if harm.hold_ends_at.is_none() => return None,
-            _ if harm.symptom == TroubleSign::Errors => " until the errors end",
-            _ => " until responses are fast again",
+            _ if harm.symptom == TroubleSign::Errors => " or more while requests fail",
+            _ => " or more while responses are slow",
         })
     }
 

@@ -159,7 +159,7 @@ impl Need {
             && self.droplets <= decision.current
             && self.looks_low(decision)
         {
-            return "the cluster needs more droplets than its targets ask for".to_owned();
+            return "more is needed than the targets ask for".to_owned();
         }
         if decision.wanted != ScalingAction::Up || !self.is_shared() {
             return self.explain_load(decision, observation);
