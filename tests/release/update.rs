@@ -187,7 +187,7 @@ async fn the_plan_of_detach_says_when_the_load_needs_the_droplet() {
     bench.world.with(|world| world.scale_load(1.8));
     sleep(MINUTE * 5).await;
     let plan = bench.plan_of(detach).await;
-    check(&plan, "the load needs web-base: CPU is");
+    check(&plan, "without web-base, the others have more to do: CPU is");
     check(&plan, "run `dropscale up`");
 }
 

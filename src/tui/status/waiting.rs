@@ -29,7 +29,7 @@ pub fn describe_wait(is_urgent: bool, context: &Context) -> Option<String> {
     }
     Some(match why_lock_is_kept(&activity, context) {
         Some(why) => format!("{waits} That cannot step aside, because {why}."),
-        None => "Autoscaling interrupts its addition for this.".to_owned(),
+        None => "This goes first, and autoscaling adds its droplets afterwards.".to_owned(),
     })
 }
 

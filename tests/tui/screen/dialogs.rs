@@ -94,7 +94,7 @@ fn a_refusal_explains_itself_and_cannot_be_confirmed() {
 fn a_change_can_be_confirmed_beside_an_addition_and_says_what_it_waits_for() {
     let reboot = Change::Reboot(clone(1), RebootMethod::Graceful);
     for (keys, reason, text, change) in [
-        ("jD", "cpu-81-60", "interrupts its addition", Change::Detach(clone(1))),
+        ("jD", "cpu-81-60", "This goes first", Change::Detach(clone(1))),
         ("jD", "manual", "cannot step aside", Change::Detach(clone(1))),
         ("jb", "cpu-81-60", "waits for the operation that is adding web003", reboot),
     ] {

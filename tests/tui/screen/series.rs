@@ -86,7 +86,7 @@ fn dialogs_about_one_droplet_warn_from_90_percent_and_can_be_confirmed() {
         ("b", 75.0, "Requests may fail"),
         ("d", 62.0, "Responses may get slow"),
         ("d", 75.0, "overloaded"),
-        ("D", 62.0, "The load needs web002"),
+        ("D", 62.0, "Without web002, the others have more to do"),
     ] {
         let mut screen = screen(Fixture::new(3), percent);
         screen.keys(key);

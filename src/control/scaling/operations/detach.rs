@@ -81,12 +81,13 @@ impl Shortage {
         let consequence = match load.level {
             LoadLevel::Fine => return None,
             LoadLevel::AboveTarget => {
-                format!("would be {} without it", load.metric.format(load.after))
+                format!("would be {}", load.metric.format(load.after))
             }
-            LoadLevel::Overloaded => "the others would be overloaded".to_owned(),
+            LoadLevel::Overloaded => "they would be overloaded".to_owned(),
         };
         let now = format!("{} is {}", load.metric.title(), load.metric.format(load.now));
-        let reason = format!("the load needs {name}: {now} now, and {consequence}");
+        let reason =
+            format!("without {name}, the others have more to do: {now} now, and {consequence}");
         Some(Self { reason, clones: 1 })
     }
 

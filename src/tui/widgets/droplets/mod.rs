@@ -26,7 +26,8 @@ use crate::config::column::Column;
 use crate::io::live::{Anomaly, Gauge, ProgramUsage};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{
-    Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, elapsed, quantile,
+    Absence, Busy, Member, Metric, Observation, Oddity, Outliers, Role, Scope, Stage, elapsed,
+    quantile,
 };
 use crate::model::findings::FindingKind;
 use crate::tui::export::Records;
@@ -516,10 +517,16 @@ fn count_by_stage(observation: &Observation) -> String {
     let idle = || observation.members.iter().filter(|member| !member.serves());
     let starting = idle().filter(|member| member.is_pending()).count();
     let leaving = idle().filter(|member| !member.is_pending() && member.is_draining()).count();
-    let others = idle().count() - starting - leaving;
+    let taken_out = idle().filter(|member| member.stage() == Stage::Out(Absence::TakenOut)).count();
+    let others = idle().count().saturating_sub(starting + leaving + taken_out);
 
     let mut parts = vec![format!("{} serving", observation.serving().count())];
-    for (count, word) in [(starting, "starting"), (leaving, "leaving"), (others, "not serving")] {
+    for (count, word) in [
+        (starting, "starting"),
+        (leaving, "leaving"),
+        (taken_out, "taken out"),
+        (others, "not serving"),
+    ] {
         if count > 0 {
             parts.push(format!("{count} {word}"));
         }
