@@ -175,3 +175,20 @@ async fn on_other_seeds_the_capacity_stays_and_the_cluster_grows_and_shrinks_onc
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn an_addition_that_steps_aside_reads_as_one_addition() {
+    // The Why tab shows a notice for each operation that ends.
+    let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 20, "wDy")];
+    let text = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 35).await.join("\n");
+    let (_, after) = text.split_once("Taking web002 out").unwrap();
+    assert!(after.contains("✓ web001 is serving"), "{after}");
+    for words in ["Resuming", "Recovery", "Scale-up finished"] {
+        assert!(!after.contains(words), "{words}:\n{after}");
+    }
+
+    let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 20, "wDyi")];
+    let overview = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 35).await.join("\n");
+    assert!(!overview.contains("unfinished") && !overview.contains("Recovery"), "{overview}");
+}

@@ -11,6 +11,8 @@ use crate::model::policy::ScalingAction;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Kind {
     Up,
+    /// The first part of scaling up, which has left its clones for later to let a person go first.
+    StepAside,
     Down,
     /// The first part of scaling down for queue workers, which leaves them to finish their jobs.
     StartDraining,
@@ -38,8 +40,9 @@ pub(crate) enum Kind {
 }
 
 /// The table of each kind. The parts of an operation have its key, and come after it.
-const TABLES: [(Kind, &OperationKind); 17] = [
+const TABLES: [(Kind, &OperationKind); 18] = [
     (Kind::Up, OperationKind::UP),
+    (Kind::StepAside, OperationKind::STEP_ASIDE),
     (Kind::Down, OperationKind::DOWN),
     (Kind::StartDraining, OperationKind::START_DRAINING),
     (Kind::RemoveIdle, OperationKind::REMOVE_IDLE),
@@ -67,6 +70,7 @@ impl Kind {
     /// Returns the operation that this is a part of, as people see it.
     pub fn whole(self) -> Self {
         match self {
+            Self::StepAside => Self::Up,
             Self::StartDraining | Self::RemoveIdle => Self::Down,
             Self::RollBack => Self::Replace,
             whole => whole,
@@ -205,6 +209,9 @@ impl OperationKind {
         ],
         request: |_| Some(released::Change::Up(1)),
     };
+
+    pub(crate) const STEP_ASIDE: &'static Self =
+        &Self { phases: &[Phase::Lock, Phase::Create], ..*Self::UP };
 
     pub const DOWN: &'static Self = &Self {
         key: "down",

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::App;
+use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
@@ -14,6 +15,24 @@ const TOAST_DURATION: Duration = Duration::from_secs(6);
 
 fn matters(event: &Event, min_level: Level) -> bool {
     event.level() >= min_level || matches!(event.kind, EventKind::Autoscaling { .. })
+}
+
+/// Returns true if an addition has made way for a person's change. It goes on afterwards.
+fn has_made_way(event: &Event) -> bool {
+    let EventKind::OperationEnded { kind, outcome, .. } = &event.kind else { return false };
+    kind.id() == Kind::StepAside && outcome.is_done()
+}
+
+/// A recovery often only ends an addition, so its name would alarm for nothing.
+fn describe(event: &Event) -> String {
+    match &event.kind {
+        EventKind::OperationEnded { kind, outcome: Outcome::Done(result), .. }
+            if kind.id() == Kind::Recover =>
+        {
+            result.clone()
+        }
+        _ => event.text(),
+    }
 }
 
 /// Returns true for an event about a problem that the headline has, although it is no finding.
@@ -40,16 +59,20 @@ impl App {
             let last_known = before.events.last().map(|event| event.id);
             for event in cluster.events.iter() {
                 let is_new = last_known.is_none_or(|id| event.id > id);
-                if !is_new || !matters(event, min_level) {
+
+                if !is_new || !matters(event, min_level) || has_made_way(event) {
                     continue;
                 }
 
                 let is_listed =
                     lists_problems && (cluster.is_ongoing(event) || is_notice(event, cluster));
                 if index != self.shared.settings.cluster {
-                    self.toast(event.level(), format!("{}: {}", cluster.spec.name, event.text()));
+                    self.toast(
+                        event.level(),
+                        format!("{}: {}", cluster.spec.name, describe(event)),
+                    );
                 } else if !is_listed {
-                    self.toast(event.level(), self.page_context().complete(&event.text()));
+                    self.toast(event.level(), self.page_context().complete(&describe(event)));
                 }
             }
         }

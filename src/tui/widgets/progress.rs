@@ -11,12 +11,13 @@ use ratatui::text::{Line, Span};
 use super::{is_attaching, release_clock};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{
-    Change, DropletStep, Kind, OperationState, Selection, StepState, reconstruct,
+    Change, DropletStep, Kind, OperationKind, OperationState, Phase, Selection, StepState,
+    reconstruct,
 };
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{
-    Droplet, DropletId, Observation, ReleaseState, elapsed, format_duration, format_time_left,
-    short_list,
+    Droplet, DropletId, Member, Observation, ReleaseState, Stage, elapsed, format_duration,
+    format_time_left, short_list,
 };
 use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
@@ -34,6 +35,8 @@ pub struct RunningOperation<'a> {
     /// Who does what.
     pub title: String,
     pub is_release_step: bool,
+    /// What it does to its droplets.
+    kind: Kind,
     /// The other machine that runs it.
     machine: Option<String>,
 }
@@ -46,14 +49,22 @@ impl<'a> RunningOperation<'a> {
         };
 
         let is_release_step = operation.kind.id().is_release_step();
-        let mut title = operation.kind.activity.to_owned();
+        let kind =
+            if resumes_addition(operation, context) { OperationKind::UP } else { operation.kind };
+        let mut title = kind.activity.to_owned();
         if is_release_step
             && let Some(observation) = &context.cluster.observation
             && let Some(release) = describe_release(observation)
         {
             title = release;
         }
-        Some(Self { state: Cow::Borrowed(operation), title, is_release_step, machine: None })
+        Some(Self {
+            state: Cow::Borrowed(operation),
+            title,
+            is_release_step,
+            kind: kind.id(),
+            machine: None,
+        })
     }
 
     /// Returns the operation of another machine.
@@ -73,6 +84,7 @@ impl<'a> RunningOperation<'a> {
             (None, _) => state.kind.activity.to_lowercase(),
         };
         Some(Self {
+            kind: state.kind.id(),
             state: Cow::Owned(state),
             title: format!("{machine} is {activity}"),
             is_release_step,
@@ -113,14 +125,15 @@ impl<'a> RunningOperation<'a> {
         let names: Vec<&str> =
             self.state.clones.iter().filter_map(|it| it.name.as_deref()).collect();
         let count = self.state.clones.len();
-        if names.is_empty() {
+        // The start of a release only writes tags to the base droplet.
+        if names.is_empty() || self.kind == Kind::Deploy {
             return [self.title.clone(), self.title.clone()];
         }
 
         let all = short_list(&names, |name| fit_name(name, MAX_NAME_WIDTH));
         let counted = if count == 1 { all.clone() } else { plural(count, "droplet") };
         let with_droplets = |droplets: &str| {
-            let activity = match self.state.kind.id() {
+            let activity = match self.kind {
                 _ if self.is_release_step => return format!("{}: {droplets}", self.title),
                 Kind::Up => format!("adding {droplets}"),
                 Kind::Down => format!("removing {droplets}"),
@@ -220,6 +233,30 @@ impl<'a> RunningOperation<'a> {
         };
         format!("{}{of_expected}", format_duration(passed))
     }
+}
+
+/// Returns true if a recovery only brings new clones into service, such as after an addition has
+/// stepped aside for a person.
+fn resumes_addition(operation: &OperationState, context: &Context) -> bool {
+    let Some(observation) = &context.cluster.observation else { return false };
+    if operation.kind.id() != Kind::Recover {
+        return false;
+    }
+
+    let mut phases = operation.clones.iter().flat_map(|clone| &clone.phases);
+    let removes =
+        phases.any(|it| matches!(it.phase, Phase::Detach | Phase::Shutdown | Phase::Delete));
+    let mut members: Vec<&Member> =
+        operation.droplets().filter_map(|id| observation.member(id)).collect();
+    if members.is_empty() {
+        members.extend(observation.unfinished());
+    }
+    let arrives = |member: &&Member| {
+        let is_arriving =
+            matches!(member.stage(), Stage::Creating | Stage::Joining | Stage::InService);
+        is_arriving && !member.is_rolling()
+    };
+    !removes && !members.is_empty() && members.iter().all(arrives)
 }
 
 /// Returns the key that ends a removal, and what it does.

@@ -89,7 +89,7 @@ impl ClusterTask<'_> {
 
     pub(super) fn handle_end_beside(&mut self, result: Result<OperationState, JoinError>) {
         match result {
-            Ok(operation) => self.record_end(&operation),
+            Ok(operation) => self.record_end(&operation, false),
             Err(error) => resume_crash(error),
         }
         self.refresh_soon();
@@ -318,7 +318,7 @@ impl ClusterTask<'_> {
 
     /// Counts and logs an operation that has ended. The two parts of a queue worker's removal are
     /// one.
-    pub(super) fn record_end(&mut self, operation: &OperationState) {
+    pub(super) fn record_end(&mut self, operation: &OperationState, has_stepped_aside: bool) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
             Outcome::Done(_) => operation.kind.id() != Kind::RemoveIdle,
@@ -331,7 +331,10 @@ impl ClusterTask<'_> {
             *self.state.operation_counts.entry(counter).or_default() += 1;
         }
 
-        let kind = self.logged_kind(operation, &outcome);
+        let mut kind = self.logged_kind(operation, &outcome);
+        if kind.id() == Kind::Up && has_stepped_aside && !operation.on_their_way().is_empty() {
+            kind = OperationKind::STEP_ASIDE;
+        }
         if kind.id() == Kind::Deploy && !outcome.is_done() {
             self.changes.is_release_own = false;
         }
@@ -377,7 +380,7 @@ impl ClusterTask<'_> {
         if end.was_taken_back() {
             self.record_taken_back(end);
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
-            self.record_end(&end.state);
+            self.record_end(&end.state, end.has_stepped_aside);
         }
         let had_resize = self.inbox.resize.waiting.get().is_some();
         self.review_resize(end);

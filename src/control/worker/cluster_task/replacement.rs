@@ -141,7 +141,7 @@ impl ClusterTask<'_> {
 
     fn show_step(&mut self, operation: OperationState) {
         if operation.outcome.is_some() {
-            self.record_end(&operation);
+            self.record_end(&operation, false);
             self.operation_ended_at = Instant::now();
             self.refresh_soon();
         }

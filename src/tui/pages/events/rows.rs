@@ -71,8 +71,14 @@ impl EventRow {
         let (EventKind::OperationStarted { kind, reason, .. }, Some(end)) =
             (&start.kind, &self.end)
         else {
-            // The row is a single event.
-            return Wording { marked_by: start, text: start.text(), extra: "" };
+            // The row is a single event. A recovery mostly follows a harmless interruption.
+            let text = match &start.kind {
+                EventKind::OperationStarted { kind, .. } if kind.id() == Kind::Recover => {
+                    "Continuing an earlier operation".to_owned()
+                }
+                _ => start.text(),
+            };
+            return Wording { marked_by: start, text, extra: "" };
         };
         let EventKind::OperationEnded { outcome: Outcome::Done(result), .. } = &end.kind else {
             // The operation has not succeeded, and its end says why.
@@ -81,6 +87,9 @@ impl EventRow {
 
         if matches!(kind.id().whole(), Kind::Up | Kind::Down) {
             Wording { marked_by: start, text: context.sentence(reason), extra: result }
+        } else if kind.id() == Kind::Recover {
+            // Its reason is that something is unfinished, which no longer holds.
+            Wording { marked_by: end, text: context.sentence(result), extra: "" }
         } else {
             Wording { marked_by: end, text: context.sentence(result), extra: reason }
         }
