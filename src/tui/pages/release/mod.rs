@@ -17,7 +17,7 @@ const SENTENCE_ROWS: u16 = 3;
 
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::recording::Lane;
-use crate::control::scaling::{Deployment, Outcome};
+use crate::control::scaling::{Deployment, Kind, Outcome};
 use crate::control::worker::EventKind;
 use crate::model::cluster::{
     DropletId, Member, Metric, Observation, Release, ReleaseFailure, ReleaseRecord, ReleaseState,
@@ -467,6 +467,11 @@ fn headline(comparison: Option<&Comparison>, context: &Context) -> Vec<Line<'sta
     }
     if let Some(comparison) = comparison {
         return comparison.headline().into();
+    }
+
+    // The headline says that the first release starts.
+    if context.cluster.running().is_some_and(|operation| operation.kind.id() == Kind::Deploy) {
+        return Vec::new();
     }
 
     let key = context.first_key(KeyContext::Page, KeyAction::NewRelease);

@@ -175,6 +175,7 @@ impl Comparison<'_> {
         if self.is_running() {
             return release_clock(&self.context);
         }
-        Some(format!("{} in all", format_minutes(self.record.minutes?.into())))
+        // The record has the minutes rounded up.
+        Some(format!("within {}", format_minutes(self.record.minutes?.max(1).into())))
     }
 }
