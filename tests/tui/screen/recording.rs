@@ -235,3 +235,33 @@ fn the_page_says_that_the_past_is_loading_until_it_arrives() {
     screen.expect("Nothing was recorded yet");
     assert!(!screen.text().to_lowercase().contains("loading"), "{}", screen.text());
 }
+
+#[test]
+fn the_overview_keeps_an_incident_folded_after_a_later_one() {
+    let (state, mut past) = recorded_night(4);
+    let overview = |past: &RecordedPast| {
+        let mut screen = Screen::with(state.clone(), fixtures::options(), (120, 50));
+        screen.app.set_past(past.clone());
+        screen.draw();
+        screen.text()
+    };
+    let events_in = |text: &str| -> Vec<String> {
+        let rows = text.split_once("╭ Events").unwrap().1.lines();
+        rows.filter(|row| row.starts_with("│ 11:")).map(str::to_owned).collect()
+    };
+    let mut before = events_in(&overview(&past));
+    assert!(before.iter().any(|row| row.contains(&past.incidents[0].title)), "{before:#?}");
+
+    let at = fixtures::now() - std::time::Duration::from_secs(300);
+    let mut later = past.incidents[0].clone();
+    later.at = at;
+    later.period = [at, at];
+    later.title = "A later incident".to_owned();
+    Arc::make_mut(&mut past.incidents).push(later);
+
+    let mut after = events_in(&overview(&past));
+    let index = after.iter().position(|row| row.contains("A later incident")).unwrap();
+    after.remove(index);
+    before.truncate(after.len());
+    assert_eq!(after, before);
+}

@@ -135,7 +135,7 @@ pub fn draw_last_events(
     let events = last_events(context, RECENT_EVENTS);
     let is_empty = events.is_empty();
     let all_rows = join_operations(events.into_iter().filter(is_shown));
-    let rows = collapse_last_incident(all_rows, context);
+    let rows = collapse_incidents(all_rows, inner.height.into(), context);
 
     let mut lines = Vec::new();
     for row in rows.iter().take(inner.height.into()) {
@@ -151,12 +151,13 @@ pub fn draw_last_events(
     frame.render_widget(Paragraph::new(lines).block(block), area);
 }
 
-/// Shrinks the last incident that has ended to its title. One that goes on keeps its rows.
-fn collapse_last_incident(rows: Vec<EventRow>, context: &Context) -> Vec<EventRow> {
-    let Some(last) = incidents(context).iter().rfind(|incident| !incident.is_ongoing) else {
-        return rows;
-    };
-    let folded = fold(rows, std::slice::from_ref(last));
+/// Shrinks each incident that has ended to its title. One that goes on keeps its rows.
+fn collapse_incidents(rows: Vec<EventRow>, max_rows: usize, context: &Context) -> Vec<EventRow> {
+    let all = incidents(context);
+    let ended = &all[..all.iter().rposition(|it| !it.is_ongoing).map_or(0, |last| last + 1)];
+    // Each title takes a row, so older incidents cannot be visible.
+    let newest = &ended[ended.len().saturating_sub(max_rows)..];
+    let folded = fold(rows, newest);
     folded.into_iter().filter(|row| !matches!(row.place, Place::Within(_))).collect()
 }
 
