@@ -5,7 +5,7 @@ mod claims;
 mod demo;
 mod prometheus;
 mod screenshots;
-mod story;
+pub mod story;
 mod svg;
 
 use std::fmt::Write;

@@ -192,3 +192,10 @@ async fn an_addition_that_steps_aside_reads_as_one_addition() {
     let overview = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 35).await.join("\n");
     assert!(!overview.contains("unfinished") && !overview.contains("Recovery"), "{overview}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_second_fault_hits_another_droplet() {
+    let screens = play(DEFAULT_SEED, &[(2, "FK")], 6).await;
+    let last = screens.last().unwrap();
+    assert!(Regex::new("web003 +✗ off").unwrap().is_match(last), "{last}");
+}

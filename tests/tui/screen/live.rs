@@ -448,3 +448,21 @@ fn a_removal_is_estimated_from_the_live_cpu() {
     screen.keys("d");
     screen.expect("overloaded");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_headline_promises_no_room_that_the_live_cpu_rules_out() {
+    let demo = crate::docs::story::start(1, fixtures::now(), fixtures::options()).await;
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+
+    for (more_percent, has_room) in [(0.0, true), (40.0, false)] {
+        let state = (**demo.worker.state.borrow()).clone();
+        let mut screen = Screen::of_published(state, demo.options.clone(), (120, 36));
+        screen.keys("p");
+        let busy = |story: &mut Story| story.run("convert", more_percent, -60);
+        screen.app.add_live(batches(&screen.state, -60..2, busy));
+        screen.press(KeyCode::Esc);
+
+        screen.expect("% CPU");
+        assert_eq!(screen.text().contains("with room for"), has_room, "{}", screen.text());
+    }
+}

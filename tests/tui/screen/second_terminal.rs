@@ -223,3 +223,15 @@ async fn the_events_have_the_start_and_the_end_of_what_others_do() {
     page.frames_until("✓ The release has ended: next runs on all clones").await;
     page.screen.expect("next is being released");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_typo_in_one_of_two_load_balancers_is_the_news_and_no_outage() {
+    for meant in ["public-lb", "internal-lb"] {
+        let mut bench =
+            cluster(1, "load_balancer.name = 'public-lb'\nload_balancer.second = 'internal-lb'");
+        Arc::make_mut(&mut bench.spec).load_balancer = meant.replace('-', "_");
+        let overview = Watcher::open(&bench, "").await;
+        overview.screen.expect(&format!("set load_balancer = {meant:?}"));
+        overview.screen.expect_absent("Down");
+    }
+}
