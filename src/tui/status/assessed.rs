@@ -64,9 +64,13 @@ impl<'a> Context<'a> {
 
         // The droplets of a watched group may be off on purpose.
         let is_watched = self.cluster.group.is_some();
-        // If the load balancer was not found, it is unknown which droplets serve.
-        let lacks_balancer = self.cluster.spec.has_load_balancer()
-            && self.cluster.observation.as_ref().is_some_and(|seen| seen.load_balancer.is_none());
-        if harm == Harm::Down && (is_watched || lacks_balancer) { None } else { Some(harm) }
+        if harm == Harm::Down && (is_watched || self.lacks_balancer()) { None } else { Some(harm) }
+    }
+
+    /// Returns true if the load balancer was not found, so it is unknown which droplets serve.
+    pub(crate) fn lacks_balancer(&self) -> bool {
+        let observation = self.cluster.observation.as_ref();
+        self.cluster.spec.has_load_balancer()
+            && observation.is_some_and(|seen| seen.load_balancer.is_none())
     }
 }

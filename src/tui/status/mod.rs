@@ -124,7 +124,7 @@ impl Status {
             match observation.count() {
                 0 if is_global => return Self::new(Level::Info, "global"),
                 0 => return Self::new(Level::Warning, "no droplets").or_short("empty"),
-                count if cluster.group.is_none() => {
+                count if cluster.group.is_none() && !context.lacks_balancer() => {
                     let text = format!("down: 0 of {count} serving");
                     return Self::new(Level::Error, text).or_short("down");
                 }

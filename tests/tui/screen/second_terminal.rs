@@ -233,5 +233,7 @@ async fn a_typo_in_one_of_two_load_balancers_is_the_news_and_no_outage() {
         let overview = Watcher::open(&bench, "").await;
         overview.screen.expect(&format!("set load_balancer = {meant:?}"));
         overview.screen.expect_absent("Down");
+        overview.screen.expect_absent("down: 0 of");
+        overview.screen.expect_absent("0 serving");
     }
 }

@@ -262,7 +262,11 @@ impl<'a> DropletTable<'a> {
             Some(seen) if self.is_filtered() => {
                 format!("{} of {}", self.members.len(), seen.count())
             }
-            Some(seen) if self.context.cluster.group.is_none() => count_by_stage(seen),
+            Some(seen)
+                if self.context.cluster.group.is_none() && !self.context.lacks_balancer() =>
+            {
+                count_by_stage(seen)
+            }
             _ => String::new(),
         };
         note(Span::styled(text, self.context.theme().label))
