@@ -199,3 +199,13 @@ async fn a_second_fault_hits_another_droplet() {
     let last = screens.last().unwrap();
     assert!(Regex::new("web003 +✗ off").unwrap().is_match(last), "{last}");
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_mark_for_the_next_droplet_stays_while_the_droplets_do() {
+    let mark = Regex::new("(?s) 6 droplets.*adds a droplet above ([0-9]+) requests/s").unwrap();
+    let screens = play(DEFAULT_SEED, &[], 120).await;
+    let marks: BTreeSet<u32> =
+        screens.iter().filter_map(|screen| mark.captures(screen)?[1].parse().ok()).collect();
+    assert!(marks.last().unwrap() - marks.first().unwrap() < 40, "{marks:?}");
+}

@@ -11,7 +11,7 @@ use super::action::Action;
 use super::row::{Part, Priority, Row};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
-use crate::model::cluster::{Busy, Metric, elapsed, format_duration, format_time_left};
+use crate::model::cluster::{Busy, Metric, elapsed, format_duration, format_time_left, last};
 use crate::model::findings::CauseKind;
 use crate::model::policy::{
     CapacitySource, Decision, Reason, Refusal, Ruler, ScalingAction, format_requests,
@@ -21,6 +21,7 @@ use crate::tui::live::Live;
 use crate::tui::status::autoscaling::Autoscaling;
 use crate::tui::status::health::is_need_met_by_release;
 use crate::tui::tab::Tab;
+use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
 use crate::tui::widgets::RunningOperation;
 use crate::util::amount::plural;
@@ -230,6 +231,9 @@ fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
     if removal.mark.is_some_and(|mark| mark >= *now) {
         return None;
     }
+    if metric.is_none() && is_beyond_cpu_target(add_at, decision, context) {
+        return None;
+    }
 
     let is_on = Autoscaling::of(context.cluster).is_on();
     let (adds, removes) = if is_on { ("adds", "removes") } else { ("would add", "remove") };
@@ -243,12 +247,15 @@ fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
         }
     };
 
-    let mut start = Part::new(Priority::Always, format!("Autoscaling {adds} {short}"))
-        .or_longer(Priority::Medium, format!("Autoscaling {adds} {long}"));
-    if metric.is_none() && follows_cpu_target(decision, context) {
-        let with_purpose = format!("To keep the CPU at its target, autoscaling {adds} {long}");
-        start = start.or_longer(Priority::Low, with_purpose);
-    }
+    let mut start = Part::new(Priority::Always, format!("Autoscaling {adds} {short}"));
+    // This says why the mark is far below the room in the first row.
+    let is_before_full =
+        metric.is_none() && context.capacity().is_some_and(|it| add_at < it.total());
+    start = if is_before_full {
+        start.or_longer(Priority::High, format!("To keep a reserve, autoscaling {adds} {long}"))
+    } else {
+        start.or_longer(Priority::Low, format!("Autoscaling {adds} {long}"))
+    };
 
     let mut row = Row::new(start);
     if let Some(mark) = removal.mark
@@ -264,12 +271,29 @@ fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
     Some(row)
 }
 
-/// Returns true if nothing but a target for the CPU sets the marks.
-fn follows_cpu_target(decision: &Decision, context: &Context) -> bool {
-    let has_only_cpu_target = context.cluster.policy.targets.keys().eq([&Metric::Cpu]);
-    let is_full_by_cpu =
-        context.capacity().is_some_and(|it| it.source(it.serving) == CapacitySource::Cpu);
-    has_only_cpu_target && is_full_by_cpu && !decision.has_full_forecast()
+/// Returns true if the CPU would be well above its only target at this many requests, shortly after a
+/// rush. Autoscaling takes a jump for noise then, but such a mark does not last.
+fn is_beyond_cpu_target(rate: f64, decision: &Decision, context: &Context) -> bool {
+    /// The longest period over which a load can count as steady.
+    const STEADY_SAMPLES: usize = 40;
+    const RUSH_FACTOR: f64 = 1.3;
+
+    let Some(observation) = &context.cluster.observation else { return false };
+    let recent = last(observation.requests.samples(), STEADY_SAMPLES);
+    let Some(now) = recent.last() else { return false };
+    if recent.iter().all(|sample| sample.value < now.value * RUSH_FACTOR) {
+        return false;
+    }
+
+    let targets = &context.cluster.policy.targets;
+    let (Some(target_percent), Some(capacity)) = (targets.get(&Metric::Cpu), context.capacity())
+    else {
+        return false;
+    };
+    let follows_target = targets.len() == 1
+        && capacity.source(capacity.serving) == CapacitySource::Cpu
+        && !decision.has_full_forecast();
+    follows_target && rate / capacity.total() * 100.0 > target_percent * MetricLimits::TOLERANCE
 }
 
 /// Describes the obstacles that the first row does not have.
