@@ -38,10 +38,17 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
         add_cause(&mut row, cause, viewpoint);
     } else if let Some(index) = news.iter().position(|it| it.subject == Subject::Outage) {
         add_news(&mut row, &news.remove(index), viewpoint);
+    } else if is_from_before_change(context) {
+        row.add(Part::new(Priority::High, "This was measured before your change"));
     } else if let Some(effect) = describe_search(harm) {
         row.add_right(viewpoint.key_of_logs(effect));
     }
     Some(row)
+}
+
+fn is_from_before_change(context: &Context) -> bool {
+    let evaluation = context.cluster.evaluation.as_ref();
+    evaluation.is_some_and(|it| it.diagnosis.visitors.awaits_sample_after_change)
 }
 
 /// The logs and the CPU time that a host takes show trouble before the load balancer does.

@@ -8,7 +8,7 @@ use super::{Viewpoint, harm};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Advice, Metric};
 use crate::model::findings::Level;
-use crate::model::policy::Fit;
+use crate::model::policy::{Fit, ScalingAction};
 use crate::tui::status::Status;
 use crate::tui::status::health::outdated_for;
 use crate::tui::view::Context;
@@ -97,11 +97,18 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
     let cpu = Value::of_cluster(context, Metric::Cpu);
     if !is_load_quoted
         && cpu.is_current
+        && !is_of_other_count(serving, context)
         && let Some(percent) = cpu.get()
     {
         droplets = format!("{droplets} at {} CPU", Metric::Cpu.format(percent));
     }
     row.add(Part::new(Priority::Key, droplets));
+    if status.level != Level::Done
+        && context.cluster.decision.as_ref().is_some_and(|it| it.wanted == ScalingAction::Up)
+    {
+        // Room for more traffic would contradict a title such as "Too few droplets".
+        return row;
+    }
     // After a jump of cheap requests, the estimate can lag behind a cluster that copes well.
     if let Some(capacity) = context.capacity()
         && capacity.fit(capacity.traffic.rate, capacity.serving) != Fit::Overloaded
@@ -110,6 +117,16 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
         row.continue_with(Priority::High, format!(", with {}", capacity.describe_spare_room()));
     }
     row
+}
+
+/// Returns true if the CPU usage was measured before droplets joined or left.
+fn is_of_other_count(serving: usize, context: &Context) -> bool {
+    if Value::live_mean(context, Metric::Cpu).is_some() {
+        return false;
+    }
+    let Some(observation) = &context.cluster.observation else { return false };
+    let newest = observation.history.iter().rfind(|it| it.values.contains_key(&Metric::Cpu));
+    newest.is_some_and(|sample| (sample.serving - serving as f64).abs() >= 0.5)
 }
 
 /// Returns true if the live CPU usage already rules out this many times the traffic. The load
