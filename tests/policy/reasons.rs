@@ -82,16 +82,16 @@ fn lost_droplets_are_the_cause_and_not_the_load() {
     };
     assert_eq!(
         with(|all| all[2].droplet.status = DropletStatus::Off),
-        "3 → 4: web002 is off, CPU going to 77%"
+        "3 → 4: web002 is off, CPU would be 77%"
     );
     assert_eq!(
         with(|all| all[2].health = Health::Unhealthy),
-        "3 → 4: web002 failed, CPU going to 77%"
+        "3 → 4: web002 failed, CPU would be 77%"
     );
-    assert_eq!(with(|all| all[2].attached = false), "3 → 4: web002 is detached, CPU going to 77%");
+    assert_eq!(with(|all| all[2].attached = false), "3 → 4: web002 is detached, CPU would be 77%");
     assert_eq!(
         with(|all| all.truncate(3)),
-        "3 → 4: the load of 4 droplets is now on 3, CPU going to 77%"
+        "3 → 4: the load of 4 droplets is now on 3, CPU would be 77%"
     );
 }
 
@@ -145,7 +145,7 @@ static STATISTICS: LazyLock<Regex> =
 static COMPARED: LazyLock<Regex> =
     LazyLock::new(|| Regex::new("([0-9]+)%(?: expected)?, target 60%").unwrap());
 static COUNTED: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new("^no change: CPU (?:going to )?([0-9]+)%, target 60%, needs ([0-9]+) droplets?$")
+    Regex::new("^no change: CPU (?:will be )?([0-9]+)%, target 60%, needs ([0-9]+) droplets?$")
         .unwrap()
 });
 

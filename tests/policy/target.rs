@@ -77,7 +77,7 @@ fn the_explanation_fits_the_number_of_droplets() {
     assert_eq!(outcome(&[(3.0, 60.3); 10]).1, "3 → 4: CPU is just above its target of 60%");
     let scaled = Observation { history: cluster(&[(2.0, 31.0); 10]).history, ..loads(&[0.5; 3]) };
     let text = decide_with(&scaled, &policy()).to_string();
-    assert_eq!(text, "3 → 2: CPU going to 21%, target 60%");
+    assert_eq!(text, "3 → 2: CPU would be 21%, target 60%");
 }
 
 #[test]

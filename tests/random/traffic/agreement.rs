@@ -252,8 +252,8 @@ fn one_busy_droplet_of_four_stands_out() {
 #[test]
 fn after_a_scale_up_the_dialog_starts_from_the_expected_load() {
     let (moments, _) = moments(&Day::new(5, 84.0, 12).by(Rule::Cpu, Driver::Service), true);
-    let expecting = moments.iter().find(|it| it.commands().status.contains("going to ")).unwrap();
-    expecting.screen("d").expect("going to ");
+    let expecting = moments.iter().find(|it| it.commands().status.contains("will be ")).unwrap();
+    expecting.screen("d").expect("will be ");
 
     for moment in &moments {
         moment.screen("").expect_absent("CPU low");

@@ -109,7 +109,7 @@ fn update_the_base_droplet(clones: u32, has_service: bool) {
     let is_base_serving = || fleet.api.members().contains(&"base".to_owned());
 
     if clones == 0 {
-        run(&fleet, &["detach", "base", "--yes"], 3, "To add a clone first, run `dropscale up");
+        run(&fleet, &["detach", "base", "--yes"], 3, "To add a droplet first, run `dropscale up");
         run(&fleet, &["up", "--yes"], 0, "is serving");
     }
     run(&fleet, &["detach", "base", "--yes"], 0, "no longer gets requests");

@@ -78,7 +78,7 @@ fn each_bar_ends_at_its_number() {
 #[test]
 fn after_a_droplet_has_left_its_row_says_what_is_expected() {
     let screen = with_target(&[(5.0, 49.0); 10], |_| {});
-    screen.expect("going to 61%, target 60%");
+    screen.expect("would be 61%, target 60%");
     screen.expect_absent("49%");
 }
 

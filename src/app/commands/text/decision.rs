@@ -179,6 +179,6 @@ mod tests {
             same.contains("CPU     51%    60%     no change") && same.matches("51%").count() == 3,
             "{same}"
         );
-        assert!(detached.contains("CPU     going to 76%  60%     scale up"), "{detached}");
+        assert!(detached.contains("CPU     will be 76%  60%     scale up"), "{detached}");
     }
 }

@@ -68,8 +68,9 @@ pub struct Incident {
     /// What happened, the earliest first.
     pub steps: Vec<IncidentStep>,
     pub is_ongoing: bool,
-    /// How many droplets were created and deleted within `period`.
+    /// How many droplets were created, taken out and deleted within `period`.
     pub added: usize,
+    pub taken_out: usize,
     pub removed: usize,
     /// The moments at which a symptom came or went, each with its droplet.
     changes: BTreeSet<(i64, Option<u64>)>,
@@ -311,6 +312,7 @@ fn describe(story: &Story) -> Incident {
         steps,
         is_ongoing,
         added: response::count_created(facts, [start, end]),
+        taken_out: response::count_taken_out(facts, [start, end]),
         removed: response::count_deleted(facts, [start, end]),
         changes,
         tolerance_s: (facts.step_s / 8).max(1),

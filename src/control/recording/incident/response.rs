@@ -6,6 +6,7 @@ use super::episode::{Ending, Episode};
 use super::{ANOMALY_STEPS, Group, LONG_STEPS, RecordedFacts};
 use crate::control::recording::{Lane, LaneState};
 use crate::control::scaling::Kind;
+use crate::model::findings::Level;
 
 /// The periods in which operations were running.
 pub struct Operations {
@@ -283,4 +284,12 @@ fn absence(lane: &Lane, [from, to]: [i64; 2]) -> Option<Departure<'_>> {
         }
     }
     None
+}
+
+pub fn count_taken_out(facts: &RecordedFacts<'_>, [start, end]: [i64; 2]) -> usize {
+    let events = facts.events.iter();
+    let done =
+        events.filter(|event| event.level == Level::Done && (start..=end).contains(&event.at));
+    let ends = done.filter_map(|event| event.ended.as_ref());
+    ends.filter(|(key, _)| Kind::from_key(key) == Kind::Detach).count()
 }

@@ -45,7 +45,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     if let Some(shortage) = Shortage::without(member, observation, policy) {
         // `up` would be refused while clones are being added.
         if observation.members.iter().any(|clone| observation.is_expected(clone)) {
-            plan.warnings.push(format!("{}. New clones are on their way", shortage.reason));
+            plan.warnings.push(format!("{}. New droplets are on their way", shortage.reason));
         } else {
             plan.text.remarks = Some(shortage.advice().then("."));
             plan.warnings.push(shortage.reason);
@@ -99,9 +99,10 @@ impl Shortage {
 /// Says how to add this many clones before a droplet is taken out.
 pub fn advise_addition(clones: usize) -> Advice {
     if clones == 1 {
-        return Advice::new("To add a clone first, ").run(Remedy::AddDroplet);
+        return Advice::new("To add a droplet first, ").run(Remedy::AddDroplet);
     }
-    Advice::new("To add clones first, ").run(Remedy::Command(format!("dropscale scale +{clones}")))
+    Advice::new("To add droplets first, ")
+        .run(Remedy::Command(format!("dropscale scale +{clones}")))
 }
 
 fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation) -> Advice {

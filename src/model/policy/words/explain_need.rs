@@ -133,7 +133,11 @@ impl Need {
 
     fn format_value(&self, decision: &Decision) -> String {
         match self.expected(decision) {
-            Some(value) => format!("going to {}", self.metric.format(value)),
+            // In the reason for a change, it is the value without that change.
+            Some(value) if decision.action != ScalingAction::NoChange => {
+                format!("would be {}", self.metric.format(value))
+            }
+            Some(value) => format!("will be {}", self.metric.format(value)),
             None => self.metric.format(self.value),
         }
     }

@@ -248,7 +248,7 @@ impl<'a> Text<'a> {
             && let Some(rule) = decision.rules.iter().find(|rule| rule.metric == metric)
             && let Some(expected) = rule.need.and_then(|need| need.expected(decision))
         {
-            return format!("going to {}", metric.format(expected));
+            return format!("will be {}", metric.format(expected));
         }
         Value::of_cluster(self.context, metric).text()
     }

@@ -101,14 +101,21 @@ pub fn is_of_final_logs(event: &Event) -> bool {
 pub fn heading(incident: &Incident) -> Event {
     let level = incident.level;
     let droplet = incident.droplets.first().copied();
-    let text = match (incident.added, incident.removed) {
-        (0, 0) => incident.title.clone(),
-        (added, 0) => format!("{}. {} added", incident.title, plural(added, "droplet")),
-        (0, removed) => format!("{}. {} removed", incident.title, plural(removed, "droplet")),
-        (added, removed) => {
-            format!("{}. {} added, {removed} removed", incident.title, plural(added, "droplet"))
-        }
-    };
+    let changes = [
+        (incident.added, "added"),
+        (incident.taken_out, "taken out"),
+        (incident.removed, "removed"),
+    ];
+    let mut parts = Vec::new();
+    for (count, what) in changes.into_iter().filter(|(count, _)| *count > 0) {
+        let count = if parts.is_empty() { plural(count, "droplet") } else { count.to_string() };
+        parts.push(format!("{count} {what}"));
+    }
+
+    let mut text = incident.title.clone();
+    if !parts.is_empty() {
+        text = format!("{text} ({})", parts.join(", "));
+    }
     Event {
         id: id(HEADING, incident.at, 0),
         at: incident.at,

@@ -123,7 +123,7 @@ impl Harm {
                 format!("{} {what}", Self::format_error_share(percent))
             }
             Self::Overloaded { cpu_percent, is_expected } => {
-                let trend = if is_expected { "going to " } else { "" };
+                let trend = if is_expected { "will be " } else { "" };
                 format!("CPU {trend}{}", Metric::Cpu.format(cpu_percent))
             }
             Self::Slow { response_ms } => {
