@@ -129,8 +129,13 @@ async fn each_key_of_the_demo_tells_a_short_story() {
     for (name, keys) in keys {
         check_story(name, &[(FIRST_KEY_S, keys)], FIRST_KEY_S + 60).await;
     }
-    let remedy = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 20, "wDyi"), (FIRST_KEY_S + 40, "Vi")];
-    check_story("tour", &remedy, FIRST_KEY_S + 100).await;
+    let remedy = [
+        (FIRST_KEY_S, "F"),
+        (FIRST_KEY_S + 20, "wDyi"),
+        (FIRST_KEY_S + 35, "Vi"),
+        (FIRST_KEY_S + 75, "??"),
+    ];
+    check_story("tour", &remedy, FIRST_KEY_S + 80).await;
 }
 
 #[tokio::test(start_paused = true)]

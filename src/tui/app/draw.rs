@@ -102,9 +102,9 @@ impl App {
         };
         let mut hint_area = draw_overflow(frame, hint_area, overflow.warnings);
         let mut invited = None;
-        if let Some(invitation) = self.demo.invitation(&context, *tab)
-            && self.overlay.is_none()
-        {
+        let viewpoint =
+            Viewpoint { context: &context, tab: *tab, selected: view.droplet(), width: area.width };
+        if let Some(invitation) = self.demo.invitation(viewpoint, self.overlay.is_some()) {
             invited = invitation.action;
             hints.retain(|(action, _)| Some(*action) != invited);
             hint_area = frame::draw_invitation(frame, hint_area, &context, &invitation);

@@ -8,6 +8,7 @@ use super::Demo;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Member, elapsed};
+use crate::tui::headline::Viewpoint;
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 
@@ -25,6 +26,7 @@ pub struct Tour {
     /// Whether the visitor has let a droplet fail, and has released the bad version.
     pub(super) has_failed: bool,
     pub(super) has_released: bool,
+    has_seen_help: bool,
 }
 
 /// A key, and what the footer says about it.
@@ -35,8 +37,23 @@ pub struct Invitation {
 }
 
 impl Demo {
-    /// Returns the next step of the tour, if one is due.
-    pub(in crate::tui) fn invitation(&mut self, context: &Context, tab: Tab) -> Option<Invitation> {
+    /// Returns the next step of the tour, if one is due and nothing covers the page.
+    pub(in crate::tui) fn invitation(
+        &mut self,
+        viewpoint: Viewpoint<'_>,
+        has_overlay: bool,
+    ) -> Option<Invitation> {
+        let invitation = self.next_step(viewpoint)?;
+        if !has_overlay {
+            return Some(invitation);
+        }
+
+        self.tour.has_seen_help |= invitation.action == Some(KeyAction::Help);
+        None
+    }
+
+    fn next_step(&mut self, viewpoint: Viewpoint<'_>) -> Option<Invitation> {
+        let context = viewpoint.context;
         let cluster = context.cluster;
         let may_invite =
             context.state.demo && cluster.group.is_none() && context.state.refusal().is_none();
@@ -49,7 +66,7 @@ impl Demo {
         if let Some(failing) =
             observation.serving().find(|it| self.failing.contains(&it.droplet.id))
         {
-            return remedy(failing, context, tab);
+            return remedy(failing, viewpoint);
         }
 
         let is_calm = cluster.connection == ConnectionState::Live
@@ -71,7 +88,7 @@ impl Demo {
         }
         if self.tour.has_released && !cluster.is_operating() && observation.release.is_some() {
             let ended_at = *self.tour.ended_at.get_or_insert(context.now);
-            if elapsed(ended_at, context.now) < FAREWELL_SHOWN_FOR {
+            if elapsed(ended_at, context.now) < FAREWELL_SHOWN_FOR && !self.tour.has_seen_help {
                 return press(KeyAction::Help, "see what else can go wrong", context);
             }
         }
@@ -80,13 +97,15 @@ impl Demo {
 }
 
 /// Leads from the errors to the logs, and from there to the key that takes the droplet out.
-fn remedy(failing: &Member, context: &Context, tab: Tab) -> Option<Invitation> {
+fn remedy(failing: &Member, viewpoint: Viewpoint<'_>) -> Option<Invitation> {
+    let Viewpoint { context, tab, selected, .. } = viewpoint;
     if context.cluster.waiting.is_some() || is_being_taken_out(failing, context) {
         return None;
     }
 
     let is_found = context.log_finding().is_some_and(|it| it.droplets == [failing.droplet.id]);
-    if tab == Tab::Logs && is_found {
+    let is_target = selected.or(context.only_suspect()) == Some(failing.droplet.id);
+    if is_found && (tab == Tab::Logs || is_target) {
         let effect = format!("take {} out", failing.droplet.name);
         return press(KeyAction::Operate(KeyOperation::Detach), &effect, context);
     }
