@@ -79,6 +79,7 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     }
 
     // On a very narrow screen, the key that helps moves down.
+    let has_displaced_key = !displaced_keys.is_empty();
     for key in displaced_keys {
         second.add_right(key);
     }
@@ -87,7 +88,7 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     if !news.is_empty() && viewpoint.tab != Tab::Why {
         let count = Line::styled(format!("{} more in Why", news.len()), theme.warning);
         second.add_right(Part::new(Priority::Key, count));
-    } else if action.has_reason && !second.fits_whole(second_width) {
+    } else if action.has_reason && !has_displaced_key && !second.fits_whole(second_width) {
         second.add_right(viewpoint.way_to_why("says why", Priority::Low));
     }
 
