@@ -46,7 +46,11 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
     Some(row)
 }
 
-fn is_from_before_change(context: &Context) -> bool {
+pub(super) fn is_from_before_change(context: &Context) -> bool {
+    // Only the responses are counted late. Whether droplets serve is current.
+    if matches!(context.harm(), Some(Harm::Down | Harm::Overloaded { .. })) {
+        return false;
+    }
     let evaluation = context.cluster.evaluation.as_ref();
     evaluation.is_some_and(|it| it.diagnosis.visitors.awaits_sample_after_change)
 }

@@ -8,6 +8,7 @@ use ratatui::style::Style;
 
 use super::Viewpoint;
 use super::action::Action;
+use super::harm::is_from_before_change;
 use super::row::{Part, Priority, Row};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
@@ -111,7 +112,7 @@ impl Outlook {
         let mut obstacles = decision.blocked_by.clone();
         obstacles.retain(|refusal| !refusal.holds_only_autoscaling());
         let steady = Self {
-            title: "No change".to_owned(),
+            title: describe_rest(context),
             style: theme.label,
             reason: context.sentence(&context.complete(&explanation.cause)),
             obstacles: Vec::new(),
@@ -192,6 +193,14 @@ impl Outlook {
     }
 }
 
+/// "No change" would read like a refusal while the droplets that the load needs are on their way.
+fn describe_rest(context: &Context) -> String {
+    match context.cluster.observation.as_ref().map_or(0, |seen| seen.on_their_way().count()) {
+        0 => "No change".to_owned(),
+        count => format!("Waiting for {}", plural(count, "new droplet")),
+    }
+}
+
 /// Says why the droplets stay although visitors suffer.
 fn describe_patience(decision: &Decision, context: &Context) -> Row {
     let theme = context.theme();
@@ -204,6 +213,13 @@ fn describe_patience(decision: &Decision, context: &Context) -> Row {
             _ => "Autoscaling is not running",
         };
         return Row::titled(words, theme.label);
+    }
+
+    if is_from_before_change(context) {
+        return Row::titled(
+            "Waiting for a sample that shows the effect of your change",
+            theme.capacity,
+        );
     }
 
     let in_rotation = context.cluster.observation.as_ref().map_or(decision.current, |seen| {

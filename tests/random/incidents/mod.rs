@@ -286,7 +286,7 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
     let state = AppState::clone(&night.service.as_ref().unwrap().0.state.borrow());
     let options = Options { clock: Arc::clone(night.world.clock()), ..fixtures::options() };
     let mut screen = Screen::with(state, options, (120, 36));
-    screen.expect("Keeping 5 droplets: the newest one may still help");
+    screen.expect("Keeping 5 droplets to see whether the newest one helps");
     for key in ["i", "w"] {
         screen.keys(key);
         screen.expect("seem to wait for something");

@@ -215,15 +215,13 @@ impl LoadText<'_> {
         }
 
         let harm = visitors.harm.as_ref()?;
-        if visitors.awaits_sample_after_change {
-            return Some(" until a sample shows the effect of your change");
-        }
+
         if visitors.backfire.is_some() {
             return Some(": more of them made it worse");
         }
         let is_told = self.cause == Some(CauseKind::Bottleneck);
         Some(match visitors.trial {
-            Some(VisitorTrial::Running) => ": the newest one may still help",
+            Some(VisitorTrial::Running) => " to see whether the newest one helps",
             _ if visitors.plateau.is_some() && !is_told => ": more did not help",
             Some(VisitorTrial::Halted { why: Halt::DidNotHelp, .. }) if !is_told => {
                 ": one more did not help"
