@@ -229,6 +229,38 @@ impl Graph {
         }
     }
 
+    /// Writes a name beside the values between two indices, which reach a share of the height. If
+    /// there is no free place, it covers their top, provided that they are wide enough.
+    pub fn label_peak(
+        self,
+        buffer: &mut Buffer,
+        [first, last]: [usize; 2],
+        share: f64,
+        name: &Span,
+    ) {
+        let width = u16::try_from(name.width()).unwrap_or(u16::MAX);
+        let [left, right] = [first, last].map(|index| self.x_of(index));
+        let peak_y = self.y_of(share);
+        let is_inside = |place: &Rect| self.area.intersection(*place) == *place;
+
+        let mut places = Vec::new();
+        for y in [peak_y, peak_y.saturating_sub(1)] {
+            for x in [left.saturating_sub(width), right + 1] {
+                places.push(Rect::new(x, y, width, 1));
+            }
+        }
+        let over_end = Rect::new((right + 1).saturating_sub(width), peak_y, width, 1);
+        places.push(Rect { y: peak_y.saturating_sub(1), ..over_end });
+
+        let is_free = |place: &Rect| place.positions().all(|at| buffer[at].symbol() == " ");
+        let free = places.into_iter().filter(is_inside).find(is_free);
+        let covering = Some(over_end).filter(|place| place.x >= left && is_inside(place));
+        if let Some(place) = free.or(covering) {
+            buffer.set_style(place, Style::reset());
+            buffer.set_span(place.x, place.y, name, width);
+        }
+    }
+
     /// Writes a name beside a line of steps, at the first place that is free. Above the line is best,
     /// below it is next, and else the name interrupts it.
     pub fn label_steps(self, buffer: &mut Buffer, values: &[Option<f64>], top: f64, name: &Span) {

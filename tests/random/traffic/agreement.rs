@@ -315,5 +315,5 @@ fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
     end.screen("").expect_absent("too few");
     end.screen("d").expect("this load needs 6 droplets");
 
-    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("").expect("▄ = too few");
+    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("").expect("too few");
 }

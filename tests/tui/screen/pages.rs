@@ -17,10 +17,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Screen, clone, run};
 
 #[test]
-fn missing_droplets_are_only_a_warning_while_they_are_missing() {
-    for (cpu, is_warning) in
-        [([90.0, 90.0], Some(true)), ([90.0, 20.0], Some(false)), ([20.0, 20.0], None)]
-    {
+fn a_shortage_is_named_at_its_time_in_the_chart() {
+    let find = |name: &str, cpu: [f64; 2]| {
         let mut screen = Screen::new(Fixture::new(3));
         screen.update(|state| {
             let cluster = &mut state.clusters[0];
@@ -31,11 +29,14 @@ fn missing_droplets_are_only_a_warning_while_they_are_missing() {
             Arc::make_mut(&mut cluster.history).cluster.insert(Metric::Cpu, Series::new(samples));
         });
 
-        // The symbol always has the colour of a warning, and its words follow two columns later.
-        let cells = &screen.buffer().content;
-        let legend = cells.windows(3).find(|it| it[0].symbol() == "▄" && it[2].symbol() == "=");
-        assert_eq!(legend.map(|it| it[0].fg == it[2].fg), is_warning, "{}", screen.text());
-    }
+        let text = screen.text();
+        let mut charts = text.lines().skip(4);
+        charts.find_map(|row| Some(row[..row.find(name)?].chars().count()))
+    };
+
+    assert_eq!(find("too few", [20.0, 20.0]), None);
+    assert_eq!(find("were", [20.0, 90.0]), None);
+    assert!(find("were too few", [90.0, 20.0]).unwrap() < find("too few", [20.0, 90.0]).unwrap());
 }
 
 #[test]

@@ -260,7 +260,7 @@ impl<'a> Charts<'a> {
         let values = &self.with_shortage(&serving);
 
         let value = self.at_cursor(Span::styled(self.describe_count(count), theme.capacity).bold());
-        let heading = self.count_heading(chart, value, self.describe_shortage(values, &serving));
+        let heading = self.count_heading(chart, value);
 
         let style = &|index: usize, height| {
             let is_missing = serving[index].is_none_or(|count| height > count);
@@ -268,6 +268,17 @@ impl<'a> Charts<'a> {
         };
         let curve = Curve { values, top: round_up(highest(values) + 0.5).ceil(), style };
         self.finish(frame, chart, heading, &curve, &[]);
+
+        // The name stands at the newest shortage, so that it is clear when that was.
+        let is_short = |index: &usize| values[*index] != serving[*index];
+        if let Some(last) = (0..values.len()).rfind(is_short) {
+            let first = (0..=last).rev().take_while(is_short).last().unwrap_or(last);
+            let share = highest(&values[first..=last]) / curve.top;
+            let words =
+                if self.ends_now && last + 1 == values.len() { "too few" } else { "were too few" };
+            let name = Span::styled(words, theme.warning);
+            chart.graph.label_peak(frame.buffer_mut(), [first, last], share, &name);
+        }
     }
 
     /// Returns the number of serving droplets at the cursor, or else the current one.
@@ -288,60 +299,18 @@ impl<'a> Charts<'a> {
         }
     }
 
-    /// Returns the heading of a number of droplets. The limits matter more than the shortage, and
-    /// their numbers more than their words.
-    fn count_heading(
-        &self,
-        chart: &Chart,
-        value: Line<'static>,
-        shortage: Option<Line<'static>>,
-    ) -> Heading<'static> {
+    /// Returns the heading of a number of droplets, with as much about the limits as fits.
+    fn count_heading(&self, chart: &Chart, value: Line<'static>) -> Heading<'static> {
         let policy = &self.context.cluster.policy;
         let label = self.context.theme().label;
         let heading = Heading { name: "Droplets", value, note: Line::default() };
-        let Some(limits) = describe_limits(self.context) else {
-            return Heading { note: shortage.unwrap_or_default(), ..heading };
-        };
-        let numbers = format!("{} to {}", policy.min, policy.max);
+        let Some(limits) = describe_limits(self.context) else { return heading };
 
-        let mut notes = Vec::new();
-        if let Some(shortage) = shortage {
-            for limits in [&limits, &numbers] {
-                let mut note = shortage.clone();
-                note.push_span(format!(" · {limits}"));
-                notes.push(note);
-            }
-        }
-        notes.extend([Line::styled(limits, label), Line::styled(numbers, label)]);
+        let notes =
+            [limits, format!("{} to {}", policy.min, policy.max)].map(|it| Line::styled(it, label));
         let shortest = Line::styled(format!("{}-{}", policy.min, policy.max), label);
         let note = notes.into_iter().find(|note| chart.fits(&heading, note)).unwrap_or(shortest);
         Heading { note, ..heading }
-    }
-
-    /// Explains the part of the chart above the serving droplets. That is only a warning while
-    /// droplets are missing.
-    fn describe_shortage(
-        &self,
-        raised: &[Option<f64>],
-        serving: &[Option<f64>],
-    ) -> Option<Line<'static>> {
-        let theme = self.context.theme();
-        if raised == serving {
-            return None;
-        }
-        let is_warning = self.ends_now && self.is_short_now();
-        let words = Line::from(vec![Span::styled("▄", theme.warning), " = too few".into()]);
-        Some(words.style(if is_warning { theme.warning } else { theme.label }))
-    }
-
-    fn is_short_now(&self) -> bool {
-        let cluster = self.context.cluster;
-        let serving = cluster.observation.as_ref().map_or(0, |seen| seen.serving().count()) as f64;
-        let mut needs = cluster.policy.targets.keys().filter_map(|&metric| {
-            let newest = value::series(cluster, metric, None)?.last()?;
-            self.needed(metric, newest)
-        });
-        needs.any(|needed| needed.value > serving)
     }
 
     /// Returns how many droplets would have kept a sample at its target, or 0 if there were enough.
