@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use tokio::sync::mpsc;
+use tokio::time::sleep;
 
 use super::prologue::{DemoRecording, SHOP, cannot_simulate};
 use super::{FAST_RANGE, cluster, handle_commands, versions};
@@ -14,7 +15,6 @@ use crate::io::hook::{Processes, SharedSettings};
 use crate::model::cluster::elapsed;
 use crate::simulator::{Scenario, SimulatedCloud};
 use crate::tui::Options;
-use tokio::time::sleep;
 
 pub struct VirtualDemo {
     pub worker: Handle,
