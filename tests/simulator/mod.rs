@@ -2,3 +2,4 @@
 
 mod lag;
 mod past;
+mod seeds;

@@ -72,10 +72,10 @@ impl World {
             self.scenario.consistency;
         let is_affected = kind_of_read(call)
             .is_some_and(|kind| late_reads == LateReads::All || late_reads == kind);
-        if lag.is_zero() || !is_affected || self.rng.f64() >= late_share {
+        if lag.is_zero() || !is_affected || self.call_rng.f64() >= late_share {
             return 0;
         }
-        ms(lag.mul_f64(1.0 - lag_jitter * self.rng.f64()))
+        ms(lag.mul_f64(1.0 - lag_jitter * self.call_rng.f64()))
     }
 
     /// Calls `read` with the account as it was this many milliseconds ago.

@@ -85,7 +85,11 @@ type Observer = Box<dyn FnMut(&Call, &World) + Send>;
 /// A simulated account.
 pub struct World {
     scenario: Arc<Scenario>,
+    /// Decides what happens to droplets, such as how long each one boots.
     rng: fastrand::Rng,
+    /// Decides the latency, the fault and the staleness of each call. With a single generator, one
+    /// more request would change every droplet that is created after it.
+    call_rng: fastrand::Rng,
     now_ms: i64,
     /// When droplets and load balancers were last updated.
     updated_ms: i64,
@@ -241,7 +245,7 @@ impl World {
         }
 
         let range = self.scenario.latency;
-        let latency = range.min + range.max.saturating_sub(range.min).mul_f64(self.rng.f64());
+        let latency = range.min + range.max.saturating_sub(range.min).mul_f64(self.call_rng.f64());
         Admission { call, latency, fault, headers }
     }
 
@@ -262,7 +266,7 @@ impl World {
         let since_start =
             Duration::from_millis(u64::try_from(self.now_ms - self.scenario_start_ms).unwrap_or(0));
         for config in &self.scenario.faults {
-            if config.affects(call, since_start) && self.rng.f64() < config.probability {
+            if config.affects(call, since_start) && self.call_rng.f64() < config.probability {
                 return config.fault();
             }
         }

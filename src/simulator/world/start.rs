@@ -48,6 +48,7 @@ impl World {
         let mut world = Self {
             scenario: Arc::new(scenario.clone()),
             rng: fastrand::Rng::with_seed(seed),
+            call_rng: fastrand::Rng::with_seed(!seed),
             now_ms: start_ms,
             updated_ms: start_ms,
             load_ms: start_ms,
