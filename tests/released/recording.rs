@@ -43,3 +43,8 @@ fn what_47db354_has_recorded_is_read_whole() {
 fn what_694cd97_has_recorded_is_read_whole() {
     assert_eq!(count_samples("694cd97"), [55, 55]);
 }
+
+#[test]
+fn what_fc60779_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("fc60779"), [53, 53, 53, 0]);
+}
