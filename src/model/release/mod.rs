@@ -20,6 +20,7 @@ pub(crate) use advice::{
 };
 pub use progress::ReleaseProgress;
 pub(crate) use progress::effort::Effort;
+pub(crate) use progress::outcome::describe_outcome;
 pub(crate) use progress::outline::{
     OutlineStep, ReplacedCount, StepKind, StepStatus, final_outline, outline,
     outline_during_snapshot,

@@ -3,6 +3,7 @@
 //! `outline` has the steps that every screen shows, and `time_left` the clock, from the `effort`.
 
 pub(super) mod effort;
+pub(super) mod outcome;
 pub(super) mod outline;
 pub(super) mod time_left;
 pub(super) mod waiting_base;
