@@ -11,12 +11,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::request_cost::{self, LEAST_RATE, Work};
+use super::request_cost::{self, LEAST_RATE, RequestCost, Work};
 use super::stepwise;
 use super::target::round_up;
 use crate::model::cluster::{Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed};
-use crate::model::policy::Policy;
 use crate::model::policy::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
+use crate::model::policy::{Decision, Policy, Reason};
 
 /// How far back the forecast looks.
 pub const FORECAST_RANGE: Duration = Duration::from_secs(14 * 86_400);
@@ -145,6 +145,28 @@ pub fn forecast(
         is_usual: expected.trust >= 1.0,
         later: may_remove.then(|| work.needed_later(&past, expected.trust, policy).max(droplets)),
     })
+}
+
+impl Decision {
+    /// Returns true if the droplets can carry the present load, and the forecast only asks for more
+    /// because it has guessed what a request costs.
+    pub(crate) fn rests_on_guess(&self, observation: &Observation, policy: &Policy) -> bool {
+        let forecast = match self.reason {
+            Reason::Target { need } => need.forecast,
+            Reason::Forecast { forecast } => Some(forecast),
+            _ => None,
+        };
+        if forecast.is_none_or(|forecast| round_up(forecast.work) > self.current) {
+            return false;
+        }
+
+        let Some(past) = PastRequests::new(&observation.requests, policy) else { return false };
+        let mut targets = policy.targets.iter().filter(|(metric, _)| can_be_forecast(**metric));
+        targets.any(|(&metric, &target)| {
+            let load = RecentLoad::new(&observation.history, metric, target, &past, observation.at);
+            load.is_some_and(|load| load.is_cost_guessed)
+        })
+    }
 }
 
 /// Returns the last steps before a droplet that is added now can serve, counted from now.
@@ -284,6 +306,7 @@ struct RecentLoad {
     levels: Vec<WorkLevel>,
     /// How much work a request per second is.
     per_request: f64,
+    is_cost_guessed: bool,
 }
 
 impl RecentLoad {
@@ -309,10 +332,12 @@ impl RecentLoad {
         }
 
         let works: Vec<Work> = samples.iter().filter_map(|sample| sample.work(target)).collect();
-        let per_request = request_cost::estimate(&works)?;
+        let cost = request_cost::estimate(&works)?;
+        let (RequestCost::Measured(per_request) | RequestCost::Guessed(per_request)) = cost;
+        let is_cost_guessed = matches!(cost, RequestCost::Guessed(_));
 
         let levels = samples.iter().map(|sample| sample.level(target, per_request)).collect();
-        Some(Self { levels, per_request })
+        Some(Self { levels, per_request, is_cost_guessed })
     }
 
     /// Returns true if all samples within `scale_up_after` show a need for more droplets.

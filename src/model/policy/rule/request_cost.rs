@@ -51,12 +51,20 @@ impl Work {
     }
 }
 
-/// Returns the work that one request per second causes. `None` without any sample.
-pub(crate) fn estimate(samples: &[Work]) -> Option<f64> {
+/// The work that one request per second causes.
+#[derive(Clone, Copy)]
+pub(crate) enum RequestCost {
+    Measured(f64),
+    /// The site is so quiet that its samples do not show what a request costs.
+    Guessed(f64),
+}
+
+/// Returns `None` without any sample.
+pub(crate) fn estimate(samples: &[Work]) -> Option<RequestCost> {
     let whole_cost = median(samples.iter().map(|work| work.total / work.rate))?;
     let rough_cost = median(samples.iter().map(Work::cautious_cost))?;
     if rough_cost >= whole_cost {
-        return Some(whole_cost);
+        return Some(RequestCost::Measured(whole_cost));
     }
 
     // A few samples from before or after a backup say more than all those with it.
@@ -67,9 +75,11 @@ pub(crate) fn estimate(samples: &[Work]) -> Option<f64> {
     let steady: Vec<Work> =
         samples.iter().copied().filter(|it| it.serving.fract() == 0.0).collect();
     Some(match Relation::of(&steady) {
-        Relation::Follows { slope } => slope.min(whole_cost),
-        Relation::Constant if !steady.iter().all(Work::is_idle) => whole_cost,
-        Relation::Constant | Relation::Unrelated => cautious_cost,
+        Relation::Follows { slope } => RequestCost::Measured(slope.min(whole_cost)),
+        Relation::Constant if !steady.iter().all(Work::is_idle) => {
+            RequestCost::Measured(whole_cost)
+        }
+        Relation::Constant | Relation::Unrelated => RequestCost::Guessed(cautious_cost),
     })
 }
 
