@@ -1,9 +1,14 @@
 //! The end of a problem. A finding also disappears while nothing checks it, such as during a
 //! reboot, so its end needs evidence.
 
-use super::{Finding, FindingGroup, FindingKind, RESOLVED, ReleaseFinding, release};
-use crate::model::cluster::{ClusterSpec, Health, Member, Metric, Observation, elapsed};
+use super::{
+    Finding, FindingGroup, FindingKind, RESOLVED, ReleaseFinding, group_findings, release,
+};
+use crate::model::cluster::{
+    ClusterSpec, Health, Member, Metric, Observation, Remedy, elapsed, short_list,
+};
 use crate::model::policy::{ErrorLevel, Policy};
+use crate::util::amount::dollars;
 
 impl Finding {
     /// Returns true if the cluster shows that a problem which is no longer found has really ended.
@@ -109,4 +114,55 @@ impl FindingGroup<'_> {
             _ => format!("{RESOLVED}: {}", self.what()),
         }
     }
+}
+
+/// Says what has become of the droplets of some findings.
+pub(crate) fn describe_droplets_now(
+    mut findings: Vec<&Finding>,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Vec<String> {
+    findings.sort_unstable_by_key(|finding| finding.droplet);
+    findings.dedup_by_key(|finding| finding.droplet);
+
+    let mut well = Vec::new();
+    let mut others = Vec::new();
+    for finding in findings {
+        let name = &finding.name;
+        match finding.droplet.and_then(|id| observation.member(id)) {
+            None => others.push(format!("{name} is gone")),
+            Some(_) if finding.has_ended(observation, spec, policy) => {
+                well.push(finding);
+            }
+            Some(member) if member.stage().is_detached() => {
+                others.push(format!("{name} was taken out of service"));
+            }
+            Some(_) => others.push(format!("{name} is no longer checked")),
+        }
+    }
+
+    let mut facts: Vec<String> =
+        group_findings(well).iter().map(|group| group.describe_end(false)).collect();
+    if !others.is_empty() {
+        facts.push(short_list(&others, String::clone));
+    }
+    facts
+}
+
+/// Names each clone that `detach` has taken out, because nothing else would ever remove it.
+pub(crate) fn remind_of_clones(findings: &[Finding]) -> Vec<String> {
+    let mut reminders = Vec::new();
+    for finding in findings {
+        let Some(id) = finding.droplet else { continue };
+        if finding.kind != FindingKind::TakenOut || !finding.is_removable {
+            continue;
+        }
+        let price = finding.price.map(|it| format!(" ({}/mo)", dollars(it))).unwrap_or_default();
+        let deletion = Remedy::Replace(id);
+        let name = &finding.name;
+        reminders
+            .push(format!("{name} is still out and billed{price}: delete it with `{deletion}`"));
+    }
+    reminders
 }

@@ -3,7 +3,8 @@
 //! Every output reads a problem as a `notice`. `list` collects them, `rank` orders them among the
 //! other news, and `lasting` has the words for messages that are read later. `failure`, `setup` and
 //! `certificate` find some of them, and `load` has those of the diagnosis. `cause` finds out why
-//! visitors suffer, and `explained` gives its words to the problems that it explains.
+//! visitors suffer, and `explained` gives its words to the problems that it explains. `lost_base`
+//! follows the base droplet from one observation to the next.
 //!
 //! The others start as a `finding`, which the library has released. `kind` lists those, `check` and
 //! `droplet` find them, and `text` and `solution` have their words. `release` has all of that for
@@ -21,6 +22,7 @@ mod kind;
 mod lasting;
 mod list;
 mod load;
+mod lost_base;
 mod notice;
 mod rank;
 mod release;
@@ -32,11 +34,13 @@ pub(crate) use cause::{CauseHistory, CauseKind, Circumstances, LikelyCause, Plac
 pub use check::{findings, other_limits};
 pub(crate) use check::{firewall_gaps, suspect_version, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
+pub(crate) use end::{describe_droplets_now, remind_of_clones};
 pub(crate) use failure::STATUS_PAGE;
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
 pub(crate) use list::{ProblemList, ProblemSources};
 pub(crate) use load::LoadText;
+pub(crate) use lost_base::{BaseState, describe_lost_base};
 pub(crate) use notice::{Notice, NoticeKind};
 pub(crate) use rank::Rank;
 pub use release::ReleaseFinding;
