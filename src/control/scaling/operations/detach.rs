@@ -7,8 +7,8 @@ use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Plan, PlanLine, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    Advice, DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone,
-    Observation, PROTECT_TAG, Remedy, Role, TakeOut,
+    Absence, Advice, DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone,
+    Observation, PROTECT_TAG, Remedy, Role, Stage, TakeOut,
 };
 use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
 use crate::model::release::Rollout;
@@ -23,7 +23,12 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let member = context.find_managed(id, |_| command(balancer, id))?;
 
     context.check_may_leave(member)?;
-    if !member.attached && !balancer.has(id) {
+    let is_out = !member.attached && !balancer.has(id);
+    // Only the tag of a take-out tells the service that the base droplet is out on purpose.
+    let lacks_record = member.role == Role::Base
+        && member.stage() == Stage::Out(Absence::Stray)
+        && observation.take_outs(spec).is_empty();
+    if is_out && !lacks_record {
         return Err(Refusal::NotChanged {
             name: member.droplet.name.clone(),
             why: NotChanged::Detached,
@@ -42,7 +47,10 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 
     let text = PlanLine::Advice(describe(member, balancer, observation));
     let mut plan = context.plan_one(Change::Detach(id), member, text, requests);
-    if let Some(shortage) = Shortage::without(member, observation, policy) {
+    if is_out {
+        let name = &member.droplet.name;
+        plan.warnings.push(format!("{name} is out already, so this only records that it is meant"));
+    } else if let Some(shortage) = Shortage::without(member, observation, policy) {
         // `up` would be refused while clones are being added.
         if observation.members.iter().any(|clone| observation.is_expected(clone)) {
             plan.warnings.push(format!("{}. New droplets are on their way", shortage.reason));
