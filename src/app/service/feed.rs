@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::alerts::{Alerts, Notification};
+use super::alerts::Alerts;
+use super::notification::Notification;
 use crate::control::worker::ClusterState;
 
 /// Follows one cluster as the service does, but sends nothing.

@@ -2,8 +2,8 @@
 //!
 //! `clusters` runs the control loops, and `documents` prints their evaluations for programs.
 //! `alerts` finds events that users should know about, `incident` sums them up at their end,
-//! `notify` queues them, and `send` sends one. `server` answers HTTP requests with the page of
-//! `metrics` and the operations of `function`.
+//! `notify` queues each `notification`, and `send` sends one. `server` answers HTTP requests with the
+//! page of `metrics` and the operations of `function`.
 //!
 //! Each cluster has the control loop of the interface to itself, so a new configuration restarts
 //! only the clusters that it changes. Metrics, health, notifications and the `scale.go` documents
@@ -19,6 +19,7 @@ mod feed;
 mod function;
 mod incident;
 mod metrics;
+mod notification;
 mod notify;
 mod send;
 mod server;
@@ -31,11 +32,12 @@ use std::time::Duration;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::time::{MissedTickBehavior, interval};
 
-use self::alerts::{Alerts, Notification};
+use self::alerts::Alerts;
 pub use self::args::{AutoArgs, listen_address};
 use self::clusters::{Clusters, Running};
 pub(crate) use self::config_in_use::find_config_in_use;
 pub use self::feed::NotificationFeed;
+use self::notification::Notification;
 use self::notify::Notifier;
 pub(crate) use self::send::send_test;
 use self::supervisor::{Heartbeat, ReloadRequests};
@@ -50,7 +52,6 @@ use crate::app::program::signals::Signals;
 use crate::app::program::token_expiry::expiry_warning;
 use crate::config::{AlertEvent, Config, Environment, Flags, ProgramConfig};
 use crate::model::cluster::short_list;
-use crate::model::findings::RESOLVED;
 
 /// How often the control loops are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -228,7 +229,7 @@ impl<'a> Service<'a> {
                 && let Some(recorder) = &self.session.recorder
                 && let Some(headline) = incident::headline(recorder, cluster, since).await
             {
-                notification.text = format!("{RESOLVED}: {headline}");
+                notification.set_past(&headline);
             }
             add_anomalies(&mut notification, running);
             self.notifier.send(&notification);

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::alerts::Notification;
+use super::notification::Notification;
 use super::send::{SendError, send};
 use crate::config::{AlertEvent, Receiver, Subscription};
 
@@ -238,6 +238,7 @@ mod tests {
             event: AlertEvent::CannotScale,
             resolved: None,
             text,
+            present: String::new(),
             ends_incident: None,
             prevents_scaling: false,
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::droplet::{check_disk, check_droplet, check_metrics, check_serving, power_on_command};
 use super::{Finding, FindingKind, release};
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, ReleaseKind, elapsed};
-use crate::model::policy::{ErrorLevel, Limits, Policy};
+use crate::model::policy::{ErrorLevel, Limits, Policy, recurring_error_percent};
 use crate::model::release::{Deployment, Rollout, lasting_rollback_command};
 use crate::util::sort::Sort;
 
@@ -148,18 +148,36 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     else {
         return None;
     };
+    Some(errors_finding(mean_percent, observation, spec, policy))
+}
 
+/// Finds server errors that go on with pauses, as in a crash loop.
+pub(super) fn check_recurring_errors(
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Option<Finding> {
+    let percent = recurring_error_percent(observation, &spec.timing, policy)?;
+    Some(errors_finding(percent, observation, spec, policy))
+}
+
+fn errors_finding(
+    percent: f64,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    policy: &Policy,
+) -> Finding {
     // During an overload, a rollback would only take droplets away.
     let running = Rollout::running(observation, spec, policy);
     let is_overloaded = running.is_some_and(|rollout| rollout.is_overload_to_blame());
     let released = if is_overloaded { None } else { suspect_version(observation) };
     let command = if released.is_some() { lasting_rollback_command(observation) } else { None };
-    let kind = FindingKind::ServerErrors { percent: mean_percent, released };
-    Some(Finding { command, ..Finding::for_cluster(kind) })
+    let kind = FindingKind::ServerErrors { percent, released };
+    Finding { command, ..Finding::for_cluster(kind) }
 }
 
 /// Returns the version of a running or recent release, if it can be rolled back.
-pub(crate) fn suspect_version(observation: &Observation) -> Option<String> {
+fn suspect_version(observation: &Observation) -> Option<String> {
     let record = observation.release_record()?;
     if record.kind != ReleaseKind::Release || record.has_failed() {
         return None;

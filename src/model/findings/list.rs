@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 
+use super::check::check_recurring_errors;
 use super::explained::Insight;
 use super::{Finding, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings};
 use crate::model::policy::diagnosis::Basis;
@@ -47,11 +48,10 @@ impl ProblemList {
         }
 
         let Assessment { are_errors_unanswered, are_errors_diluted, .. } = *sources.assessment;
-        Self::assemble(
-            sources.findings,
-            notices,
-            Insight { cause, are_errors_unanswered, are_errors_diluted },
-        )
+        let recurring_errors = check_recurring_errors(observation, spec, policy);
+        let insight =
+            Insight { cause, are_errors_unanswered, are_errors_diluted, recurring_errors };
+        Self::assemble(sources.findings, notices, insight)
     }
 
     /// Returns the list for droplets that are not evaluated, such as a group that is only watched.
@@ -104,6 +104,14 @@ impl ProblemList {
 
     pub fn cause(&self) -> Option<&LikelyCause> {
         self.insight.cause.as_ref()
+    }
+
+    /// Returns the errors that go on. The list itself only has them after three samples in a row.
+    pub fn ongoing_errors(&self) -> Option<Notice> {
+        if let Some(lasting) = self.iter().find(|problem| problem.is_about_errors()) {
+            return Some(lasting.clone());
+        }
+        self.describe(&self.insight.recurring_errors).pop()
     }
 
     pub fn are_errors_unanswered(&self) -> bool {

@@ -32,7 +32,7 @@ mod text;
 
 pub(crate) use cause::{CauseHistory, CauseKind, Circumstances, LikelyCause, Place};
 pub use check::{findings, other_limits};
-pub(crate) use check::{firewall_gaps, suspect_version, watched_findings};
+pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use end::{describe_droplets_now, remind_of_clones};
 pub(crate) use failure::STATUS_PAGE;

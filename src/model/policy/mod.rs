@@ -24,9 +24,9 @@ mod words;
 
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use evidence::assessment::{
-    Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, Fit, Harm, Hold,
-    HoldEnd, LASTING_SAMPLES, Ruler, Side, are_errors_high_twice, format_estimate, format_rate,
-    format_requests,
+    Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, ErrorReport, Fit,
+    Harm, Hold, HoldEnd, LASTING_SAMPLES, NEWS_INTERVAL, Ruler, Side, format_estimate, format_rate,
+    format_requests, recurring_error_percent,
 };
 pub(crate) use evidence::diagnosis::{
     CLEARLY_MORE, Evidence, LoadDiagnosis, LoadSource, LostTraffic, Past, RESPONSE_STEPS,

@@ -1,60 +1,120 @@
 //! Finds the events that are going on in a cluster, whether or not they were reported.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::time::Duration;
 
-use super::{AlertKey, CANNOT_SCALE, FAILING_CHECKS, MISSING_METRICS, NO_HELP, SERVER_ERRORS};
+use jiff::Timestamp;
+
+use super::machine::Reading;
+use super::{
+    AlertKey, CANNOT_SCALE, DAY, FAILING_CHECKS, LOST_BASE, MISSING_METRICS, NO_HELP,
+    SERVER_ERRORS, Subject, TRAFFIC_LOST,
+};
 use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState, Evaluation};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{
-    FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Verdict, Work, elapsed,
+    FailureRecord, Observation, Problem, ReleaseKind, ReleaseState, Work, elapsed,
 };
 use crate::model::findings::{
-    Finding, FindingKey, FindingKind, Level, LikelyCause, Notice, NoticeKind, ProblemList,
-    ReleaseFinding, STATUS_PAGE, suspect_version,
+    Finding, FindingKey, FindingKind, Level, LikelyCause, Notice, NoticeKind, Place, ProblemList,
+    ReleaseFinding, STATUS_PAGE, describe_lost_base,
 };
-use crate::model::policy::{
-    Decision, ErrorLevel, Reason, Refusal, ScalingAction, are_errors_high_twice,
-};
-use crate::model::release::{remark_on_share, remark_on_times};
+use crate::model::policy::{Decision, ErrorReport, NEWS_INTERVAL, Reason, Refusal, ScalingAction};
+use crate::model::release::describe_outcome;
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
 
 const AFTER_PROBE: &str =
     "The errors began during a test of the learned limit, which autoscaling has ended";
 
+/// Longer than other delays, because the end of an outage only shows at the next attempt.
+const UNREAD_DELAY: Duration = Duration::from_secs(600);
+
+/// An event that goes on, as its alarm would describe it.
 #[derive(Default)]
 pub(super) struct CurrentAlert {
     pub text: String,
-    /// It follows the text, but is no part of the message about the end.
     pub cause: Option<LikelyCause>,
-    /// Whether its cause is known to have lasted, so that it is reported at once.
+    /// Whether it is known to have lasted, so that it is reported at once.
     pub has_lasted: bool,
+    /// For how long it is known to have gone on.
+    pub age: Duration,
+    /// The problems of single droplets that it is about.
+    pub findings: Vec<Finding>,
+    pub facts: HashSet<Fact>,
+    pub errors: Option<ErrorReport>,
+    /// How often the alarm is repeated, if it is.
+    pub reminder: Option<Duration>,
 }
 
-/// What the cluster's state does not show.
-#[derive(Clone, Copy)]
-pub(super) struct Known<'a> {
-    /// The number of the last release, or 0 if there was none.
-    pub release: Option<u32>,
-    pub metrics_outage: Option<&'a Problem>,
-    pub has_unread_lasted: bool,
-    /// Whether server errors were reported in the last hour.
-    pub had_errors: bool,
+/// Something that is worth another alarm if the earlier ones have not said it.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) enum Fact {
+    /// Where to look for the cause of errors.
+    Cause(Place),
+    /// A mistake in the setup that prevents scaling.
+    Mistake(FindingKey),
+    ErroredBalancer,
+    /// The requests fell again at this time.
+    FurtherFall(Timestamp),
+    /// Several droplets fail their check for one reason.
+    SharedFailure,
+}
+
+impl From<String> for CurrentAlert {
+    fn from(text: String) -> Self {
+        Self { text, ..Self::default() }
+    }
+}
+
+impl CurrentAlert {
+    fn with_cause(text: String, cause: Option<&LikelyCause>) -> Self {
+        Self { cause: cause.cloned(), ..text.into() }
+    }
+
+    pub fn message(&self) -> String {
+        match &self.cause {
+            Some(cause) => format!("{}. {}", self.text, cause.text()),
+            None => self.text.clone(),
+        }
+    }
+
+    /// Returns what the machine needs to know, given what has been sent.
+    pub fn reading(&self, sent: &Self) -> Reading {
+        let news_after = if !self.facts.is_subset(&sent.facts) {
+            Some(Duration::ZERO)
+        } else if self.is_worse_than(sent) {
+            Some(NEWS_INTERVAL)
+        } else {
+            self.reminder
+        };
+        Reading::GoesOn { has_lasted: self.has_lasted, news_after }
+    }
+
+    pub fn is_worse_than(&self, sent: &Self) -> bool {
+        let (Some(errors), Some(reported)) = (&self.errors, &sent.errors) else { return false };
+        self.has_lasted && errors.is_much_worse_than(reported)
+    }
 }
 
 #[derive(Default)]
 pub(super) struct CurrentAlerts {
-    alerts: BTreeMap<AlertKey, CurrentAlert>,
+    pub alerts: BTreeMap<AlertKey, CurrentAlert>,
+    /// The alerts that stay open although their event is not found.
+    pub lingering: BTreeSet<AlertKey>,
 }
 
 impl CurrentAlerts {
+    /// `known_release` is the number of the last release that was seen, and `unread_for` says for how
+    /// long metrics that decisions depend on have been missing.
     pub fn find(
         cluster: &ClusterState,
         problems: &ProblemList,
-        known: Known<'_>,
-    ) -> BTreeMap<AlertKey, CurrentAlert> {
+        known_release: Option<u32>,
+        unread_for: Duration,
+    ) -> Self {
         let mut alerts = Self::default();
         match &cluster.connection {
             ConnectionState::Starting => {}
@@ -65,105 +125,120 @@ impl CurrentAlerts {
                 );
                 let event =
                     if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
-                alerts.add(event, None, format!("cannot read the cluster. {error}"));
+                alerts.add(AlertKey::of(event), format!("cannot read the cluster. {error}"));
             }
-            ConnectionState::Live => alerts.add_evaluation(cluster, problems, known),
-        }
-
-        for problem in problems.iter() {
-            if problem.kind == NoticeKind::Certificate {
-                alerts.append(AlertEvent::CertificateExpiring, &problem.text());
+            ConnectionState::Live => {
+                alerts.add_evaluation(cluster, problems, unread_for);
+                alerts.add_verdict(cluster, known_release);
             }
         }
-        alerts.alerts
+
+        // A certificate is a problem for weeks, and one message is easily forgotten. The list has the
+        // most urgent one first.
+        for problem in problems.iter().filter(|it| it.kind == NoticeKind::Certificate) {
+            let alert = alerts.append(AlertEvent::CertificateExpiring, &problem.text());
+            alert.reminder.get_or_insert(if problem.level == Level::Error { DAY } else { DAY * 7 });
+        }
+        alerts
     }
 
-    /// The first text for an event and its subject takes precedence.
-    fn add(&mut self, event: AlertEvent, subject: Option<u64>, text: String) {
-        let key = AlertKey { subject, ..AlertKey::of(event) };
-        self.alerts.entry(key).or_insert(CurrentAlert { text, cause: None, has_lasted: false });
-    }
-
-    fn add_with_cause(&mut self, key: AlertKey, text: String, cause: Option<&LikelyCause>) {
-        self.alerts.entry(key).or_insert(CurrentAlert {
-            text,
-            cause: cause.cloned(),
-            has_lasted: false,
-        });
+    /// The first alert for a key takes precedence, and is returned.
+    pub fn add(&mut self, key: AlertKey, alert: impl Into<CurrentAlert>) -> &mut CurrentAlert {
+        self.alerts.entry(key).or_insert(alert.into())
     }
 
     /// Adds one of several independent causes of an event.
-    fn append(&mut self, event: AlertEvent, cause: &str) {
-        let text = &mut self.alerts.entry(AlertKey::of(event)).or_default().text;
-        if !text.is_empty() {
-            text.push_str("; ");
+    fn append(&mut self, event: AlertEvent, cause: &str) -> &mut CurrentAlert {
+        let alert = self.alerts.entry(AlertKey::of(event)).or_default();
+        if !alert.text.is_empty() {
+            alert.text.push_str("; ");
         }
-        text.push_str(cause);
+        alert.text.push_str(cause);
+        alert
     }
 
-    fn add_evaluation(&mut self, cluster: &ClusterState, problems: &ProblemList, known: Known<'_>) {
-        if let Some(evaluation) = &cluster.evaluation {
-            self.add_diagnosis(evaluation, problems);
-        }
+    fn add_evaluation(
+        &mut self,
+        cluster: &ClusterState,
+        problems: &ProblemList,
+        unread_for: Duration,
+    ) {
+        self.add_errors(cluster, problems);
+        self.add_useless_clones(cluster, problems);
         if let Some(problem) = problems.iter().find(|it| it.kind == NoticeKind::ErroredBalancer) {
-            self.add(AlertEvent::TrafficLost, None, problem.text());
+            self.add(TRAFFIC_LOST, problem.text()).facts.insert(Fact::ErroredBalancer);
         }
+        self.add_findings(cluster, problems);
+        for problem in problems.iter() {
+            self.add_failure(problem, cluster);
+        }
+        self.add_decision(cluster);
+
+        if unread_for >= UNREAD_DELAY
+            && let Some(text) = cluster.metrics_outage.as_ref().map(describe_outage)
+        {
+            let alert = CurrentAlert { has_lasted: true, age: unread_for, ..text.into() };
+            self.add(MISSING_METRICS, alert);
+        }
+    }
+
+    pub fn add_lost_base(&mut self, observation: &Observation, cluster: &ClusterState) {
+        self.lingering.insert(LOST_BASE);
+        let mut findings = cluster.findings.iter().filter(|it| it.droplet == observation.base);
+        if let Some(finding) = findings.find(|it| it.kind == FindingKind::Detached) {
+            let alert =
+                self.add(LOST_BASE, describe_lost_base(finding, observation, &cluster.spec));
+            alert.has_lasted = observation.serving().next().is_none();
+            alert.findings.push(finding.clone());
+        }
+    }
+
+    fn add_errors(&mut self, cluster: &ClusterState, problems: &ProblemList) {
+        let Some(errors) = problems.ongoing_errors() else { return };
+        let is_after_probe =
+            cluster.evaluation.as_ref().is_some_and(|it| it.diagnosis.has_probe_failed());
+        let mut alert = if is_after_probe {
+            format!("{}. {AFTER_PROBE}", errors.lasting_text()).into()
+        } else if errors.kind == NoticeKind::Explained {
+            CurrentAlert::with_cause(errors.what.clone(), problems.cause())
+        } else {
+            errors.lasting_text().into()
+        };
+
+        alert.has_lasted = problems.iter().any(Notice::is_about_errors);
+        // Errors only go on from their third sample.
+        alert.age = cluster.spec.timing.metrics_step * 2;
+        alert.facts.extend(alert.cause.as_ref().and_then(|it| it.kind.place()).map(Fact::Cause));
+        if let Some(FindingKind::ServerErrors { percent, .. }) = errors.finding_kind()
+            && let Some(observation) = &cluster.observation
+        {
+            alert.errors = ErrorReport::new(*percent, observation, &cluster.policy);
+        }
+        self.add(SERVER_ERRORS, alert);
+    }
+
+    fn add_findings(&mut self, cluster: &ClusterState, problems: &ProblemList) {
         let (explained, others): (Vec<&Notice>, Vec<&Notice>) =
             problems.iter().partition(|problem| problem.kind == NoticeKind::Explained);
-        for problem in explained {
-            // Droplets that fail their check in turns have one problem, and not one each.
-            let key = if problem.is_about_errors() { SERVER_ERRORS } else { FAILING_CHECKS };
-            self.add_with_cause(key, problem.what.clone(), cluster.cause());
-        }
-        if let Some(problem) = others.iter().find(|it| it.kind == NoticeKind::Unanswered) {
-            self.add(AlertEvent::ServerErrors, None, problem.lasting_text());
+        // Droplets that fail their check in turns have one problem, and not one each.
+        if let Some(problem) = explained.iter().find(|problem| !problem.is_about_errors()) {
+            let alert = CurrentAlert::with_cause(problem.what.clone(), cluster.cause());
+            self.add(FAILING_CHECKS, alert);
         }
         for finding in others.into_iter().flat_map(|problem| &problem.findings) {
             if is_mistake(finding) {
-                self.append(AlertEvent::CannotScale, &finding.lasting_text());
+                let alert = self.append(AlertEvent::CannotScale, &finding.lasting_text());
+                alert.facts.insert(Fact::Mistake(finding.key()));
             } else if !may_pass(finding, cluster) && !may_be_reboot(finding, cluster) {
                 self.add_finding(finding);
             }
         }
-        if known.had_errors {
-            self.add_returning_errors(cluster, problems);
-        }
-        if let Some(observation) = &cluster.observation {
-            self.add_verdict(observation, known.release);
-        }
-        for problem in problems.iter() {
-            self.add_failure(problem, cluster);
-        }
 
-        if let Some(decision) = &cluster.decision {
-            self.add_decision(decision, cluster, known);
-        }
-        if known.has_unread_lasted
-            && let Some(text) = known.metrics_outage.map(describe_outage)
-        {
-            let alert = self.alerts.entry(MISSING_METRICS);
-            alert.or_insert(CurrentAlert { text, cause: None, has_lasted: true });
-        }
-    }
-
-    /// Errors that return are reported after two samples instead of three.
-    fn add_returning_errors(&mut self, cluster: &ClusterState, problems: &ProblemList) {
-        let Some(observation) = &cluster.observation else { return };
-        let level = ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy);
-        let ErrorLevel::High { percent } = level else { return };
-        if !are_errors_high_twice(observation, &cluster.spec.timing, &cluster.policy) {
-            return;
-        }
-        // After a release, the next sample brings a finding that names it and the way back.
-        if suspect_version(observation).is_some() {
-            return;
-        }
-
-        let finding = Finding::for_cluster(FindingKind::ServerErrors { percent, released: None });
-        for problem in problems.describe([&finding]) {
-            let text =
-                if problem.kind == NoticeKind::Explained { problem.what } else { problem.text() };
-            self.add_with_cause(SERVER_ERRORS, text, problems.cause());
+        if let Some(shared) = self.alerts.get_mut(&FAILING_CHECKS) {
+            let fails_check =
+                |it: &&Finding| matches!(it.kind, FindingKind::Unhealthy | FindingKind::FailsCheck);
+            shared.findings = cluster.findings.iter().filter(fails_check).cloned().collect();
+            shared.facts.insert(Fact::SharedFailure);
         }
     }
 
@@ -171,44 +246,36 @@ impl CurrentAlerts {
     fn add_failure(&mut self, notice: &Notice, cluster: &ClusterState) {
         let text = notice.lasting_text();
         if notice.kind == NoticeKind::OverdueCreation {
-            self.add_notice(notice.kind, text, false);
+            self.add_notice(notice.kind, text.into());
             return;
         }
 
         let Some(observation) = &cluster.observation else { return };
         if notice.kind == NoticeKind::Unconfirmed && !observation.backoffs.is_empty() {
             let text = format!("{}, and the previous clone has failed. {SEE_HISTORY}", notice.what);
-            self.add_notice(NoticeKind::Failure(Work::Addition), text, false);
+            self.add_notice(NoticeKind::Failure(Work::Addition), text.into());
             return;
         }
 
         let NoticeKind::Failure(work) = notice.kind else { return };
         let Some(record) = observation.last_failure(work) else { return };
+        let age = elapsed(record.since, observation.at);
+        let alert = CurrentAlert { has_lasted: true, age, ..text.into() };
         if record.refuses_token() {
-            self.add(AlertEvent::TokenRefused, None, text);
+            self.add(AlertKey::of(AlertEvent::TokenRefused), alert);
         } else if is_lasting(&record, cluster) && work == Work::Release {
-            let key = AlertKey::of(AlertEvent::ReleaseProblem);
-            self.alerts.insert(key, CurrentAlert { text, cause: None, has_lasted: true });
+            self.alerts.insert(AlertKey::of(AlertEvent::ReleaseProblem), alert);
         } else if is_lasting(&record, cluster) {
-            self.add_notice(notice.kind, text, true);
+            self.add_notice(notice.kind, alert);
         }
     }
 
-    fn add_notice(&mut self, kind: NoticeKind, text: String, has_lasted: bool) {
-        let key = AlertKey { notice: Some(kind), ..AlertKey::of(AlertEvent::CannotScale) };
-        self.alerts.insert(key, CurrentAlert { text, cause: None, has_lasted });
+    fn add_notice(&mut self, kind: NoticeKind, alert: CurrentAlert) {
+        self.alerts.insert(AlertKey { subject: Subject::Notice(kind), ..CANNOT_SCALE }, alert);
     }
 
-    /// A diagnosis is sent as the event that it explains. It says more than the finding would.
-    fn add_diagnosis(&mut self, evaluation: &Evaluation, problems: &ProblemList) {
-        let Evaluation { diagnosis, decision, .. } = evaluation;
-        if let Some(errors) = problems.iter().find(|problem| problem.is_about_errors())
-            && diagnosis.has_probe_failed()
-        {
-            let text = format!("{}. {AFTER_PROBE}", errors.lasting_text());
-            self.add(AlertEvent::ServerErrors, None, text);
-        }
-
+    fn add_useless_clones(&mut self, cluster: &ClusterState, problems: &ProblemList) {
+        let Some(Evaluation { diagnosis, decision, .. }) = &cluster.evaluation else { return };
         let is_in_vain = decision.is_addition_in_vain() && !diagnosis.is_trying(decision);
         if !is_in_vain && !diagnosis.has_failed_trial() {
             return;
@@ -218,40 +285,45 @@ impl CurrentAlerts {
         let of_trial = warnings.clone().find(|it| it.kind == NoticeKind::Trial);
         let Some(problem) = of_trial.or_else(|| warnings.next()) else { return };
 
-        match problems.cause() {
+        let alert = match problems.cause() {
             Some(cause) if problem.solution.is_empty() => {
-                self.add_with_cause(NO_HELP, problem.what.clone(), Some(cause));
+                CurrentAlert::with_cause(problem.what.clone(), Some(cause))
             }
             None if problem.solution.is_empty() && diagnosis.has_harm() => {
-                let text =
-                    format!("{}. See what fails with `dropscale logs --summary`", problem.what);
-                self.add_with_cause(NO_HELP, text, None);
+                format!("{}. See what fails with `dropscale logs --summary`", problem.what).into()
             }
-            _ => self.add_with_cause(NO_HELP, problem.text(), None),
-        }
+            _ => problem.text().into(),
+        };
+        self.add(NO_HELP, alert);
     }
 
     fn add_finding(&mut self, finding: &Finding) {
-        let droplet = finding.droplet.map(|id| id.0);
-        let (event, subject) = match &finding.kind {
-            FindingKind::ServerErrors { .. } => (AlertEvent::ServerErrors, None),
-            FindingKind::DiskFull { .. } => (AlertEvent::DiskFull, droplet),
-            FindingKind::NotDrained(_) => (AlertEvent::CannotScale, droplet),
-            FindingKind::Release(_) => (AlertEvent::ReleaseProblem, None),
+        let event = match &finding.kind {
+            FindingKind::DiskFull { .. } => AlertEvent::DiskFull,
+            FindingKind::NotDrained(_) => AlertEvent::CannotScale,
+            FindingKind::Release(_) => AlertEvent::ReleaseProblem,
             FindingKind::DetachedTogether
             | FindingKind::MassFailure(_)
             | FindingKind::Off
             | FindingKind::NeverActive
             | FindingKind::FailsCheck
-            | FindingKind::Unhealthy => (AlertEvent::DropletFailing, droplet),
+            | FindingKind::Unhealthy => AlertEvent::DropletFailing,
             _ => return,
         };
-        self.add(event, subject, finding.lasting_text());
+
+        let mut key = AlertKey::of(event);
+        let mut alert = CurrentAlert::from(finding.lasting_text());
+        if let Some(id) = finding.droplet {
+            key.subject = Subject::Droplet(id);
+            alert.findings.push(finding.clone());
+        }
+        self.add(key, alert);
     }
 
     /// Adds the verdict about a release that is in progress, or that another machine has judged and
     /// ended between two refreshes.
-    fn add_verdict(&mut self, observation: &Observation, known_release: Option<u32>) {
+    fn add_verdict(&mut self, cluster: &ClusterState, known_release: Option<u32>) {
+        let Some(observation) = &cluster.observation else { return };
         let Some(release) = &observation.release else { return };
         let is_new = known_release.is_some_and(|known| release.number > known);
         if observation.releasing.is_none() && !is_new {
@@ -262,77 +334,48 @@ impl CurrentAlerts {
             return;
         }
 
-        let number = Some(record.id.into());
-        let in_use = observation.image_label(release.in_use.image);
-        let caveats = observation.caveats(&record);
-        let why = match &record.verdict {
-            Some(verdict) => format!(" ({}){}", verdict.reason_with(caveats), caveats.remarks()),
-            None => String::new(),
+        let event = match release.state {
+            ReleaseState::Trial => return,
+            ReleaseState::Accepted => AlertEvent::ReleaseAccepted,
+            ReleaseState::Rejected => AlertEvent::ReleaseRejected,
         };
-
-        match release.state {
-            ReleaseState::Trial => {}
-            ReleaseState::Accepted => {
-                let is_unchecked = matches!(record.verdict, Some(Verdict::NotChecked(_)));
-                let result = if is_unchecked { "is not checked" } else { "works" };
-                let remark = remark_on_times(observation);
-                let text = format!("{in_use} {result} and replaces the other clones{why}{remark}");
-                self.add(AlertEvent::ReleaseAccepted, number, text);
-            }
-            ReleaseState::Rejected if observation.renewal().is_some() => {
-                let text = format!("the renewal has stopped, and {in_use} stays in use{why}");
-                self.add(AlertEvent::ReleaseRejected, number, text);
-            }
-            ReleaseState::Rejected => {
-                let rejected = observation.version_name(&release.other);
-                let doubt = remark_on_share(&record, observation);
-                let is_served =
-                    observation.serving().any(|member| observation.runs_rejected(member));
-                let state = if observation.releasing.is_some() {
-                    format!("{rejected} is being rolled back to {in_use}")
-                } else if is_served {
-                    format!("{in_use} is in use again, but not every droplet runs it")
-                } else {
-                    format!("{rejected} was rolled back, and {in_use} is in use again")
-                };
-                let text = format!("{state}{why}{doubt}");
-                self.add(AlertEvent::ReleaseRejected, number, text);
-            }
-        }
+        let key = AlertKey { event, subject: Subject::Release(record.id.into()) };
+        self.add(key, describe_outcome(release, &record, observation));
     }
 
-    fn add_decision(&mut self, decision: &Decision, cluster: &ClusterState, known: Known<'_>) {
+    fn add_decision(&mut self, cluster: &ClusterState) {
+        let Some(decision) = &cluster.decision else { return };
+        let Some(observation) = &cluster.observation else { return };
         let lacks_data = matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing);
-        let is_explained = is_balancer_errored(cluster)
-            || (known.metrics_outage.is_none() && self.alerts.contains_key(&NO_HELP));
-        if lacks_data && !is_explained {
-            let text = match known.metrics_outage.map(describe_outage) {
-                Some(cause) => format!("{}, because dropscale {cause}", decision.why()),
-                None => decision.why(),
-            };
-            let key = if known.metrics_outage.is_some() { MISSING_METRICS } else { CANNOT_SCALE };
-            self.alerts.entry(key).or_insert(CurrentAlert { text, cause: None, has_lasted: false });
+        if lacks_data && observation.errored_balancer().is_none() {
+            if let Some(cause) = cluster.metrics_outage.as_ref().map(describe_outage) {
+                self.add(MISSING_METRICS, format!("{}, because dropscale {cause}", decision.why()));
+            } else if !self.alerts.contains_key(&NO_HELP) {
+                self.add(CANNOT_SCALE, decision.why());
+            }
         }
 
         for refusal in &decision.blocked_by {
             match refusal {
                 Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
-                    self.add_with_cause(
-                        AlertKey::of(AlertEvent::AtMaximum),
-                        describe_limit(refusal, decision, cluster),
-                        cluster.cause(),
-                    );
+                    let is_harmless = cluster.assessment().is_some_and(|it| it.harm.is_none());
+                    if is_harmless && decision.rests_on_guess(observation, &cluster.policy) {
+                        continue;
+                    }
+                    let text = describe_limit(refusal, decision, cluster);
+                    let alert = CurrentAlert::with_cause(text, cluster.cause());
+                    self.add(AlertKey::of(AlertEvent::AtMaximum), alert);
                 }
                 // The diagnosis has said why no clone is added.
                 Refusal::MassFailure(_) if self.alerts.contains_key(&NO_HELP) => {}
                 Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
                     let text = format!("{refusal}. {SEE_HISTORY}");
-                    self.add_notice(NoticeKind::Failure(Work::Addition), text, false);
+                    self.add_notice(NoticeKind::Failure(Work::Addition), text.into());
                 }
                 // The outage is reported when it has lasted, whether or not it holds up a removal.
                 Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => {}
                 _ if refusal.needs_attention() => {
-                    self.add(AlertEvent::CannotScale, None, cluster.explain(refusal).to_string());
+                    self.add(CANNOT_SCALE, cluster.explain(refusal).to_string());
                 }
                 _ => {}
             }
@@ -342,7 +385,7 @@ impl CurrentAlerts {
         if let Some(Next::Blocked(BlockReason::Refused(Some(_), refusal))) = cluster.outlook()
             && refusal.needs_attention()
         {
-            self.add(AlertEvent::CannotScale, None, cluster.explain(&refusal).to_string());
+            self.add(CANNOT_SCALE, cluster.explain(&refusal).to_string());
         }
     }
 }
@@ -403,16 +446,8 @@ fn may_be_reboot(finding: &Finding, cluster: &ClusterState) -> bool {
     is_reported && failing_for < cluster.spec.timing.longest_reboot_trace()
 }
 
-pub(super) fn is_balancer_errored(cluster: &ClusterState) -> bool {
-    cluster.observation.as_ref().is_some_and(|seen| seen.errored_balancer().is_some())
-}
-
 fn describe_outage(outage: &Problem) -> String {
     format!("{outage}. Check {STATUS_PAGE}")
-}
-
-pub(super) fn mistakes(problems: &ProblemList) -> HashSet<FindingKey> {
-    problems.findings().filter(|finding| is_mistake(finding)).map(Finding::key).collect()
 }
 
 /// Returns true for a mistake in the setup that prevents scaling.

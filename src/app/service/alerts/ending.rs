@@ -1,124 +1,146 @@
 //! Whether an alert is really over, and the words for its end. A problem also disappears while nothing
 //! checks it, so its end needs evidence.
 
-use super::{AlertKey, CANNOT_SCALE, NO_HELP};
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::current::Fact;
+use super::machine::Reading;
+use super::{Alert, AlertKey, CANNOT_SCALE, MISSING_METRICS, NO_HELP, SERVER_ERRORS, Subject};
 use crate::config::AlertEvent;
 use crate::control::worker::{ClusterState, ConnectionState};
-use crate::model::cluster::{DropletId, Health, Member, Work, short_list};
-use crate::model::findings::{Finding, FindingKind, GONE, NoticeKind, RESOLVED};
-use crate::model::policy::ErrorLevel;
+use crate::model::cluster::{Health, Work, elapsed, format_duration, round_estimate};
+use crate::model::findings::{
+    Finding, NoticeKind, RESOLVED, describe_droplets_now, remind_of_clones,
+};
+use crate::model::policy::{ErrorLevel, Harm};
+
+/// A problem that is found this soon after the start of the service may be much older.
+const FIRST_REFRESH: Duration = Duration::from_secs(60);
+
+/// Returns the reading of an alert whose event is not found at the moment.
+pub(super) fn read_absence(key: AlertKey, alert: &Alert, cluster: &ClusterState) -> Reading {
+    if key == SERVER_ERRORS {
+        return read_errors(cluster);
+    }
+
+    let is_firing = alert.machine.is_firing();
+    // An operation that follows a short outage must not make that look like a long one.
+    let needs_proof = !is_firing && [CANNOT_SCALE, NO_HELP, MISSING_METRICS].contains(&key);
+    let is_undecided = alert.machine.was_seen() && !needs_proof && may_continue(key, cluster);
+    let has_failing_droplet = is_firing
+        && key.event == AlertEvent::DropletFailing
+        && alert.sent.findings.iter().any(|finding| still_fails(finding, cluster));
+    if is_undecided || has_failing_droplet { Reading::Lingers } else { Reading::Gone }
+}
+
+fn read_errors(cluster: &ClusterState) -> Reading {
+    let Some(observation) = &cluster.observation else { return Reading::Unknown };
+    if cluster.connection != ConnectionState::Live {
+        return Reading::Unknown;
+    }
+
+    let is_diluted = cluster.assessment().is_some_and(|it| it.are_errors_diluted);
+    match ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy) {
+        ErrorLevel::Tolerated if is_diluted => Reading::Lingers,
+        ErrorLevel::Tolerated => Reading::Gone,
+        _ if newest_error_percent(cluster).is_some() => Reading::Blip,
+        _ => Reading::Unknown,
+    }
+}
+
+fn newest_error_percent(cluster: &ClusterState) -> Option<f64> {
+    let recent = cluster.observation.as_ref()?.recent_responses(&cluster.spec.timing)?;
+    Some(recent.last()?.error_share() * 100.0)
+}
 
 /// Returns true if it is not known yet whether an event is over.
-pub(super) fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
+fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
     if cluster.connection != ConnectionState::Live || cluster.is_operating() {
         return true;
     }
 
-    let observation = cluster.observation.as_deref();
-    match key.event {
+    let Some(observation) = &cluster.observation else { return false };
+    match (key.event, key.subject) {
         // A droplet that leaves is no longer checked, and a likely cause takes over failing checks.
-        AlertEvent::DiskFull | AlertEvent::DropletFailing => {
-            let Some(observation) = observation else { return false };
-            let Some(id) = key.subject else { return false };
-            let Some(member) = observation.member(DropletId(id)) else { return false };
-            let still_fails = key.event == AlertEvent::DropletFailing
+        (AlertEvent::DiskFull | AlertEvent::DropletFailing, Subject::Droplet(id)) => {
+            let Some(member) = observation.member(id) else { return false };
+            let fails_check = key.event == AlertEvent::DropletFailing
                 && member.is_in_rotation()
                 && member.health == Health::Unhealthy;
-            member.is_draining() || still_fails
+            member.is_draining() || fails_check
         }
         // Only the outcome of the next clone shows that additions work again.
-        AlertEvent::CannotScale if key.notice == Some(NoticeKind::Failure(Work::Addition)) => {
-            let Some(observation) = observation else { return false };
+        (_, Subject::Notice(NoticeKind::Failure(Work::Addition))) => {
             !observation.backoffs.is_empty() && observation.is_trying_clone()
         }
         // Trying a clone changes the reason, but resolves nothing.
-        AlertEvent::CannotScale => {
-            observation.is_some_and(|seen| {
-                seen.mass_failure().is_some() && seen.serving().next().is_none()
-            }) && [CANNOT_SCALE, NO_HELP].contains(&key)
-        }
-        // Only a reading within the limit shows that the errors are over.
-        AlertEvent::ServerErrors => {
-            let Some(observation) = observation else { return true };
-            let level = ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy);
-            let is_diluted = cluster.assessment().is_some_and(|it| it.are_errors_diluted);
-            level != ErrorLevel::Tolerated || is_diluted
+        _ if [CANNOT_SCALE, NO_HELP].contains(&key) => {
+            observation.mass_failure().is_some() && observation.serving().next().is_none()
         }
         _ => false,
     }
 }
 
-/// What an alert about failing droplets said when it was sent. Its text changes as they fail in turns.
-pub(super) struct Opening {
-    pub text: String,
-    findings: Vec<Finding>,
+/// Returns true until the droplet of a finding is well, gone or out of the load balancer.
+fn still_fails(finding: &Finding, cluster: &ClusterState) -> bool {
+    let Some(observation) = &cluster.observation else { return false };
+    let member = finding.droplet.and_then(|id| observation.member(id));
+    member.is_some_and(|member| !member.stage().is_detached())
+        && !finding.has_ended(observation, &cluster.spec, &cluster.policy)
 }
 
-impl Opening {
-    pub fn new(key: AlertKey, text: &str, cluster: &ClusterState) -> Self {
-        let is_named = |finding: &&Finding| {
-            let fails_check =
-                matches!(finding.kind, FindingKind::Unhealthy | FindingKind::FailsCheck);
-            let Some(id) = key.subject else { return fails_check };
-            let is_down = matches!(finding.kind, FindingKind::Off | FindingKind::NeverActive);
-            finding.droplet == Some(DropletId(id)) && (fails_check || is_down)
-        };
-        let findings = cluster.findings.iter().filter(is_named).cloned().collect();
-        Self { text: text.to_owned(), findings }
-    }
-
-    /// Returns true until each of its droplets is well, gone or taken out.
-    pub fn goes_on(&self, cluster: &ClusterState) -> bool {
-        let Some(observation) = &cluster.observation else { return false };
-        self.findings.iter().any(|finding| {
-            let member = finding.droplet.and_then(|id| observation.member(id));
-            member.is_some_and(|member| !is_taken_out(member))
-                && !finding.has_ended(observation, &cluster.spec, &cluster.policy)
-        })
-    }
-}
-
-/// A droplet can also have been detached in DigitalOcean's control panel.
-fn is_taken_out(member: &Member) -> bool {
-    member.stage().is_detached()
-}
-
-/// The texts of the problems that have ended.
-#[derive(Default)]
-pub(super) struct EndedProblems {
-    resolved: Vec<String>,
-    /// Those whose droplet no longer exists.
-    gone: Vec<String>,
-    /// Those whose droplet is no longer checked.
-    taken_out: Vec<String>,
-}
-
-impl EndedProblems {
-    pub fn add(&mut self, key: AlertKey, text: String, cluster: &ClusterState) {
-        let (Some(id), Some(observation)) = (key.subject, &cluster.observation) else {
-            return self.resolved.push(text);
-        };
-        match observation.member(DropletId(id)) {
-            None => self.gone.push(text),
-            Some(member) if key.event == AlertEvent::DropletFailing && is_taken_out(member) => {
-                self.taken_out.push(text);
-            }
-            Some(_) => self.resolved.push(text),
+/// Says what is true now that some alerts of one event have ended, and what is left to do.
+pub(super) fn describe_present(alerts: &[(AlertKey, &Alert)], cluster: &ClusterState) -> String {
+    let mut facts = Vec::new();
+    let mut findings = Vec::new();
+    for (key, alert) in alerts {
+        findings.extend(&alert.sent.findings);
+        let fact = describe_end(*key, alert, cluster);
+        if alert.sent.findings.is_empty() && !facts.contains(&fact) {
+            facts.push(fact);
         }
     }
-
-    pub fn describe(&self) -> String {
-        let groups = [
-            (RESOLVED, &self.resolved),
-            (GONE, &self.gone),
-            ("Taken out of service", &self.taken_out),
-        ];
-        let mut sentences = Vec::new();
-        for (how, texts) in groups {
-            if !texts.is_empty() {
-                sentences.push(format!("{how}: {}", short_list(texts, String::clone)));
-            }
-        }
-        sentences.join(". ")
+    if let Some(observation) = &cluster.observation {
+        facts.extend(describe_droplets_now(findings, observation, &cluster.spec, &cluster.policy));
     }
+
+    let mut sentences = vec![format!("{RESOLVED}: {}", facts.join("; "))];
+    if alerts.iter().any(|(key, _)| super::is_of_incident(key.event)) {
+        sentences.extend(remind_of_clones(&cluster.findings));
+    }
+    sentences.join(". ")
+}
+
+fn describe_end(key: AlertKey, alert: &Alert, cluster: &ClusterState) -> String {
+    let words = match key.event {
+        AlertEvent::ServerErrors => match newest_error_percent(cluster) {
+            Some(percent) if percent > 0.0 => {
+                &format!("requests succeed again, apart from {}", Harm::format_error_share(percent))
+            }
+            _ => "requests succeed again",
+        },
+        _ if key == NO_HELP => "the trouble that more droplets did not help with is over",
+        _ if key == MISSING_METRICS => "the metrics can be read again",
+        _ if alert.sent.facts.contains(&Fact::ErroredBalancer) => "the load balancer works again",
+        AlertEvent::CannotScale => "the cluster can be scaled again",
+        AlertEvent::AtMaximum => "the cluster's limits allow the droplets that it needs",
+        AlertEvent::DropletFailing => "the droplets no longer fail the health check",
+        AlertEvent::TokenRefused => "DigitalOcean no longer refuses the token",
+        AlertEvent::TrafficLost => "the requests are back",
+        AlertEvent::CertificateExpiring => "no certificate needs your attention",
+        AlertEvent::ReleaseProblem => "the problem with the release is over",
+        _ => "the problem is over",
+    };
+    words.to_owned()
+}
+
+pub(super) fn describe_length(alerts: &[(AlertKey, &Alert)], service_start: Timestamp) -> String {
+    let began_at = alerts.iter().map(|(_, alert)| alert.began_at).min().unwrap_or_default();
+    let seen_at = alerts.iter().map(|(_, alert)| alert.seen_at).max().unwrap_or_default();
+    let roughly =
+        if elapsed(service_start, began_at) < FIRST_REFRESH { "at least" } else { "about" };
+    let length = format_duration(round_estimate(elapsed(began_at, seen_at)));
+    format!("The problem lasted {roughly} {length}")
 }

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::current::CurrentAlert;
-use super::{AlertKey, Alerts, DAY, FAILING_CHECKS, NO_HELP};
+use super::current::{CurrentAlerts, Fact};
+use super::machine::CALM;
+use super::{AlertKey, Alerts, DAY, FAILING_CHECKS, NO_HELP, Subject, TRAFFIC_LOST};
 use crate::config::AlertEvent;
-use crate::control::worker::Evaluation;
-use crate::model::cluster::{Responses, elapsed};
+use crate::control::worker::{ClusterState, Evaluation};
+use crate::model::cluster::{Member, Responses, elapsed};
 use crate::model::policy::{Harm, LostTraffic};
 
-const TRAFFIC_LOST: AlertKey = AlertKey::of(AlertEvent::TrafficLost);
+/// An overloaded droplet passes its check again within this many steps of the metrics.
+const LONGEST_TURN_STEPS: u32 = 3;
 
 /// These end whenever autoscaling tries something else or gives up, or a droplet gets a rest, which
 /// resolves nothing.
@@ -22,10 +24,12 @@ const ALERTS_OF_SUFFERING: [AlertKey; 3] =
 /// No trouble becomes usual sooner. A shorter one has really ended, on a site where bots always fail.
 const USUAL_AFTER: Duration = Duration::from_secs(6 * 3600);
 
-#[derive(Clone, Copy)]
 pub(super) struct Fall {
     traffic: LostTraffic,
+    text: String,
     noticed_at: Timestamp,
+    /// When it was noticed, if it is news after an earlier fall.
+    further_at: Option<Timestamp>,
 }
 
 /// What visitors suffered when the diagnosis last called that unusual.
@@ -50,7 +54,50 @@ impl Suffering {
 }
 
 impl Alerts {
-    pub(super) fn follow_suffering(&mut self, evaluation: &Evaluation, now: Timestamp) {
+    /// Once one alert has explained the failing checks, it stands for all droplets until the trouble
+    /// ends. Otherwise each would be reported and resolved as they fail in turns.
+    pub(super) fn merge_failing_checks(
+        &mut self,
+        current: &mut CurrentAlerts,
+        cluster: &ClusterState,
+        now: Timestamp,
+    ) {
+        let Some(observation) = &cluster.observation else { return };
+        let Some(shared) = self.known.get_mut(&FAILING_CHECKS) else { return };
+        let is_explained = shared.sent.cause.is_some();
+        let stands_for_all = shared.machine.is_firing() && !shared.sent.facts.is_empty();
+        if !stands_for_all || (!is_explained && elapsed(shared.confirmed_at, now) < CALM) {
+            return;
+        }
+
+        let key_of =
+            |it: &Member| AlertKey { subject: Subject::Droplet(it.droplet.id), ..FAILING_CHECKS };
+        let mut checked = observation.members.iter().filter(|member| member.is_in_rotation());
+        if is_explained && self.suffering.is_some() {
+            let longest_turn = cluster.spec.timing.metrics_step * LONGEST_TURN_STEPS;
+            for member in checked {
+                // A droplet that passes its check for a turn has not recovered, and one that fails for
+                // longer has a problem of its own.
+                current.lingering.insert(key_of(member));
+                if member.failing_since.is_none_or(|at| elapsed(at, observation.at) < longest_turn)
+                {
+                    current.alerts.remove(&key_of(member));
+                }
+            }
+        } else if !current.alerts.contains_key(&FAILING_CHECKS)
+            && checked.any(|member| current.alerts.contains_key(&key_of(member)))
+        {
+            // The droplets that still fail get their own alerts, so the next shared failure is news.
+            shared.sent.facts.clear();
+        }
+    }
+
+    pub(super) fn follow_suffering(
+        &mut self,
+        current: &mut CurrentAlerts,
+        evaluation: &Evaluation,
+        now: Timestamp,
+    ) {
         let Evaluation { observation, diagnosis, assessment, .. } = evaluation;
         let earlier = self.suffering.take();
         let newest = observation.responses.as_ref().and_then(|all| all.last());
@@ -65,21 +112,26 @@ impl Alerts {
         }
 
         let Some(suffering) = self.suffering else { return };
-        let has_expired = elapsed(suffering.since, now) >= DAY;
-        for key in ALERTS_OF_SUFFERING {
-            let Some(alert) = self.known.get_mut(&key) else { continue };
-            if alert.is_open && !has_expired {
-                alert.last_seen = now;
-            } else if alert.is_open && (alert.last_seen < now || alert.is_assumed) {
-                alert.owes_recovery = false;
+        if elapsed(suffering.since, now) < DAY {
+            current.lingering.extend(ALERTS_OF_SUFFERING);
+            return;
+        }
+        for (key, alert) in &mut self.known {
+            if ALERTS_OF_SUFFERING.contains(key) && !current.alerts.contains_key(key) {
+                alert.owes_end = false;
             }
         }
-        if has_expired && !diagnosis.has_harm() {
+        if !diagnosis.has_harm() {
             self.suffering = None;
         }
     }
 
-    pub(super) fn follow_lost_traffic(&mut self, evaluation: &Evaluation, now: Timestamp) {
+    pub(super) fn follow_lost_traffic(
+        &mut self,
+        current: &mut CurrentAlerts,
+        evaluation: &Evaluation,
+        now: Timestamp,
+    ) {
         let Evaluation { observation, policy, .. } = evaluation;
         self.notice_fall(evaluation, now);
         let Some(fall) = &mut self.fall else { return };
@@ -90,11 +142,12 @@ impl Alerts {
         }
         if elapsed(fall.noticed_at, now) >= DAY {
             self.known.remove(&TRAFFIC_LOST);
-        }
-        match self.known.get_mut(&TRAFFIC_LOST) {
-            Some(alert) if !fall.traffic.has_returned(observation, policy) => alert.last_seen = now,
-            Some(alert) if !alert.is_over(now) => {}
-            _ => self.fall = None,
+            self.fall = None;
+        } else if !fall.traffic.has_returned(observation, policy) {
+            let alert = current.add(TRAFFIC_LOST, fall.text.clone());
+            alert.facts.extend(fall.further_at.map(Fact::FurtherFall));
+        } else if !self.known.get(&TRAFFIC_LOST).is_some_and(|alert| alert.machine.is_firing()) {
+            self.fall = None;
         }
     }
 
@@ -102,24 +155,16 @@ impl Alerts {
         let Evaluation { observation, policy, diagnosis, .. } = evaluation;
         let Some(traffic) = diagnosis.lost_traffic else { return };
         // Metrics that cannot be read have an alert of their own.
-        let is_unread = traffic.is_silent() && self.metrics_outage.is_some();
-        let is_known = self.fall.is_some_and(|fall| !traffic.is_further_fall(&fall.traffic));
+        let is_unread = traffic.is_silent() && self.unread_since.is_some();
+        let is_known = self.fall.as_ref().is_some_and(|it| !traffic.is_further_fall(&it.traffic));
         if is_unread || is_known || traffic.has_returned(observation, policy) {
             return;
         }
 
-        let earlier = self.fall.replace(Fall { traffic, noticed_at: now });
         // An error of the load balancer says more than the fall that it causes.
-        if observation.errored_balancer().is_some() {
-            return;
-        }
-        if earlier.is_some()
-            && let Some(alert) = self.known.get_mut(&TRAFFIC_LOST)
-        {
-            alert.is_open = false;
-            alert.notified_at = None;
-        }
+        let is_news = self.fall.is_some() && observation.errored_balancer().is_none();
         let text = evaluation.load_text().lost_traffic(&traffic).text();
-        self.mark_seen(TRAFFIC_LOST, CurrentAlert { text, cause: None, has_lasted: true }, now);
+        self.fall =
+            Some(Fall { traffic, text, noticed_at: now, further_at: is_news.then_some(now) });
     }
 }

@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use super::*;
 use crate::io::cloud::CloudErrorKind;
-use crate::model::cluster::Health;
 use crate::model::cluster::{Droplet, Problem, Release, ReleaseState, Responses, Version};
+use crate::model::cluster::{Health, Member};
 use crate::model::findings::{Finding, FindingKind};
+use crate::model::policy::NEWS_INTERVAL;
 use crate::tui::fixtures::{Fixture, now};
 
 /// Reports what is sent over an hour, in minutes.
@@ -36,7 +37,7 @@ fn failing(kind: CloudErrorKind) -> ClusterState {
 }
 
 #[test]
-fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
+fn the_end_of_a_problem_says_that_its_droplet_is_gone() {
     let mut alerts = Alerts::default();
     let mut state = cluster(Fixture::new(3));
     let full = Finding::for_droplet(
@@ -47,10 +48,7 @@ fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
     state.findings = vec![full].into();
     alerts.update(&assessed(&state), now());
     let ended = alerts.update(&cluster(Fixture::new(3)), now() + CALM);
-    assert_eq!(
-        ended[0].text,
-        "Gone with the droplet: the disk of web007 is 95% full: free some space"
-    );
+    assert!(ended[0].text.starts_with("Resolved: web007 is gone."), "{ended:?}");
 }
 
 #[test]
@@ -306,7 +304,9 @@ fn scaling_only_recovers_with_its_last_cause() {
     let sent = sent_in_outages(0..45, &[(18..30, CloudErrorKind::Temporary)]);
     assert_eq!(events(&sent), [(10, "cannot_scale"), (23, "cannot_scale"), (49, "recovered")]);
     let text = &sent[2].1.text;
-    assert!(text.contains("cannot read the cluster") && text.contains("web001"), "{text}");
+    let ending = "Resolved: the cluster can be scaled again; the metrics can be read again. The \
+                  problem lasted at least 44m";
+    assert_eq!(text, ending);
 }
 
 #[test]
@@ -369,11 +369,79 @@ fn ends_after_failing_check(change: impl Fn(&mut Member)) -> Vec<String> {
 
 #[test]
 fn a_failing_droplet_is_only_resolved_once_it_is_well_or_taken_out() {
-    let problem = "web001 fails the load balancer's health check: check its server";
-    assert_eq!(ends_after_failing_check(|_| {}), [format!("Resolved: {problem}")]);
+    let ending =
+        |words: &str| [format!("Resolved: web001 {words}. The problem lasted at least 9m")];
+    assert_eq!(ends_after_failing_check(|_| {}), ending("is healthy again"));
     assert_eq!(
         ends_after_failing_check(|clone| clone.attached = false),
-        [format!("Taken out of service: {problem}")]
+        ending("was taken out of service")
     );
     assert!(ends_after_failing_check(|clone| clone.health = Health::Unknown).is_empty());
+}
+
+/// Returns a reading that a cluster could give, and for how many updates it stays.
+fn draw_reading(rng: &mut fastrand::Rng) -> (Reading, u32) {
+    let news_after = rng.choice([None, None, None, Some(NEWS_INTERVAL)]).unwrap();
+    let goes_on = Reading::GoesOn { has_lasted: rng.bool(), news_after };
+    let absences =
+        [Reading::Lingers, Reading::Unknown, Reading::Blip, Reading::Gone, Reading::Gone];
+    let reading = if rng.bool() { goes_on } else { rng.choice(absences).unwrap() };
+    let longest = rng.choice([3, 20, 100]).unwrap();
+    (reading, rng.u32(1..longest))
+}
+
+/// Feeds random readings to one machine, and checks its laws after each of them.
+fn check_machine(key: AlertKey, most_alarms_per_hour: usize, seed: u64) {
+    let rng = &mut fastrand::Rng::with_seed(seed);
+    let terms = key.terms();
+    let mut machine = Machine::default();
+    let mut now = now();
+    let mut alarms: Vec<Timestamp> = Vec::new();
+    let mut is_open = false;
+    let mut readable_calm = Duration::ZERO;
+
+    for _ in 0..60 {
+        let (reading, updates) = draw_reading(rng);
+        for _ in 0..updates {
+            let passed = Duration::from_secs(rng.u64(1..60));
+            now += passed;
+            let message = machine.step(reading, terms, now);
+            readable_calm = match reading {
+                Reading::GoesOn { .. } | Reading::Lingers => Duration::ZERO,
+                Reading::Unknown => readable_calm,
+                Reading::Blip | Reading::Gone => readable_calm + passed,
+            };
+
+            if message == Some(Message::End) {
+                assert!(is_open, "{seed}: an end without an alarm");
+                assert!(reading == Reading::Gone && readable_calm >= CALM, "{seed}: a false end");
+                is_open = false;
+            } else if message.is_some() {
+                assert!(matches!(reading, Reading::GoesOn { .. }), "{seed}: a needless alarm");
+                alarms.push(now);
+                is_open = true;
+            }
+
+            let recent = alarms.iter().rev().take_while(|at| elapsed(**at, now) < RELAPSE).count();
+            assert!(recent <= most_alarms_per_hour, "{seed}: {recent} alarms in an hour");
+            if reading == Reading::Gone && readable_calm >= CALM_AFTER_RELAPSE {
+                assert!(!is_open, "{seed}: an alarm without an end");
+            }
+            if matches!(reading, Reading::GoesOn { has_lasted: true, .. }) {
+                let may_rest = !terms.interval.is_zero() && recent > 0;
+                assert!(is_open || may_rest, "{seed}: a silent problem");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_machine_keeps_its_laws_on_random_readings() {
+    // News comes every ten minutes, errors relapse at once, and a droplet can return every five.
+    let at_maximum = AlertKey::of(AlertEvent::AtMaximum);
+    for (key, most) in [(at_maximum, 6), (CANNOT_SCALE, 6), (SERVER_ERRORS, 7), (LOST_BASE, 12)] {
+        for seed in 0..50 {
+            check_machine(key, most, seed);
+        }
+    }
 }

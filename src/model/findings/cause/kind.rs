@@ -24,7 +24,7 @@ pub(crate) enum CauseKind {
 }
 
 /// Where a cause tells a person to look. Another cause in the same place is no news.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Place {
     Capacity,
     LoadBalancer,

@@ -3,12 +3,25 @@
 
 use std::time::Duration;
 
-use crate::model::cluster::{FEW_ERRORS, Observation, Responses, Timing, elapsed};
+use jiff::Timestamp;
+
+use crate::model::cluster::{FEW_ERRORS, Observation, Responses, Timing, elapsed, last};
 use crate::model::policy::Policy;
 use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis, TroubleSign};
 
 /// Harm lasts once this many samples in a row show it.
 pub(crate) const LASTING_SAMPLES: usize = 3;
+
+/// Errors that come and go are counted over this many steps of the metrics.
+const RECURRENCE_STEPS: u32 = 6;
+
+/// Errors are much worse if they are this many times as high as a known level, or this many points higher.
+const WORSE_FACTOR: f64 = 3.0;
+const WORSE_POINTS: f64 = 30.0;
+/// A level that the errors have reached within this time is known, so that wavering errors are no news.
+const KNOWN_LEVEL_PERIOD: Duration = Duration::from_secs(1800);
+/// The shortest time between an alarm and the news that the errors are worse.
+pub(crate) const NEWS_INTERVAL: Duration = Duration::from_secs(600);
 
 /// On a quiet site, this many errors in a row are enough, within this time.
 const ERRORS_IN_A_ROW: f64 = 4.0;
@@ -52,17 +65,83 @@ impl ErrorLevel {
     }
 }
 
-/// Returns true if the two newest samples exceed `warn_errors`. A restart or a cron job spoils only one.
-pub(crate) fn are_errors_high_twice(
+/// Returns the percentage of errors in the last three high samples, if the newest sample is high and so
+/// are three of the last six. Unlike [`ErrorLevel::Lasting`], that includes a crash loop.
+pub(crate) fn recurring_error_percent(
     observation: &Observation,
     timing: &Timing,
     policy: &Policy,
-) -> bool {
-    let Some(limit_percent) = policy.warn_errors else { return false };
-    let [.., before, newest] = observation.recent_responses(timing).unwrap_or_default() else {
-        return false;
-    };
-    [before, newest].iter().all(|step| step.error_share() > limit_percent / 100.0)
+) -> Option<f64> {
+    let limit_percent = policy.warn_errors?;
+    let is_high = |step: &Responses| step.error_share() > limit_percent / 100.0;
+    let newest = observation.recent_responses(timing)?.last().filter(|step| is_high(step))?;
+
+    // On a quiet site, steps without any response are missing.
+    let period = timing.metrics_step * RECURRENCE_STEPS;
+    let newest_first = observation.responses.iter().flatten().rev();
+    let recent = newest_first.take_while(|step| elapsed(step.at, newest.at) < period);
+    let high: Vec<Responses> = recent.copied().filter(is_high).take(LASTING_SAMPLES).collect();
+
+    let sum = Responses::sum(&high)?;
+    let are_many = high.len() == LASTING_SAMPLES && sum.server_errors >= FEW_ERRORS;
+    are_many.then(|| sum.error_share() * 100.0)
+}
+
+/// What an alert says about errors, and the rises that could make it news.
+pub(crate) struct ErrorReport {
+    percent: f64,
+    sampled_at: Timestamp,
+    /// The lowest percentage of the last three samples.
+    level_percent: f64,
+    /// The third sample of the last jump that has lasted until now.
+    jumped_at: Option<Timestamp>,
+}
+
+impl ErrorReport {
+    pub fn new(percent: f64, observation: &Observation, policy: &Policy) -> Option<Self> {
+        let samples = observation.responses.as_deref()?;
+        Some(Self {
+            percent,
+            sampled_at: samples.last()?.at,
+            level_percent: lowest_percent(last(samples, LASTING_SAMPLES)),
+            jumped_at: find_jump(samples, policy.warn_errors?),
+        })
+    }
+
+    pub fn is_much_worse_than(&self, earlier: &Self) -> bool {
+        // The first samples of an outage look like a jump, but its alarm has already reported them.
+        let has_jumped =
+            self.jumped_at.is_some_and(|at| elapsed(earlier.sampled_at, at) >= NEWS_INTERVAL);
+        has_jumped || is_much_worse(self.level_percent, earlier.percent)
+    }
+}
+
+/// Finds the newest run of high samples that are all much worse than the half hour before them, and that
+/// lasts until now. Returns the time of its third sample.
+fn find_jump(samples: &[Responses], limit_percent: f64) -> Option<Timestamp> {
+    let mut level_percent = lowest_percent(last(samples, LASTING_SAMPLES));
+    for (start, run) in samples.windows(LASTING_SAMPLES).enumerate().rev() {
+        level_percent = level_percent.min(lowest_percent(run));
+        if level_percent <= limit_percent {
+            return None;
+        }
+
+        let earlier = samples[..start].iter().rev();
+        let before = earlier.take_while(|step| elapsed(step.at, run[0].at) <= KNOWN_LEVEL_PERIOD);
+        let highest_share = before.map(Responses::error_share).reduce(f64::max)?;
+        if is_much_worse(level_percent, highest_share * 100.0) {
+            return Some(run.last()?.at);
+        }
+    }
+    None
+}
+
+fn lowest_percent(samples: &[Responses]) -> f64 {
+    samples.iter().map(Responses::error_share).fold(1.0, f64::min) * 100.0
+}
+
+fn is_much_worse(percent: f64, known_percent: f64) -> bool {
+    percent >= known_percent * WORSE_FACTOR || percent >= known_percent + WORSE_POINTS
 }
 
 /// Returns true if a quiet site has failed all of its last requests. It would take hours to collect
