@@ -10,6 +10,7 @@
 )]
 
 mod account;
+mod alerts;
 mod architecture;
 mod assumptions;
 mod backtest;

@@ -152,7 +152,7 @@ fn crashes_that_overload_the_others_keep_their_own_alerts() {
             failing.contains(&format!("{name} fails the load balancer's health check: check its"))
         );
     }
-    assert!(notifications(&outcome, "recovered").iter().all(|it| !it.contains("health check")));
+    assert!(notifications(&outcome, "recovered").iter().all(|it| !it.contains("health")));
     assert!(!outcome.says("database"));
 }
 
@@ -394,7 +394,9 @@ fn clones_that_dilute_the_errors_of_one_droplet_resolve_nothing() {
     let is_resolved = |day: &Day| {
         let outcome = notified(day);
         assert!(!notifications(&outcome, "server_errors").is_empty());
-        let has_end = notifications(&outcome, "recovered").iter().any(|it| it.contains("% of all"));
+        let has_end = notifications(&outcome, "recovered")
+            .iter()
+            .any(|it| it.contains("requests succeed again"));
         has_end || outcome.says("rare again")
     };
     assert!(!is_resolved(&day(99)) && is_resolved(&day(45)));

@@ -7,9 +7,11 @@
 //! them on the random days. `outputs` looks at a day as a person would: `agreement` compares the
 //! outputs with each other, and `capacity` with the truth. `collapse` has outages that last, and
 //! `quiet` has sites with so few requests that chance shapes their metrics. `incidents` reads what
-//! each bad day tells a person, and `causes` scores that on random days.
+//! each bad day tells a person, and `causes` scores that on random days. `alerts` checks the laws of
+//! the notifications.
 
 mod agreement;
+mod alerts;
 mod bad;
 mod capacity;
 mod causes;

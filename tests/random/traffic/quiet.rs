@@ -49,3 +49,19 @@ async fn the_forecast_of_an_idle_site_still_expects_its_usual_rush() {
     let need = evaluation.decision.rules[0].need.unwrap();
     assert!((2..=5).contains(&need.droplets), "{need:?}");
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_guessed_cost_of_requests_wakes_nobody_but_a_real_overload_does() {
+    let job = "workload.troubles = [{ kind = 'job', cpu = 0.2 }]";
+    let is_at_maximum = |sent: &[String]| sent.iter().any(|it| it.starts_with("at_maximum"));
+
+    let site = with_hourly_visit(500, job);
+    let sent = site.serve(sleep(MINUTE * 15)).await;
+    let decision = site.controller().evaluate().await.unwrap().decision;
+    assert!(decision.rules[0].need.unwrap().droplets > 10, "{decision:?}");
+    assert!(!is_at_maximum(&sent), "{sent:?}");
+
+    let site = with_hourly_visit(1500, job);
+    assert!(is_at_maximum(&site.serve(sleep(MINUTE * 26)).await));
+}

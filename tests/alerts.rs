@@ -1,0 +1,141 @@
+//! Examples of what the service sends. `random::traffic::alerts` checks the laws on random days.
+
+use dropscale::cluster::DropletId;
+use dropscale::scaling::Change;
+use tokio::time::sleep;
+
+use crate::assumptions::site::{MINUTE, Site, TARGET};
+
+const SERVING_TAG: &str = "web-serving";
+
+fn events(sent: &[String]) -> Vec<&str> {
+    sent.iter().map(|line| line.split(':').next().unwrap()).collect()
+}
+
+fn id_of(site: &Site, name: &str) -> DropletId {
+    DropletId(site.world.with(|world| world.droplets().find(|it| it.name == name).unwrap().id))
+}
+
+/// Takes a droplet out as soon as autoscaling does not hold the lock.
+async fn detach(site: &Site, name: &str) {
+    for _ in 0..10 {
+        if site.change(Change::Detach(id_of(site, name))).await.is_done() {
+            return;
+        }
+        sleep(MINUTE / 2).await;
+    }
+    panic!("{name} was not taken out");
+}
+
+/// Returns a calm site whose load balancer selects a tag of its own.
+fn site_with_serving_tag(clones: usize) -> Site {
+    let differences = format!(
+        "history = '0s'\nload_balancer.tag = '{SERVING_TAG}'\ncluster.clones = {clones}\nworkload.base = 30.0"
+    );
+    let settings = format!("{TARGET}\nscale_down_after = '1h'\nmin = {}", clones.max(1));
+    let site = Site::new(&differences, &settings);
+    site.world.with(|world| {
+        world.create_tag(SERVING_TAG).unwrap();
+        for id in world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>() {
+            world.tag_droplet(SERVING_TAG, id).unwrap();
+        }
+    });
+    site
+}
+
+fn set_serving_tag(site: &Site, has_tag: bool) {
+    let base = id_of(site, "web-base").0;
+    site.world.with(|world| {
+        if has_tag {
+            world.tag_droplet(SERVING_TAG, base).unwrap();
+        } else {
+            world.untag_droplet(SERVING_TAG, base).unwrap();
+        }
+    });
+}
+
+/// Takes the serving tag from the base droplet for this many minutes.
+async fn lose_tag(site: &Site, minutes: u32) {
+    sleep(MINUTE * 3).await;
+    set_serving_tag(site, false);
+    sleep(MINUTE * minutes).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_that_loses_its_only_droplet_is_reported_at_once() {
+    let site = site_with_serving_tag(0);
+    let sent = site.serve(lose_tag(&site, 2)).await;
+
+    assert_eq!(events(&sent)[0], "droplet_failing");
+    assert!(sent[0].contains("No droplet is serving") && sent[0].contains("`dropscale attach "));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_base_droplet_is_reported_after_five_minutes_and_until_it_returns() {
+    for (minutes, expected) in [(3, &[][..]), (9, &["droplet_failing", "recovered"])] {
+        let site = site_with_serving_tag(2);
+        let story = async {
+            lose_tag(&site, minutes).await;
+            set_serving_tag(&site, true);
+            sleep(MINUTE * 8).await;
+        };
+        let sent = site.serve(story).await;
+
+        assert_eq!(events(&sent), expected);
+        let ending = "web-base is behind the load balancer again. The problem lasted about ";
+        assert!(sent.last().is_none_or(|last| last.contains(ending)), "{sent:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn detach_ends_the_alert_about_a_lost_base_droplet() {
+    let site = site_with_serving_tag(2);
+    let story = async {
+        lose_tag(&site, 9).await;
+        detach(&site, "web-base").await;
+        sleep(MINUTE * 8).await;
+    };
+    let sent = site.serve(story).await;
+
+    assert_eq!(events(&sent), ["droplet_failing", "recovered"]);
+    assert!(sent[1].contains("web-base was taken out of service"), "{sent:?}");
+    let again = site.change(Change::Detach(id_of(&site, "web-base"))).await;
+    assert!(!again.is_done(), "{again:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_base_droplet_that_is_out_on_purpose_sends_nothing() {
+    let site = site_with_serving_tag(2);
+    let story = async {
+        sleep(MINUTE * 3).await;
+        detach(&site, "web-base").await;
+        sleep(MINUTE * 10).await;
+    };
+    assert_eq!(site.serve(story).await, [""; 0]);
+
+    let site = site_with_serving_tag(2);
+    set_serving_tag(&site, false);
+    sleep(MINUTE).await;
+    assert_eq!(site.serve(sleep(MINUTE * 10)).await, [""; 0], "it was out before the start");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_errors_says_what_is_true_and_names_a_clone_that_is_still_out() {
+    let errors =
+        "{ kind = 'database', failing = 0.9, work = 1.0, droplet = 'web001', from = '4m' }";
+    let differences = format!("workload.base = 60.0\nworkload.troubles = [{errors}]");
+    let site = Site::new(&differences, "target.cpu = 60\nmin = 2\nscale_down_after = '1h'");
+    let story = async {
+        sleep(MINUTE * 13).await;
+        detach(&site, "web001").await;
+        sleep(MINUTE * 14).await;
+    };
+    let sent = site.serve(story).await;
+
+    let end = sent.iter().find(|it| it.contains("Resolved: requests succeed again"));
+    let end = end.unwrap_or_else(|| panic!("{sent:?}"));
+    let id = id_of(&site, "web001");
+    let reminder =
+        format!("web001 is still out and billed ($12/mo): delete it with `dropscale replace {id}`");
+    assert!(end.contains("The problem lasted about ") && end.contains(&reminder), "{end}");
+}
