@@ -37,7 +37,10 @@ pub async fn join(
 ) -> Result<Joined, OperationError> {
     let spec = &work.run.spec;
     let balancer = observation.require_load_balancer(spec).map_err(Refusal::from)?;
-    run_check(work, droplet, IfUnrunnable::Fail).await?;
+    // On a clone that already gets requests, the check could fail because of their load.
+    if !balancer.sends_to(droplet) {
+        run_check(work, droplet, IfUnrunnable::Fail).await?;
+    }
 
     let is_of_release = droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
     let is_patient = !is_of_release && !is_suspect(work, droplet, observation);

@@ -29,11 +29,15 @@ const UNCONFIRMED: ResultText = ResultText::unfinished([
     "wait for the load balancer, and will be removed unless they become healthy",
 ]);
 
-/// Whether a new clone still needs `clone.prepare`.
+/// Which hooks a new clone still needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readiness {
+    /// It needs `clone.prepare`, and then `clone.check`.
     Unprepared,
+    /// It only needs `clone.check`.
     Ready,
+    /// An earlier operation has put it behind the load balancer, so it needs none.
+    Attached,
 }
 
 /// Creates a clone and brings it into service.
@@ -201,6 +205,9 @@ async fn make_ready(
     droplet: &Droplet,
     readiness: Readiness,
 ) -> Result<Option<String>, OperationError> {
+    if readiness == Readiness::Attached {
+        return Ok(None);
+    }
     if readiness == Readiness::Unprepared {
         // A person may have taken the clone over during its boot.
         clone.require_ours(work).await?;

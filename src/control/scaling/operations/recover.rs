@@ -321,14 +321,14 @@ async fn find_readiness(
     clone: Option<&Member>,
 ) -> Result<Readiness, OperationError> {
     let Some(clone) = clone else { return Ok(Readiness::Ready) };
-    if !clone.droplet.has_tag(UNPREPARED_TAG) {
-        return Ok(Readiness::Ready);
-    }
+    let is_unprepared = clone.droplet.has_tag(UNPREPARED_TAG);
     if clone.attached && work.run.spec.has_load_balancer() {
-        work.untag(UNPREPARED_TAG, clone.droplet.id).await?;
-        return Ok(Readiness::Ready);
+        if is_unprepared {
+            work.untag(UNPREPARED_TAG, clone.droplet.id).await?;
+        }
+        return Ok(Readiness::Attached);
     }
-    Ok(Readiness::Unprepared)
+    Ok(if is_unprepared { Readiness::Unprepared } else { Readiness::Ready })
 }
 
 /// Returns true if the version of a clone is rejected, or a release created it and wants another
