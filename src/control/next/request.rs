@@ -1,5 +1,5 @@
 //! Runs operations that a person has asked for. What was interrupted is finished first, unless it is
-//! stuck and takes up no room that is needed.
+//! stuck and takes up no room that is needed, or is an addition in the way of an urgent change.
 
 use jiff::Timestamp;
 
@@ -8,7 +8,7 @@ use super::{Attempts, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationState, Outcome, RollingTask, Selection,
 };
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, Member};
 
 /// After this many operations, a clone that is to be discarded is left to a person.
 const MAX_DISCARD_OPERATIONS: usize = 5;
@@ -44,8 +44,9 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
 
     let replaces_recovery = matches!(&operation.change, Change::Down(Selection::Droplets(ids))
         if situation.observation.replaces_recovery(ids));
-    // The clones that have stepped aside for a change must not get in its way again.
-    let goes_first = operation.change.is_urgent() && situation.observation.is_arrival_due();
+    // An addition takes minutes, whether it has stepped aside or was interrupted.
+    let goes_first = operation.change.is_urgent()
+        && situation.observation.next_to_recover().into_iter().all(Member::is_being_added);
     let recovers_first = attempts.operations.is_empty()
         && !goes_first
         && !replaces_recovery

@@ -64,6 +64,11 @@ impl Droplet {
 }
 
 impl Member {
+    /// Returns true if its addition is neither complete nor being undone.
+    pub(crate) fn is_being_added(&self) -> bool {
+        matches!(self.stage(), Stage::Creating | Stage::Joining)
+    }
+
     /// Returns true if the clone was left to the load balancer and is not known to be healthy. That
     /// also holds after its time is over, unlike [`Handover::Unconfirmed`].
     pub(crate) fn lacks_confirmation(&self) -> bool {
@@ -86,8 +91,7 @@ impl Observation {
     }
 
     pub(crate) fn handover(&self, member: &Member) -> Handover {
-        let is_being_added = matches!(member.stage(), Stage::Creating | Stage::Joining);
-        if !is_being_added || !member.droplet.has_handover_tag() {
+        if !member.is_being_added() || !member.droplet.has_handover_tag() {
             Handover::None
         } else if self.awaits_balancer(member) {
             Handover::Unconfirmed

@@ -94,11 +94,12 @@ impl Change {
 
     /// Returns true for the changes that end an outage. Autoscaling's addition steps aside for them.
     pub(crate) fn is_urgent(&self) -> bool {
-        match self {
-            Self::Detach(_) | Self::Attach(_) | Self::AttachAll | Self::PowerOn(_) => true,
-            Self::Deploy(deployment) => deployment.is_rollback(),
-            _ => false,
-        }
+        matches!(self, Self::Detach(_) | Self::Attach(_) | Self::AttachAll | Self::PowerOn(_))
+            || self.is_rollback()
+    }
+
+    pub(crate) fn is_rollback(&self) -> bool {
+        matches!(self, Self::Deploy(deployment) if deployment.is_rollback())
     }
 
     /// Returns what the key or command of this kind asks for while this droplet is selected.

@@ -7,7 +7,7 @@ use super::hold::HoldWriter;
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Situation};
 use crate::control::scaling::Change;
-use crate::model::cluster::Observation;
+use crate::model::cluster::{Observation, short_list};
 
 impl Driver<'_> {
     /// Follows the goal of an urgent change. Beside autoscaling's addition, that waits for the lock.
@@ -42,6 +42,20 @@ impl Driver<'_> {
             self.stop.clone(),
         );
         hold.during(self.take_next_turn(goal)).await
+    }
+
+    /// Names the clones that an urgent change has passed, unless a service is going to finish them.
+    pub(super) fn report_unattended_clones(&mut self) {
+        let Some(observation) = self.observation.clone() else { return };
+        let mut clones = observation.next_to_recover();
+        clones.retain(|clone| clone.is_being_added());
+        if clones.is_empty() || observation.lock().is_some() || observation.scaled_by().is_some() {
+            return;
+        }
+        let names = short_list(&clones, |clone| clone.droplet.name.clone());
+        self.remark(&format!(
+            "The addition of {names} is unfinished. To finish it now, run `dropscale doctor --fix`"
+        ));
     }
 
     /// Waits for the new clones without which the minimum refuses a change. They have deadlines.

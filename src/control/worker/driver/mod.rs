@@ -177,7 +177,13 @@ impl<'a> Driver<'a> {
     /// took, whatever their results.
     pub async fn pursue(&mut self, goal: &Goal) -> (Result<(), DriverError>, Vec<OperationState>) {
         let mut end = match goal.urgent_change() {
-            Some(change) => Box::pin(self.go_first(goal, &change)).await,
+            Some(change) => {
+                let end = Box::pin(self.go_first(goal, &change)).await;
+                if end.is_ok() && !change.is_rollback() {
+                    self.report_unattended_clones();
+                }
+                end
+            }
             None => self.follow(goal).await,
         };
         if matches!(goal, Goal::Autoscale(..)) && end.is_ok() && self.has_stepped_aside {
