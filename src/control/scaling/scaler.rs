@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::droplet::leave::KEPT;
 use super::result::{
@@ -32,6 +33,7 @@ pub(crate) struct ClusterScaler {
     waiting: WaitingResize,
     reversible: ReversibleRemovals,
     urgent: UrgentChange,
+    unlocked: CancellationToken,
     record_output: Option<OutputRecorder>,
 }
 
@@ -51,6 +53,7 @@ impl ClusterScaler {
             waiting: WaitingResize::default(),
             reversible: ReversibleRemovals::default(),
             urgent: UrgentChange::default(),
+            unlocked: CancellationToken::new(),
             record_output: None,
         }
     }
@@ -69,6 +72,10 @@ impl ClusterScaler {
 
     pub(crate) fn giving_way_to(self, urgent: UrgentChange) -> Self {
         Self { urgent, ..self }
+    }
+
+    pub(crate) fn reporting_unlock(self, unlocked: CancellationToken) -> Self {
+        Self { unlocked, ..self }
     }
 
     /// Runs an operation until it ends.
@@ -148,6 +155,7 @@ impl ClusterScaler {
             reversible: self.reversible.clone(),
             urgent: self.urgent.clone(),
             aside: Aside::default(),
+            unlocked: self.unlocked.clone(),
             options: operation.options(),
             is_retry: AtomicBool::new(operation.is_retry),
             operation,
@@ -207,7 +215,7 @@ async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
     if run.operation.kind().is_scaling {
         Box::pin(backoff::update(run, results)).await;
     }
-    if run.base().is_some() {
+    if run.base().is_some() && !run.aside.has_given_up_lock() {
         Box::pin(run.store_preparation_time()).await;
         run.start().noting_delay(run.cloud.settle_load_balancer()).await;
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use super::drains::Drains;
 use super::learned_limit::LimitWriter;
@@ -447,6 +448,7 @@ impl ClusterController {
             waiting: WaitingResize::default(),
             reversible: ReversibleRemovals::default(),
             urgent: UrgentChange::default(),
+            unlocked: CancellationToken::new(),
             cloud: Arc::clone(&self.cloud),
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),

@@ -27,6 +27,8 @@ pub struct OperationRunner {
     pub(super) waiting: WaitingResize,
     pub(super) reversible: ReversibleRemovals,
     pub(super) urgent: UrgentChange,
+    /// Cancelled if the operation releases the lock before its end.
+    pub(super) unlocked: CancellationToken,
 }
 
 impl OperationRunner {
@@ -42,6 +44,7 @@ impl OperationRunner {
             waiting: self.waiting.clone(),
             reversible: self.reversible.clone(),
             urgent: self.urgent.clone(),
+            unlocked: CancellationToken::new(),
         }
     }
 
@@ -61,6 +64,7 @@ impl OperationRunner {
                 .taking_from(self.waiting)
                 .sharing_removals(self.reversible)
                 .giving_way_to(self.urgent)
+                .reporting_unlock(self.unlocked)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);
 

@@ -12,7 +12,9 @@ use crate::control::observe::health::{HealthChecks, OUTAGE_PATIENCE};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, batch};
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{Droplet, FailureClass, LoadBalancer, Observation, format_duration};
+use crate::model::cluster::{
+    Droplet, FailureClass, LoadBalancer, Member, Observation, format_duration,
+};
 
 /// After this many responses without any health, the load balancer is assumed not to report it.
 const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
@@ -72,7 +74,22 @@ pub async fn wait_for_health(
         let rest = timing.longest_confirmation().saturating_sub(timing.health_known());
         reading = wait.poll(rest, |reading| !reading.is_open()).await?;
     }
+    if work.run.aside.has_given_up_lock() && !matches!(reading, HealthReading::Passed) {
+        require_still_in_rotation(work, droplet).await?;
+    }
     wait.conclude(reading, timing.health_known()).await
+}
+
+/// Fails if another operation has taken a droplet away, because its results then only seem late.
+async fn require_still_in_rotation(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+) -> Result<(), OperationError> {
+    if work.read_cluster().await?.member(droplet.id).is_some_and(Member::is_in_rotation) {
+        return Ok(());
+    }
+    let text = format!("{} was taken out or removed before it was healthy", droplet.name);
+    Err(OperationError::failed(FailureClass::Changed, text))
 }
 
 pub(super) struct HealthWait<'a> {

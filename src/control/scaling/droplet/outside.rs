@@ -95,6 +95,16 @@ pub async fn put_back(
     member: &Member,
     results: HealthResults,
 ) -> DropletResult {
+    attach(work, observation, member).await?;
+    wait_until_back(work, observation, member, results).await
+}
+
+/// Makes the changes of [`put_back`].
+pub async fn attach(
+    work: &DropletWork<'_>,
+    observation: &Observation,
+    member: &Member,
+) -> Result<(), OperationError> {
     let droplet = &member.droplet;
     let spec = &work.run.spec;
     let balancer = observation.require_load_balancer(spec).map_err(Refusal::from)?;
@@ -114,6 +124,18 @@ pub async fn put_back(
             work.untag(tag, droplet.id).await?;
         }
     }
+    Ok(())
+}
+
+/// The rest of [`put_back`], which only reads.
+pub async fn wait_until_back(
+    work: &DropletWork<'_>,
+    observation: &Observation,
+    member: &Member,
+    results: HealthResults,
+) -> DropletResult {
+    let droplet = &member.droplet;
+    let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
 
     work.enter(Phase::Health);
     let remark = wait_for_health(work, balancer, droplet, observation, results).await?;

@@ -1,6 +1,8 @@
 //! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it
 //! stays there: the load balancer sends it no requests until it passes its health check.
 
+use futures::future::join_all;
+
 use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::outside;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
@@ -121,11 +123,18 @@ impl Run {
     pub async fn attach(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
-        let all = self.work_on_planned(&planned, observation).into_iter().map(
-            |(work, member)| async move {
-                work.end(outside::put_back(&work, observation, member, HealthResults::Any).await)
-            },
-        );
-        Ok(futures::future::join_all(all).await)
+        let droplets = self.work_on_planned(&planned, observation);
+        let changes =
+            droplets.iter().map(|(work, member)| outside::attach(work, observation, member));
+        let attached = join_all(changes).await;
+
+        self.unlock_for_new_clones(observation).await;
+        let waits = droplets.iter().zip(attached).map(|((work, member), attached)| async move {
+            if let Err(error) = attached {
+                return work.end(Err(error));
+            }
+            work.end(outside::wait_until_back(work, observation, member, HealthResults::Any).await)
+        });
+        Ok(join_all(waits).await)
     }
 }

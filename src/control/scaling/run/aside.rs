@@ -4,19 +4,21 @@
 //!
 //! `Change::is_urgent` says which changes go first. A command asks for that in `worker::driver::aside`,
 //! with a `WaitingPerson` tag, and the interface in `worker::cluster_task::waiting`. Afterwards, a
-//! recovery continues each clone from its `Handover`.
+//! recovery continues each clone from its `Handover`. That recovery needs the lock, so `attach` and
+//! `power-on` give it up before they wait for a health check.
 
 use std::future::pending;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::{DropletWork, Run, lock};
 use crate::control::scaling::Kind;
 use crate::control::scaling::result::OperationError;
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{DropletId, WaitingPerson, elapsed};
+use crate::model::cluster::{DropletId, Observation, WaitingPerson, elapsed};
 use crate::model::policy::Refusal;
 
 /// The base droplet is read once in this many times `step_poll`.
@@ -46,18 +48,24 @@ pub struct Aside {
     /// How many clones are in a wait that a later operation can continue.
     waiting_clones: watch::Sender<usize>,
     has_begun: watch::Sender<bool>,
+    /// Cancelled when the operation has made its last change, and goes on without the lock.
+    pub(super) only_waits: CancellationToken,
 }
 
 impl Aside {
     pub fn has_begun(&self) -> bool {
         *self.has_begun.borrow()
     }
+
+    pub fn has_given_up_lock(&self) -> bool {
+        self.only_waits.is_cancelled()
+    }
 }
 
 impl DropletWork<'_> {
     /// Awaits something that only reads. Returns `None` if the operation steps aside meanwhile.
     pub async fn unless_stepping_aside<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
-        let Aside { waiting_clones, has_begun } = &self.run.aside;
+        let Aside { waiting_clones, has_begun, .. } = &self.run.aside;
         let mut has_begun = has_begun.subscribe();
 
         waiting_clones.send_modify(|count| *count += 1);
@@ -72,6 +80,15 @@ impl DropletWork<'_> {
 }
 
 impl Run {
+    /// Gives up the lock if new clones need it to join. The operation may only read afterwards.
+    /// Without such clones it keeps the lock, so that no scale-down removes the droplet it waits for.
+    pub async fn unlock_for_new_clones(&self, observation: &Observation) {
+        if observation.is_trying_clone() {
+            self.start().noting_delay(self.cloud.settle_load_balancer()).await;
+            self.aside.only_waits.cancel();
+        }
+    }
+
     /// Refuses to take the turn of a person who waits. Lists may not show that yet, so this needs the
     /// tags from a request for the base droplet itself.
     pub(super) fn check_waiting_person(&self, base_tags: &[String]) -> Result<(), Refusal> {

@@ -19,7 +19,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use self::aside::{Aside, UrgentChange};
 use self::lease::{Lease, RETRY_AFTER, host_name};
@@ -102,6 +103,8 @@ pub struct Run {
     pub reversible: ReversibleRemovals,
     pub urgent: UrgentChange,
     pub aside: Aside,
+    /// Cancelled if it releases the lock before its end. Whoever has started it may wait for that.
+    pub unlocked: CancellationToken,
     pub options: RunOptions,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,
@@ -305,17 +308,26 @@ impl Run {
         usual
     }
 
-    /// Renews the lock whenever that is due, until `ended` resolves.
+    /// Renews the lock whenever that is due, until `ended` resolves. An early release happens here
+    /// too, so that no renewal can bring the lock back.
     pub async fn keep_lock(&self, mut ended: oneshot::Receiver<()>) {
         loop {
             let wait = self.lease.get().map_or(RETRY_AFTER, Lease::time_to_renewal);
-            if timeout(wait, &mut ended).await.is_ok() {
-                return;
+            tokio::select! {
+                biased;
+                _ = &mut ended => return,
+                () = self.aside.only_waits.cancelled() => break,
+                () = sleep(wait) => {}
             }
             if let Some(lease) = self.lease.get() {
                 lease.renew().await;
             }
         }
+
+        if let Some(lease) = self.lease.get() {
+            lease.release().await;
+        }
+        self.unlocked.cancel();
     }
 
     /// Returns true if other controllers can see all droplets that this operation has requested.

@@ -127,11 +127,11 @@ impl DropletWork<'_> {
     }
 
     /// Call this right before each change. Fails if the lock is lost or may be lost before the
-    /// change has taken effect.
+    /// change has taken effect. An operation that has given up its lock only reads, and may go on.
     pub async fn check_lock(&self) -> Result<(), OperationError> {
         match self.run.lease.get() {
-            Some(lease) => lease.check().await,
-            None => Ok(()),
+            Some(lease) if !self.run.aside.has_given_up_lock() => lease.check().await,
+            _ => Ok(()),
         }
     }
 

@@ -110,6 +110,8 @@ pub(super) struct ClusterTask<'a> {
     reversible: ReversibleRemovals,
     /// Asks that operation to step aside.
     urgent: UrgentChange,
+    /// Cancelled if that operation releases the lock before its end.
+    unlocked: CancellationToken,
     /// Whether that operation sets limits.
     is_setting_limits: bool,
     /// Lets a stop interrupt that operation, once this task has handled its last command or is gone.
@@ -117,8 +119,9 @@ pub(super) struct ClusterTask<'a> {
     operation_ended_at: Instant,
     /// The start of the last refresh that has succeeded.
     observed_at: Instant,
-    /// Pauses and changes of the limits, which run beside `operation`.
-    beside: JoinSet<OperationState>,
+    /// What runs beside `operation`, because it needs no lock: pauses, changes of the limits, and the
+    /// wait for a droplet's health check.
+    beside: JoinSet<Result<OperationState, JoinError>>,
     /// A confirmed release whose snapshot is being taken.
     awaiting_snapshot: Option<ConfirmedRelease>,
     /// The release that the running operation starts, if a snapshot was taken for it.
@@ -184,6 +187,7 @@ impl<'a> ClusterTask<'a> {
             operation: None,
             reversible: ReversibleRemovals::default(),
             urgent: UrgentChange::default(),
+            unlocked: CancellationToken::new(),
             is_setting_limits: false,
             may_interrupt: CancellationToken::new().drop_guard(),
             operation_ended_at: start,
@@ -217,6 +221,7 @@ impl<'a> ClusterTask<'a> {
                 return self.new_setup;
             }
 
+            let is_operating = self.operation.is_some();
             let operation_end = OptionFuture::from(self.operation.as_mut());
             let load_watch = self.fast_path.as_mut().map(|fast_path| &mut fast_path.watch);
             let replacement_news = self.inbox.replacement.as_mut().map(|it| it.news.recv());
@@ -235,6 +240,7 @@ impl<'a> ClusterTask<'a> {
                 }
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = operation_end => self.handle_operation_end(result),
+                () = self.unlocked.cancelled(), if is_operating => self.continue_beside(),
                 Some(news) = OptionFuture::from(replacement_news) => {
                     self.handle_replacement_news(news);
                 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next, may_follow};
@@ -15,6 +16,7 @@ use crate::control::scaling::{
 };
 use crate::control::worker::{ClusterState, Evaluation, EventKind, WaitingChange, cancelled_by};
 use crate::model::cluster::{Observation, Work};
+use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 
 /// How long a pause, limits or the return of a clone may continue after a stop, since no other
@@ -83,14 +85,38 @@ impl ClusterTask<'_> {
 
         self.beside.spawn(async move {
             let run = |stop| runner.run(operation, Arc::new(|_| {}), stop);
-            cancelled_by(overdue, run).await.state
+            Ok(cancelled_by(overdue, run).await.state)
         });
     }
 
-    pub(super) fn handle_end_beside(&mut self, result: Result<OperationState, JoinError>) {
+    /// Lets the running operation wait beside the next ones, once it has released the lock.
+    pub(super) fn continue_beside(&mut self) {
+        let Some(running) = self.operation.take() else { return };
+        self.beside.spawn(async move { Ok(running.await?.state) });
+        self.inbox.changes.forget_started();
+        self.operation_ended_at = Instant::now();
+
+        if let Some(operation) = self.state.running() {
+            let droplet = operation.droplet();
+            let names = operation.names().join(", ");
+            let text = format!("Waiting for the health check of {names} while new clones join");
+            self.log(EventKind::Finding { level: Level::Info, droplet, text });
+        }
+        self.refresh_soon();
+    }
+
+    pub(super) fn handle_end_beside(
+        &mut self,
+        result: Result<Result<OperationState, JoinError>, JoinError>,
+    ) {
         match result {
-            Ok(operation) => self.record_end(&operation, false),
-            Err(error) => resume_crash(error),
+            Ok(Ok(operation)) => {
+                self.record_end(&operation, false);
+                if self.state.running().is_some_and(|shown| shown.nonce == operation.nonce) {
+                    self.handle_progress(operation);
+                }
+            }
+            Ok(Err(error)) | Err(error) => resume_crash(error),
         }
         self.refresh_soon();
     }
@@ -137,6 +163,7 @@ impl ClusterTask<'_> {
         runner.waiting = self.inbox.resize.waiting.clone();
         runner.reversible = self.reversible.clone();
         runner.urgent = self.urgent.clone();
+        runner.unlocked = self.unlocked.clone();
         let shared = Arc::clone(&self.shared);
         let may_interrupt = self.may_interrupt.token().clone();
         async move {
@@ -283,6 +310,7 @@ impl ClusterTask<'_> {
             });
         }
 
+        self.unlocked = CancellationToken::new();
         let reporter = self.reporter_with_cause(operation.cause());
         self.reversible = ReversibleRemovals::default();
         self.is_setting_limits = kind.id() == Kind::Limit;
@@ -296,7 +324,12 @@ impl ClusterTask<'_> {
     /// the droplets itself, because those of the decision get outdated.
     fn reporter_with_cause(&self, cause: String) -> Reporter {
         let report = Arc::clone(&self.reporter);
+        let unlocked = self.unlocked.clone();
         Arc::new(move |state: &OperationState| {
+            // The screen may be showing the next operation by now.
+            if unlocked.is_cancelled() {
+                return;
+            }
             if state.outcome.is_some() {
                 report(state);
             } else {

@@ -41,6 +41,8 @@ impl Driver<'_> {
             is_urgent,
             self.stop.clone(),
         );
+        // The tag would keep the new clones from joining just as the lock does.
+        self.unlocked = hold.ended.clone();
         hold.during(self.take_next_turn(goal)).await
     }
 

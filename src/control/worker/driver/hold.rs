@@ -53,6 +53,8 @@ pub(crate) struct HoldWriter {
     clone: Option<DropletId>,
     pub nonce: Nonce,
     stop: CancellationToken,
+    /// Ends the hold, even if its work goes on.
+    pub ended: CancellationToken,
     /// The tags that may exist, oldest first.
     tags: Vec<String>,
     is_failing: bool,
@@ -78,6 +80,7 @@ impl Driver<'_> {
             clone: None,
             nonce: (self.controller.nonces)(),
             stop: self.stop.clone(),
+            ended: self.stop.child_token(),
             tags: Vec::new(),
             is_failing: false,
         })
@@ -99,6 +102,7 @@ impl HoldWriter {
             base,
             clone: None,
             nonce: (runner.nonces)(),
+            ended: stop.child_token(),
             stop,
             tags: Vec::new(),
             is_failing: false,
@@ -115,7 +119,7 @@ impl HoldWriter {
         let stop = self.stop.clone();
         unless_overdue(&stop, self.renew()).await;
 
-        let ended = stop.child_token();
+        let ended = self.ended.clone();
         let work = async {
             let result = work.await;
             ended.cancel();

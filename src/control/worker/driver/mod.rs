@@ -83,6 +83,8 @@ pub(crate) struct Driver<'a> {
     pub(super) say: MessageSink<'a>,
     report: Reporter,
     stop: CancellationToken,
+    /// Cancelled if an operation releases the lock before its end.
+    unlocked: CancellationToken,
     /// The cluster as it was last known.
     pub observation: Option<Arc<Observation>>,
     /// Set if the last operation has failed because of the token.
@@ -147,6 +149,7 @@ impl<'a> Driver<'a> {
             say,
             report,
             stop,
+            unlocked: CancellationToken::new(),
             observation: None,
             denial: None,
             has_kept_clone: false,
@@ -416,7 +419,8 @@ impl<'a> Driver<'a> {
         &mut self,
         due: &NextOperation,
     ) -> Result<OperationEnd, DriverError> {
-        let runner = self.controller.runner();
+        let mut runner = self.controller.runner();
+        runner.unlocked = self.unlocked.clone();
         let running =
             runner.run(due.operation.clone(), Arc::clone(&self.report), self.stop.clone());
         let overdue = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT));
