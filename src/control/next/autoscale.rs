@@ -112,7 +112,10 @@ pub(crate) fn due_operation(
 ) -> Option<Operation> {
     let Situation { observation, spec, .. } = situation;
     let goes_before_stuck = observation.is_only_stuck() && has_urgent_change(decision, situation);
-    if !goes_before_stuck && let Some(operation) = recovery(observation, Some(decision)) {
+    if !goes_before_stuck
+        && let Some(operation) = recovery(observation, Some(decision))
+        && !adds_successors_first(situation)
+    {
         let mut refusals = Refusal::of_pause_or_backoff(Work::Recovery, observation, spec);
         let must_wait = refusals.next().is_some() || awaits_scale_up(decision, situation);
         return if must_wait { None } else { Some(operation) };
@@ -139,6 +142,12 @@ fn has_urgent_change(decision: &Decision, situation: Situation<'_>) -> bool {
         return true;
     }
     release_operation(decision, situation).is_some_and(|step| step.change == Change::Replace)
+}
+
+/// Returns true if a rollback replaces the clones of an addition before a recovery undoes them.
+fn adds_successors_first(situation: Situation<'_>) -> bool {
+    let Next::Do(due) = release::next(None, situation) else { return false };
+    matches!(due.step, Some(StepAction::Add { .. }))
 }
 
 /// Returns true if another attempt on stuck droplets could take the lock from a scale-up that only

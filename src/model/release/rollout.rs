@@ -229,7 +229,8 @@ impl<'a> Rollout<'a> {
     /// droplet.
     pub fn next_replaced(&self) -> Result<Vec<DropletId>, Refusal> {
         let outdated = self.outdated();
-        if outdated.is_empty() {
+        let additions = self.additions_to_replace();
+        if outdated.is_empty() && additions.is_empty() {
             return self.base_to_replace();
         }
 
@@ -244,8 +245,10 @@ impl<'a> Rollout<'a> {
 
         let clones = outdated.iter().map(|clone| clone.droplet.id);
         if self.is_rolling_back() {
-            // A rollback is urgent, so it has no batches.
-            return Ok(clones.chain(self.base_ready_to_retire()).take(room).collect());
+            // A rollback is urgent, so it has no batches. The additions come first, because they are
+            // about to be undone.
+            let all = additions.into_iter().chain(clones).chain(self.base_ready_to_retire());
+            return Ok(all.take(room).collect());
         }
         let count = self.batch_size(outdated.len()).min(room);
         Ok(clones.take(count).collect())

@@ -250,7 +250,7 @@ fn check_maximum(
 
 /// Removes the pending tag once DigitalOcean lists the new clone. Until then only this tag leads to
 /// it.
-async fn finish_addition(work: &DropletWork<'_>, clone: &TaggedClone) {
+pub async fn finish_addition(work: &DropletWork<'_>, clone: &TaggedClone) {
     work.enter(Phase::Cleanup);
 
     let was_listed =

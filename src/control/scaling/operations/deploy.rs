@@ -120,7 +120,7 @@ fn describe_goal(rollout: &Rollout<'_>) -> Vec<String> {
     let version =
         format!("snapshot {} ({})", rollout.observation.image_label(target.image), target.size);
 
-    let count = rollout.outdated().len();
+    let count = rollout.clones_to_replace();
     let has_room = rollout.observation.count() < rollout.policy.max;
     let replaced = match count {
         0 if rollout.is_at_canary() && has_room => "it stays".to_owned(),

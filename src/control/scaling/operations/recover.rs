@@ -20,7 +20,7 @@ use crate::control::scaling::droplet::join::Readiness;
 use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, creation, join, outside, rebooting};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::control::scaling::result::{DropletResult, OperationError};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Leftover, Run, StepResult};
 use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::DynCloud;
@@ -30,6 +30,8 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Refusal;
 use crate::model::release::Rollout;
+
+const LEFT_TO_ROLLBACK: ResultText = ResultText::new(["will be removed by the rollback"; 2]);
 
 /// Returns the clones with an unfinished operation, or none while a controller works on the
 /// cluster.
@@ -276,6 +278,10 @@ async fn recover_addition(
 
     match reason_to_undo {
         Some(why) => Ok(join::undo_addition(work, &clone).await?.and(Some(why.to_owned()))),
+        None if is_left_to_rollback(work, clone.id, observation) => {
+            join::finish_addition(work, &clone).await;
+            Ok(Done::new(&clone.name, LEFT_TO_ROLLBACK))
+        }
         None => join::bring_into_service(work, &clone, readiness).await,
     }
 }
@@ -300,7 +306,9 @@ async fn find_reason_to_undo(
         if member.droplet.status == DropletStatus::New {
             return Some("its creation did not end");
         }
-        if is_rolled_back(work, member, observation) {
+        if is_rolled_back(work, member, observation)
+            && !is_left_to_rollback(work, clone.id, observation)
+        {
             return Some("its version was rolled back");
         }
         if member.attached {
@@ -339,6 +347,12 @@ fn is_rolled_back(work: &DropletWork<'_>, clone: &Member, observation: &Observat
     let is_of_release = clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
     observation.may_run_rejected(clone)
         || (is_of_release && observation.release.as_ref().is_some_and(is_other))
+}
+
+fn is_left_to_rollback(work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> bool {
+    let Some(clone) = observation.member(id) else { return false };
+    let rollout = Rollout::running(observation, &work.run.spec, &work.run.policy);
+    rollout.is_some_and(|rollout| rollout.takes_over(clone))
 }
 
 /// Returns true if there was time for a complete operation, and for another one that tried to

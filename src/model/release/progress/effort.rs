@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::model::cluster::{DropletId, Role, round_estimate};
+use crate::model::cluster::{DropletId, Member, Role, round_estimate};
 use crate::model::policy::Policy;
 use crate::model::release::rollout::TEMPORARY;
 use crate::model::release::step::batches::{batches_within, release_step_duration};
@@ -106,8 +106,19 @@ impl Rollout<'_> {
 
     /// The number of new droplets that have yet to take another one's place.
     pub fn successors_needed(&self) -> usize {
-        let outdated = self.outdated().len();
-        if self.needs_lasting_clone() { outdated + 1 } else { outdated }
+        self.clones_to_replace() + usize::from(self.needs_lasting_clone())
+    }
+
+    pub(crate) fn clones_to_replace(&self) -> usize {
+        self.outdated().len() + self.bad_additions().len() - self.lost_additions().len()
+    }
+
+    /// Returns the bad additions that are only undone, because there is no room for a successor.
+    pub(crate) fn lost_additions(&self) -> Vec<&Member> {
+        let replaced = self.additions_to_replace();
+        let mut clones = self.bad_additions();
+        clones.retain(|clone| !replaced.contains(&clone.droplet.id) && !self.takes_over(clone));
+        clones
     }
 
     fn batches(&self, successors: usize, room: usize) -> Vec<usize> {

@@ -70,6 +70,13 @@ impl Rollout<'_> {
 
         let mut total = cost.monthly;
         let mut peak = total;
+        let lost = self.lost_additions();
+        for addition in self.bad_additions() {
+            total -= addition.droplet.size.price?.monthly;
+            if !lost.contains(&addition) {
+                total += price;
+            }
+        }
         for old in &outdated {
             // A successor runs beside the old clone, but a rollback can remove that clone first.
             let during_replacement = if self.is_rolling_back() { total } else { total + price };

@@ -180,6 +180,9 @@ impl Rollout<'_> {
             };
             return Some(NextStep::Wait(waiting));
         }
+        if self.replaces_before_recovery() {
+            return None;
+        }
         if self.observation.is_only_stuck() && self.goes_on_beside_stuck(&self.step()) {
             return None;
         }
@@ -286,8 +289,9 @@ impl Rollout<'_> {
 
         let (starting, ready): (Vec<&Member>, _) =
             self.observation.replacements().partition(|clone| clone.is_unfinished());
-        let (successors, needless): (Vec<&Member>, _) =
+        let (mut successors, needless): (Vec<&Member>, _) =
             ready.into_iter().partition(|clone| self.has_target(clone));
+        successors.retain(|clone| !self.awaits_bad_addition(clone));
         if !needless.is_empty() {
             return self.remove_needless(needless);
         }

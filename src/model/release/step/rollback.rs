@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::cluster::{DropletId, MassFailure, Member, Observation, ReleaseKind, Role};
+use crate::model::cluster::{DropletId, MassFailure, Member, Observation, ReleaseKind, Role, Stage};
 use crate::model::policy::Refusal;
 use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::release::rollout::TEMPORARY;
@@ -15,6 +15,65 @@ const BEARABLE_PERCENT: f64 = BUSY_PERCENT;
 impl Rollout<'_> {
     pub fn is_rolling_back(&self) -> bool {
         !self.is_judged() && self.record.kind != ReleaseKind::Repair
+    }
+
+    /// Returns the clones of the bad version that scaling is still adding, and that have no
+    /// successor. A queue worker that has booted takes jobs, so undoing it goes first.
+    pub(crate) fn bad_additions(&self) -> Vec<&Member> {
+        if !self.is_rolling_back() {
+            return Vec::new();
+        }
+        let observation = self.observation;
+        let has_successor =
+            |id| observation.replacements().any(|successor| successor.replaces == Some(id));
+
+        let mut clones: Vec<&Member> =
+            observation.members.iter().filter(|clone| self.is_bad_addition(clone)).collect();
+        clones.retain(|clone| clone.replaces.is_none() && !has_successor(clone.droplet.id));
+        if !self.spec.has_load_balancer() {
+            clones.retain(|clone| clone.stage() == Stage::Creating);
+        }
+        clones
+    }
+
+    fn is_bad_addition(&self, clone: &Member) -> bool {
+        clone.is_being_added()
+            && self.is_outdated(clone)
+            && !self.observation.is_set_aside(clone)
+            && !self.observation.is_overdue(clone)
+    }
+
+    /// Returns the bad additions that the next step can replace. The load has asked for them, so the
+    /// cluster would be too small if they were only undone.
+    pub(crate) fn additions_to_replace(&self) -> Vec<DropletId> {
+        let Ok(room) = self.room(TEMPORARY) else { return Vec::new() };
+        self.bad_additions().iter().map(|clone| clone.droplet.id).take(room).collect()
+    }
+
+    /// Returns true if successors have to start before a recovery undoes the additions that they
+    /// replace. That delays nothing for visitors as long as none of those gets requests.
+    pub(super) fn replaces_before_recovery(&self) -> bool {
+        let additions = self.additions_to_replace();
+        let mut unfinished = self.observation.unfinished();
+        unfinished.any(|clone| additions.contains(&clone.droplet.id))
+            && self.observation.unfinished().all(|it| self.is_bad_addition(it) && !it.attached)
+            && matches!(self.step(), NextStep::Do(StepAction::Add { .. }))
+    }
+
+    /// Returns true if a successor stays paired until its predecessor's addition is undone. Otherwise
+    /// that addition would get a second one.
+    pub(super) fn awaits_bad_addition(&self, successor: &Member) -> bool {
+        let predecessor = successor.replaces.and_then(|id| self.observation.member(id));
+        predecessor.is_some_and(|clone| self.is_bad_addition(clone))
+    }
+
+    /// Returns true for a new clone of the bad version that already gets requests. It is not undone,
+    /// but drains and is replaced like any other clone of that version.
+    pub(crate) fn takes_over(&self, clone: &Member) -> bool {
+        self.is_rolling_back()
+            && self.is_bad_addition(clone)
+            && self.spec.has_load_balancer()
+            && clone.attached
     }
 
     /// Returns true if a clone may leave before its successor serves. If most droplets fail
