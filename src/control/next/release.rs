@@ -51,7 +51,7 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
 }
 
 fn attempt_step(step: StepAction, announcement: Option<String>, situation: Situation<'_>) -> Next {
-    if let Some(wait) = situation.wait_for_checks() {
+    if let Some(wait) = situation.wait_for_rollback().or_else(|| situation.wait_for_checks()) {
         return wait;
     }
     let operation = operation_for(&step, situation.observation);

@@ -1,10 +1,10 @@
 //! A change that a person confirms while the cluster is busy. It waits for the lock, or for new
 //! clones that the minimum needs. It then runs before autoscaling's next operation.
 
-use super::{Delay, Next, Situation};
+use super::{Attempts, Delay, Goal, Next, Situation, next};
 use crate::control::scaling::{Change, NotReplaced, Plan, PlanOptions, ReplacementPlan, Wish};
 use crate::model::cluster::{
-    DropletId, DropletStatus, Health, Member, Observation, Tag, TagValue, UNPREPARED_TAG, elapsed,
+    DropletId, DropletStatus, Health, Member, Observation, Tag, TagValue, UNPREPARED_TAG, Urgency, elapsed,
 };
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
@@ -64,6 +64,20 @@ impl Situation<'_> {
     /// Keeps an operation that gives way from taking a person's turn.
     pub(super) fn wait_for_person(self) -> Option<Next> {
         Some(Next::Wait(Delay::Person(self.observation.waiting_person(self.spec)?)))
+    }
+
+    /// Keeps a release that has stepped aside from continuing before the rollback has started.
+    pub(super) fn wait_for_rollback(self) -> Option<Next> {
+        let person = self.observation.waiting_person(self.spec)?;
+        let is_awaited = person.urgency == Urgency::Rollback && self.observation.is_trying_version();
+        is_awaited.then_some(Next::Wait(Delay::Person(person)))
+    }
+
+    /// Returns true if another operation's lock is in the way. A rollback that is already running
+    /// needs none to start.
+    pub fn is_locked_for(self, goal: &Goal) -> bool {
+        let answer = next(goal, self, &Attempts::default());
+        self.observation.lock().is_some() && matches!(answer, Next::Do(_) | Next::Wait(_))
     }
 
     fn plan_unlocked(self, change: &Change) -> Result<Plan, Refusal> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::ClusterSetup;
 use crate::control::scaling::{Operation, OperationKind, Resize};
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, Urgency};
 
 /// A command from the user. `cluster` is an index into [`AppState::clusters`](super::AppState).
 #[derive(Debug, Clone, PartialEq)]
@@ -118,8 +118,15 @@ impl WaitingChange {
         }
     }
 
+    pub fn urgency(&self) -> Urgency {
+        match self {
+            Self::Operation(operation) => operation.change.urgency(),
+            Self::Replacement(_) => Urgency::Next,
+        }
+    }
+
     pub fn is_urgent(&self) -> bool {
-        matches!(self, Self::Operation(operation) if operation.change.is_urgent())
+        self.urgency() >= Urgency::Now
     }
 }
 

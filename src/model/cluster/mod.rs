@@ -108,5 +108,5 @@ pub(crate) use tags::table::{
 pub(crate) use tags::tag::{Tag, TagTime, TagValue};
 pub use tags::tag::{is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag};
 pub(crate) use tags::take_out::TakeOut;
-pub(crate) use tags::waiting::WaitingPerson;
+pub(crate) use tags::waiting::{Urgency, WaitingPerson};
 pub use time::{Reading, elapsed};

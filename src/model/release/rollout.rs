@@ -35,6 +35,21 @@ pub(crate) struct Rollout<'a> {
     pub record: ReleaseRecord,
 }
 
+impl Observation {
+    /// Returns true while a release brings a version that can still be rejected. That is never a
+    /// rollback.
+    pub(crate) fn is_trying_version(&self) -> bool {
+        let (Some(release), Some(record)) = (&self.release, self.release_record()) else {
+            return false;
+        };
+        self.releasing.is_some() && is_judged(release, &record)
+    }
+}
+
+fn is_judged(release: &Release, record: &ReleaseRecord) -> bool {
+    record.kind == ReleaseKind::Release && release.state != ReleaseState::Rejected
+}
+
 impl<'a> Rollout<'a> {
     pub fn running(
         observation: &'a Observation,
@@ -77,7 +92,7 @@ impl<'a> Rollout<'a> {
     /// Returns true while the version can be rejected. One that was in use before needs only its
     /// health check.
     pub fn is_judged(&self) -> bool {
-        self.record.kind == ReleaseKind::Release && self.release.state != ReleaseState::Rejected
+        is_judged(self.release, &self.record)
     }
 
     /// Returns true if it only removes a version that has failed or was cancelled.

@@ -69,11 +69,13 @@ pub async fn join(
 
     let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
     let wait = wait_for_health(work, balancer, droplet, observation, results);
-    if !is_patient {
+    if !is_patient && !is_of_release {
         return wait.await.map(Joined::Serving);
     }
     match work.unless_stepping_aside(wait).await {
         Some(remark) => remark.map(Joined::Serving),
+        // Without a deadline, its recovery is due at once, whether or not the rollback starts.
+        None if is_of_release => Ok(Joined::Unconfirmed),
         None => patience.hand_over().await,
     }
 }

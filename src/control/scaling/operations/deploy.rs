@@ -267,7 +267,8 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
         warnings.push(format!("{}, and the release waits for that", Refusal::Paused { remaining }));
     }
     if observation.lock().is_some() {
-        warnings.push("this starts when the running operation has finished".to_owned());
+        let end = if deployment.is_rollback() { "stepped aside or finished" } else { "finished" };
+        warnings.push(format!("this starts when the running operation has {end}"));
     }
     warnings
 }

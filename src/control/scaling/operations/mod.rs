@@ -35,7 +35,7 @@ use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};
 use super::{Kind, Operation, OperationKind, Plan, PlanOptions};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits, Work,
+    ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits, Urgency, Work,
 };
 use crate::model::policy::{Policy, Refusal};
 use crate::model::release::Deployment;
@@ -92,10 +92,17 @@ impl Change {
         }
     }
 
+    pub(crate) fn urgency(&self) -> Urgency {
+        match self {
+            Self::Detach(_) | Self::Attach(_) | Self::AttachAll | Self::PowerOn(_) => Urgency::Now,
+            _ if self.is_rollback() => Urgency::Rollback,
+            _ => Urgency::Next,
+        }
+    }
+
     /// Returns true for the changes that end an outage. Autoscaling's addition steps aside for them.
     pub(crate) fn is_urgent(&self) -> bool {
-        matches!(self, Self::Detach(_) | Self::Attach(_) | Self::AttachAll | Self::PowerOn(_))
-            || self.is_rollback()
+        self.urgency() >= Urgency::Now
     }
 
     pub(crate) fn is_rollback(&self) -> bool {

@@ -1,8 +1,9 @@
 //! Lets autoscaling's addition step aside for a person. Nearly all of its time goes into two waits,
 //! for DigitalOcean's creation and for the health check. Once every clone is in one of them, the
-//! operation hands its clones over as if they were slow, and ends.
+//! operation hands its clones over as if they were slow, and ends. A release does the same, but only
+//! for a rollback.
 //!
-//! `Change::is_urgent` says which changes go first. A command asks for that in `worker::driver::aside`,
+//! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::aside`,
 //! with a `WaitingPerson` tag, and the interface in `worker::cluster_task::waiting`. Afterwards, a
 //! recovery continues each clone from its `Handover`. That recovery needs the lock, so `attach` and
 //! `power-on` give it up before they wait for a health check.
@@ -18,7 +19,7 @@ use super::{DropletWork, Run, lock};
 use crate::control::scaling::Kind;
 use crate::control::scaling::result::OperationError;
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{DropletId, Observation, WaitingPerson, elapsed};
+use crate::model::cluster::{DropletId, Observation, Urgency, WaitingPerson, elapsed, parse_replaces};
 use crate::model::policy::Refusal;
 
 /// The base droplet is read once in this many times `step_poll`.
@@ -27,19 +28,19 @@ const READ_POLLS: u32 = 2;
 /// How often the operation's own progress is checked while a person waits here. That takes no request.
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Whether an urgent change waits in this process. The control loop shares it with its operation.
+/// The urgency of what waits in this process. The control loop shares it with its operation.
 #[derive(Clone, Default)]
-pub(crate) struct UrgentChange(watch::Sender<bool>);
+pub(crate) struct UrgentChange(watch::Sender<Urgency>);
 
 impl UrgentChange {
-    pub fn set(&self, is_waiting: bool) {
-        self.0.send_replace(is_waiting);
+    pub fn set(&self, urgency: Urgency) {
+        self.0.send_replace(urgency);
     }
 
-    /// Returns true as soon as one waits, and false after this time.
-    async fn waits_within(&self, time: Duration) -> bool {
-        let mut is_waiting = self.0.subscribe();
-        timeout(time, is_waiting.wait_for(|is_waiting| *is_waiting)).await.is_ok()
+    /// Returns true as soon as a change with at least this urgency waits, and false after this time.
+    async fn waits_within(&self, needed: Urgency, time: Duration) -> bool {
+        let mut urgency = self.0.subscribe();
+        timeout(time, urgency.wait_for(|urgency| *urgency >= needed)).await.is_ok()
     }
 }
 
@@ -48,6 +49,8 @@ pub struct Aside {
     /// How many clones are in a wait that a later operation can continue.
     waiting_clones: watch::Sender<usize>,
     has_begun: watch::Sender<bool>,
+    /// What a change needs to make the operation step aside. `None` if nothing does.
+    needed_urgency: watch::Sender<Option<Urgency>>,
     /// Cancelled when the operation has made its last change, and goes on without the lock.
     pub(super) only_waits: CancellationToken,
 }
@@ -92,9 +95,41 @@ impl Run {
     /// Refuses to take the turn of a person who waits. Lists may not show that yet, so this needs the
     /// tags from a request for the base droplet itself.
     pub(super) fn check_waiting_person(&self, base_tags: &[String]) -> Result<(), Refusal> {
+        if self.operation.gives_way() {
+            return self.give_turn(Urgency::Next, base_tags);
+        }
+        Ok(())
+    }
+
+    /// Decides for whom the operation steps aside, once it has the lock. A step of a release, or the
+    /// recovery of one, is refused if a rollback already waits.
+    pub(super) fn choose_precedence(
+        &self,
+        base_tags: &[String],
+        observation: &Observation,
+    ) -> Result<(), Refusal> {
+        let kind = self.operation.kind().id();
+        let mut tags = observation.next_to_recover().into_iter().flat_map(|it| &it.droplet.tags);
+        let has_successor = tags.any(|tag| parse_replaces(tag).is_some());
+        let is_of_release = kind == Kind::Replace || (kind == Kind::Recover && has_successor);
+
+        if is_of_release {
+            // The steps of a rollback never step aside.
+            if observation.is_trying_version() && !self.operation.awaits_confirmation {
+                self.give_turn(Urgency::Rollback, base_tags)?;
+                self.aside.needed_urgency.send_replace(Some(Urgency::Rollback));
+            }
+        } else if matches!(kind, Kind::Up | Kind::Recover) && self.operation.gives_way() {
+            self.aside.needed_urgency.send_replace(Some(Urgency::Now));
+        }
+        Ok(())
+    }
+
+    /// Refuses if a person waits with at least this urgency.
+    fn give_turn(&self, needed: Urgency, base_tags: &[String]) -> Result<(), Refusal> {
         let now = self.cloud.clock().now();
         match WaitingPerson::find(&self.spec, base_tags, now) {
-            Some(person) if self.operation.gives_way() => Err(Refusal::InFlight {
+            Some(person) if person.urgency >= needed => Err(Refusal::InFlight {
                 lock_expires_in: Some(elapsed(now, person.until)),
                 host: Some(person.host),
             }),
@@ -104,13 +139,12 @@ impl Run {
 
     /// Runs the work of an operation, and lets it step aside when a person asks for that.
     pub async fn giving_way<T>(&self, work: impl Future<Output = T>) -> T {
-        let may_step_aside = matches!(self.operation.kind().id(), Kind::Up | Kind::Recover);
-        if !may_step_aside || !self.operation.gives_way() {
-            return work.await;
-        }
-
         let step_aside = async {
-            self.wait_for_urgent_change().await;
+            let mut needed = self.aside.needed_urgency.subscribe();
+            let known = needed.wait_for(Option::is_some).await.ok().and_then(|urgency| *urgency);
+            let Some(needed) = known else { return pending().await };
+
+            self.wait_for_urgent_change(needed).await;
             self.aside.has_begun.send_replace(true);
             pending().await
         };
@@ -122,15 +156,15 @@ impl Run {
     }
 
     /// Returns at a moment when a person needs the lock, and every clone can be handed over.
-    async fn wait_for_urgent_change(&self) {
+    async fn wait_for_urgent_change(&self, needed: Urgency) {
         let step_poll = self.spec.timing.step_poll;
         loop {
-            let waits_here = self.urgent.waits_within(step_poll * READ_POLLS).await;
+            let waits_here = self.urgent.waits_within(needed, step_poll * READ_POLLS).await;
             let Some(clones) = self.clones_in_waits() else {
                 sleep(PROGRESS_CHECK_INTERVAL).await;
                 continue;
             };
-            if !waits_here && !self.waits_elsewhere().await {
+            if !waits_here && !self.waits_elsewhere(needed).await {
                 continue;
             }
 
@@ -153,14 +187,14 @@ impl Run {
     }
 
     /// The requests of scaling come first. After an error, the next read follows soon enough.
-    async fn waits_elsewhere(&self) -> bool {
+    async fn waits_elsewhere(&self, needed: Urgency) -> bool {
         let Some(base) = self.base() else { return false };
         if self.cloud.usage().is_running_short() {
             return false;
         }
         let Ok(base) = self.cloud.client().droplet(base).await else { return false };
         let person = WaitingPerson::find(&self.spec, &base.tags, self.cloud.clock().now());
-        person.is_some_and(|person| person.is_urgent)
+        person.is_some_and(|person| person.urgency >= needed)
     }
 
     async fn are_listed(&self, clones: &[DropletId]) -> Result<bool, OperationError> {

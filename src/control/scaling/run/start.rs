@@ -49,6 +49,7 @@ impl Run {
         if !self.only_ends_additions(&observation) {
             self.check_pause(&base_tags)?;
         }
+        self.choose_precedence(&base_tags, &observation)?;
         self.check_backoff(&observation)?;
 
         for tag in &observation.lost.restorable {

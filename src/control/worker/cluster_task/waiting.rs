@@ -1,5 +1,5 @@
 //! Starts a confirmed change when its turn has come, before autoscaling's next operation. Meanwhile it
-//! asks the addition that runs here to step aside, or tells other machines that a person waits.
+//! asks the operation that runs here to step aside, or tells other machines that a person waits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::ClusterTask;
 use crate::control::scaling::{Change, Kind, OperationEnd};
 use crate::control::worker::driver::hold::HoldWriter;
 use crate::control::worker::{EventKind, WaitingChange};
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, Urgency};
 use crate::model::findings::Level;
 
 /// A replacement runs beside this task, and needs a moment to take the lock.
@@ -25,8 +25,8 @@ pub(in crate::control::worker) struct ChangeQueue {
     started: Option<Confirmed>,
     was_locked_out: bool,
     head_start_until: Option<Instant>,
-    /// The tag for other machines, and whether it is urgent. Dropping this deletes the tag.
-    hold: Option<(DropGuard, bool)>,
+    /// The tag for other machines, and its urgency. Dropping this deletes the tag.
+    hold: Option<(DropGuard, Urgency)>,
 }
 
 #[derive(Clone)]
@@ -173,9 +173,11 @@ impl ClusterTask<'_> {
     /// Tells the holder of the lock who waits for it.
     pub(super) fn announce_waiting(&mut self) {
         let needs_lock = self.needs_lock();
-        let is_urgent =
-            needs_lock && self.inbox.changes.get().is_some_and(WaitingChange::is_urgent);
-        self.urgent.set(is_urgent);
+        let urgency = match self.inbox.changes.get() {
+            Some(change) if needs_lock => change.urgency(),
+            _ => Urgency::Next,
+        };
+        self.urgent.set(urgency);
 
         let is_behind_others = self.is_locked_by_others() || self.inbox.changes.was_locked_out;
         let queue = &mut self.inbox.changes;
@@ -186,24 +188,24 @@ impl ClusterTask<'_> {
             return;
         }
 
-        let is_written = queue.hold.as_ref().is_some_and(|(_, urgent)| *urgent == is_urgent);
+        let is_written = queue.hold.as_ref().is_some_and(|(_, written)| *written == urgency);
         let base = self.state.observation.as_ref().and_then(|observation| observation.base);
         if needs_lock
             && is_behind_others
             && !is_written
             && let Some(base) = base
         {
-            let guard = self.write_hold(base, is_urgent);
-            self.inbox.changes.hold = Some((guard, is_urgent));
+            let guard = self.write_hold(base, urgency);
+            self.inbox.changes.hold = Some((guard, urgency));
         }
     }
 
     /// Keeps the tag until the guard is dropped. The task holds on to the published state, because a
     /// stop of the control loop waits until nothing does.
-    fn write_hold(&self, base: DropletId, is_urgent: bool) -> DropGuard {
+    fn write_hold(&self, base: DropletId, urgency: Urgency) -> DropGuard {
         let shared = Arc::clone(&self.shared);
         let hold =
-            HoldWriter::of_waiting_person(&self.runner, base, is_urgent, shared.stopped.clone());
+            HoldWriter::of_waiting_person(&self.runner, base, urgency, shared.stopped.clone());
         let ended: CancellationToken = shared.stopped.child_token();
         let guard = ended.clone().drop_guard();
         tokio::spawn(async move {

@@ -10,7 +10,8 @@ use crate::control::scaling::Change;
 use crate::model::cluster::{Observation, short_list};
 
 impl Driver<'_> {
-    /// Follows the goal of an urgent change. Beside autoscaling's addition, that waits for the lock.
+    /// Follows the goal of an urgent change. Beside autoscaling's addition, that waits for the lock. A
+    /// rollback waits beside any operation.
     pub(super) async fn go_first(
         &mut self,
         goal: &Goal,
@@ -21,29 +22,29 @@ impl Driver<'_> {
             self.wait_for_needed_clones(goal, change).await?;
         }
 
-        if !is_beside_addition || !self.ask(goal, |it| it.observation.lock().is_some()).await? {
+        let may_wait = is_beside_addition || change.is_rollback();
+        if !may_wait || !self.ask(goal, |it| it.is_locked_for(goal)).await? {
             self.follow(goal).await?;
             if !self.was_locked_out {
                 return Ok(());
             }
             // Autoscaling may have started an addition after our last read.
             is_beside_addition |= self.ask(goal, |it| it.goes_before_addition(change)).await?;
-            if !is_beside_addition {
+            if !is_beside_addition && !change.is_rollback() {
                 return Ok(());
             }
         }
 
         let Some(base) = self.observation.as_ref().and_then(|it| it.base) else { return Ok(()) };
-        let is_urgent = true;
         let hold = HoldWriter::of_waiting_person(
             &self.controller.runner(),
             base,
-            is_urgent,
+            change.urgency(),
             self.stop.clone(),
         );
         // The tag would keep the new clones from joining just as the lock does.
         self.unlocked = hold.ended.clone();
-        hold.during(self.take_next_turn(goal)).await
+        hold.during(self.take_next_turn(goal, change)).await
     }
 
     /// Names the clones that an urgent change has passed, unless a service is going to finish them.
@@ -96,13 +97,17 @@ impl Driver<'_> {
     }
 
     /// An earlier release ignores the hold, and can take the lock again first.
-    async fn take_next_turn(&mut self, goal: &Goal) -> Result<(), DriverError> {
-        let text = "Waiting for autoscaling's addition to step aside, or to end";
+    async fn take_next_turn(&mut self, goal: &Goal, change: &Change) -> Result<(), DriverError> {
+        let text = if change.is_rollback() {
+            "Waiting for the running operation to step aside, or to end"
+        } else {
+            "Waiting for autoscaling's addition to step aside, or to end"
+        };
         loop {
             self.attempts.operations.clear();
             self.is_current = false;
             self.report_once("lock", text);
-            if self.ask(goal, |it| it.observation.lock().is_none()).await? {
+            if !self.ask(goal, |it| it.is_locked_for(goal)).await? {
                 self.follow(goal).await?;
                 if !self.was_locked_out {
                     return Ok(());

@@ -13,7 +13,7 @@ use super::{Driver, DriverError, STOP_TIMEOUT};
 use crate::control::scaling::host_name;
 use crate::control::worker::operation::OperationRunner;
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold, WaitingPerson};
+use crate::model::cluster::{ClusterSpec, DropletId, Nonce, SeriesHold, Urgency, WaitingPerson};
 use crate::model::policy::Refusal;
 
 const RETRY_AFTER: Duration = Duration::from_secs(15);
@@ -23,7 +23,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy)]
 enum HoldKind {
     Series,
-    WaitingPerson { is_urgent: bool },
+    WaitingPerson(Urgency),
 }
 
 impl HoldKind {
@@ -31,14 +31,14 @@ impl HoldKind {
     fn time_to_renewal(self) -> Duration {
         match self {
             Self::Series => SeriesHold::LIFETIME / 3,
-            Self::WaitingPerson { .. } => WaitingPerson::LIFETIME / 3,
+            Self::WaitingPerson(_) => WaitingPerson::LIFETIME / 3,
         }
     }
 
     fn purpose(self) -> &'static str {
         match self {
             Self::Series => "keep autoscaling from scaling down during the series",
-            Self::WaitingPerson { .. } => "ask autoscaling to let this change go first",
+            Self::WaitingPerson(_) => "ask autoscaling to let this change go first",
         }
     }
 }
@@ -92,11 +92,11 @@ impl HoldWriter {
     pub(in crate::control::worker) fn of_waiting_person(
         runner: &OperationRunner,
         base: DropletId,
-        is_urgent: bool,
+        urgency: Urgency,
         stop: CancellationToken,
     ) -> Self {
         Self {
-            kind: HoldKind::WaitingPerson { is_urgent },
+            kind: HoldKind::WaitingPerson(urgency),
             cloud: Arc::clone(&runner.cloud),
             spec: Arc::clone(&runner.spec),
             base,
@@ -143,14 +143,14 @@ impl HoldWriter {
 
     /// Writes the new tag before it deletes the old one, so that there is one at any moment.
     async fn renew(&mut self) {
-        let tag = self.new_tag();
-        self.tags.retain(|other| *other != tag);
-        self.tags.push(tag.clone());
+        let new_tags = self.new_tags();
+        self.tags.retain(|tag| !new_tags.contains(tag));
+        self.tags.extend_from_slice(&new_tags);
 
-        let problem = match timeout(WRITE_TIMEOUT, self.write(&tag)).await {
+        let problem = match timeout(WRITE_TIMEOUT, self.write(&new_tags)).await {
             Ok(Ok(())) => {
                 self.is_failing = false;
-                self.delete_oldest(self.tags.len() - 1).await;
+                self.delete_oldest(self.tags.len() - new_tags.len()).await;
                 return;
             }
             Ok(Err(error)) => error.to_string(),
@@ -166,23 +166,29 @@ impl HoldWriter {
         self.is_failing = true;
     }
 
-    fn new_tag(&self) -> String {
+    fn new_tags(&self) -> Vec<String> {
         let now = self.cloud.clock().now();
-        let nonce = self.nonce.clone();
+        let host = host_name();
         let prefix = &self.spec.clone_prefix;
+        let waiting =
+            |urgency| WaitingPerson::new(now, urgency, self.nonce.clone(), &host).tag(prefix);
         match self.kind {
-            HoldKind::Series => SeriesHold::new(now, nonce, &host_name()).tag(prefix),
-            HoldKind::WaitingPerson { is_urgent } => {
-                WaitingPerson::new(now, is_urgent, nonce, &host_name()).tag(prefix)
+            HoldKind::Series => vec![SeriesHold::new(now, self.nonce.clone(), &host).tag(prefix)],
+            // Version 0.10.0 cannot read the tag of a rollback, but its addition has to step aside.
+            HoldKind::WaitingPerson(Urgency::Rollback) => {
+                vec![waiting(Urgency::Rollback), waiting(Urgency::Now)]
             }
+            HoldKind::WaitingPerson(urgency) => vec![waiting(urgency)],
         }
     }
 
-    async fn write(&self, tag: &str) -> Result<(), CloudError> {
-        self.cloud.add_tag(tag, self.base).await?;
-        if let Some(clone) = self.clone {
-            // This fails once the clone has been deleted.
-            let _ = self.cloud.tag_droplet(tag, clone).await;
+    async fn write(&self, tags: &[String]) -> Result<(), CloudError> {
+        for tag in tags {
+            self.cloud.add_tag(tag, self.base).await?;
+            if let Some(clone) = self.clone {
+                // This fails once the clone has been deleted.
+                let _ = self.cloud.tag_droplet(tag, clone).await;
+            }
         }
         Ok(())
     }

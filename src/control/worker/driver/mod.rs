@@ -381,7 +381,9 @@ impl<'a> Driver<'a> {
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
 
         let end = self.run_unless_abandoned(due).await?;
-        let ends_goal = goal.is_ended_by(&due.operation, &end.state);
+        // `go_first` tries again, with the tag that asks for the next turn.
+        let needs_turn = end.was_locked_out() && due.operation.change.is_urgent();
+        let ends_goal = needs_turn || goal.is_ended_by(&due.operation, &end.state);
         let outcome = end.state.outcome.clone();
         self.remember(end, observation);
 

@@ -463,11 +463,12 @@ const AUTOSCALING: &[TagKind] = &[
     TagKind {
         start: "dropscale-waiting:",
         scope: TagScope::Prefix,
-        fields: "<until>:<now|next>:<nonce>:<host>",
+        fields: "<until>:<next|now|rollback>:<nonce>:<host>",
         read: |fields| WaitingPerson::from_fields(fields).map(TagValue::Waiting),
         carrier: Carrier::Base,
         meaning: "A person waits for the lock, so autoscaling starts no operation. With `now`, its \
-                  addition [steps aside](scaling.md#while-autoscaling-is-busy)",
+                  addition [steps aside](scaling.md#while-autoscaling-is-busy). A rollback writes \
+                  both `now` and `rollback`, for which a release steps aside too",
         end: "with that person's operation, or after 45 seconds without renewal",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],

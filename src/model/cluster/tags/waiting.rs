@@ -1,5 +1,6 @@
 //! A person who waits for the lock. Autoscaling starts no operation meanwhile, and for an urgent
-//! change, its addition steps aside. Earlier releases ignore the tag.
+//! change, its addition steps aside. For a rollback, a release does too. Earlier versions ignore a
+//! tag that they cannot read.
 
 use std::time::Duration;
 
@@ -8,11 +9,22 @@ use jiff::Timestamp;
 use super::fields::{host_label, parse_unix_seconds};
 use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elapsed};
 
+/// What steps aside for a change that waits. Each level includes those before it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    /// Nothing does. The change runs before autoscaling's next operation.
+    #[default]
+    Next,
+    /// Autoscaling's addition does.
+    Now,
+    /// A release does too.
+    Rollback,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct WaitingPerson {
     pub until: Timestamp,
-    /// Whether an addition steps aside for the change.
-    pub is_urgent: bool,
+    pub urgency: Urgency,
     /// Keeps the tags of two people apart.
     nonce: Nonce,
     pub host: String,
@@ -22,27 +34,32 @@ impl WaitingPerson {
     /// How long the tag outlives a process that was killed, at most.
     pub const LIFETIME: Duration = Duration::from_secs(45);
 
-    pub fn new(now: Timestamp, is_urgent: bool, nonce: Nonce, host: &str) -> Self {
+    pub fn new(now: Timestamp, urgency: Urgency, nonce: Nonce, host: &str) -> Self {
         let until = now.checked_add(Self::LIFETIME).unwrap_or(now);
-        Self { until, is_urgent, nonce, host: host_label(host) }
+        Self { until, urgency, nonce, host: host_label(host) }
     }
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
         let [until, urgency, nonce, host] = fields.split(':').collect::<Vec<_>>()[..] else {
             return None;
         };
-        let is_urgent = match urgency {
-            "now" => true,
-            "next" => false,
+        let urgency = match urgency {
+            "next" => Urgency::Next,
+            "now" => Urgency::Now,
+            "rollback" => Urgency::Rollback,
             _ => return None,
         };
         let until = parse_unix_seconds(until)?;
-        Some(Self { until, is_urgent, nonce: Nonce::parse(nonce)?, host: host.to_owned() })
+        Some(Self { until, urgency, nonce: Nonce::parse(nonce)?, host: host.to_owned() })
     }
 
     pub fn tag(&self, prefix: &str) -> String {
-        let Self { until, is_urgent, nonce, host } = self;
-        let urgency = if *is_urgent { "now" } else { "next" };
+        let Self { until, urgency, nonce, host } = self;
+        let urgency = match urgency {
+            Urgency::Next => "next",
+            Urgency::Now => "now",
+            Urgency::Rollback => "rollback",
+        };
         format!("dropscale-waiting:{prefix}:{}:{urgency}:{nonce}:{host}", until.as_second())
     }
 
@@ -60,10 +77,10 @@ impl WaitingPerson {
         tags.iter().filter_map(parse).collect()
     }
 
-    /// Returns a person who waits now, by these tags of the base droplet. An urgent one comes first.
+    /// Returns the most urgent person who waits now, by these tags of the base droplet.
     pub fn find(spec: &ClusterSpec, tags: &[String], now: Timestamp) -> Option<Self> {
         let waiting = Self::parse_all(spec, tags).into_iter().filter(|person| person.applies(now));
-        waiting.max_by_key(|person| person.is_urgent)
+        waiting.max_by_key(|person| person.urgency)
     }
 }
 
