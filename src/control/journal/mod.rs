@@ -25,7 +25,7 @@ pub use record::{Record, RecordKind};
 use steps::Steps;
 pub use writer::JournalWriter;
 
-use crate::control::scaling::{Operation, OperationState, OutputRecorder, Reporter};
+use crate::control::scaling::{Operation, OperationKind, OperationState, Outcome, OutputRecorder, Reporter};
 use crate::io::cloud::{RecentRequests, ServerClock};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
@@ -84,6 +84,28 @@ impl Journal {
             let record = legacy::adoption(&self.cluster, droplet, nonce, self.clock.now());
             writer.write(Record { account: self.account.clone(), ..record });
         }
+    }
+
+    /// Records that a confirmed change has not started and never will, as an operation that was
+    /// refused. Earlier versions can show that too.
+    pub(crate) fn cancelled(
+        &self,
+        kind: &OperationKind,
+        droplet: Option<&Droplet>,
+        nonce: &Nonce,
+        why: &str,
+    ) {
+        let Some(writer) = &self.writer else { return };
+        let record = Record {
+            account: self.account.clone(),
+            operation: Some(nonce.to_string()),
+            kind: Some(kind.key.to_owned()),
+            reason: Some("requested by hand".to_owned()),
+            droplet: droplet.map(|droplet| droplet.id.0),
+            droplet_name: droplet.map(|droplet| droplet.name.clone()),
+            ..Record::new(self.clock.now(), &self.cluster, RecordKind::Ended)
+        };
+        writer.write(record.outcome(&Outcome::Refused(format!("cancelled before it started: {why}"))));
     }
 
     /// Returns what records the output of `clone.prepare`, as a note.

@@ -110,6 +110,13 @@ impl WaitingChange {
         }
     }
 
+    pub fn droplet(&self) -> Option<DropletId> {
+        match self {
+            Self::Operation(operation) => operation.change.droplet(),
+            Self::Replacement(confirmed) => Some(confirmed.droplet),
+        }
+    }
+
     /// Names it at the start of a sentence.
     pub fn name(&self) -> &'static str {
         match self {

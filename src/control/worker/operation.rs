@@ -8,12 +8,24 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::{
-    ClusterScaler, Nonces, Operation, OperationEnd, Reporter, ReversibleRemovals, UrgentChange,
+    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Reporter, ReversibleRemovals, UrgentChange,
     WaitingResize,
 };
 use crate::io::cloud::{DynCloud, RecentRequests};
-use crate::model::cluster::ClusterSpec;
+use crate::model::cluster::{ClusterSpec, Droplet};
 use crate::model::policy::Policy;
+
+/// Why a confirmed change does not start.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Cancellation {
+    Exit,
+    Withdrawn,
+    Superseded,
+    /// Its plan has gained a warning while it waited.
+    Unconfirmed,
+    /// The operation before it has failed.
+    Obstacle,
+}
 
 /// Runs the operations of one cluster, and records them in the journal.
 pub struct OperationRunner {
@@ -46,6 +58,23 @@ impl OperationRunner {
             urgent: self.urgent.clone(),
             unlocked: CancellationToken::new(),
         }
+    }
+
+    /// Records a confirmed change that will not start.
+    pub(super) fn record_cancellation(
+        &self,
+        kind: &OperationKind,
+        droplet: Option<&Droplet>,
+        why: Cancellation,
+    ) {
+        let why = match why {
+            Cancellation::Exit => "dropscale exited",
+            Cancellation::Withdrawn => "it was withdrawn",
+            Cancellation::Superseded => "another change took its place",
+            Cancellation::Unconfirmed => "it has to be confirmed again",
+            Cancellation::Obstacle => "an earlier operation did not finish",
+        };
+        self.journal.cancelled(kind, droplet, &(self.nonces)(), why);
     }
 
     /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends,

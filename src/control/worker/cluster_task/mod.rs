@@ -30,7 +30,7 @@ pub(super) use waiting::ChangeQueue;
 
 use super::changes::{Changes, find_ends};
 use super::detail_schedule::DetailSchedule;
-use super::operation::OperationRunner;
+use super::operation::{Cancellation, OperationRunner};
 use super::presence::{Autoscaling, announce};
 use super::start::Shared;
 use super::{
@@ -231,7 +231,7 @@ impl<'a> ClusterTask<'a> {
                 biased;
                 command = self.inbox.commands.recv() => {
                     let Some(command) = command else {
-                        self.drop_queued();
+                        self.drop_queued(Cancellation::Exit);
                         let announcement = self.announce(Autoscaling::Off);
                         tokio::join!(announcement, self.finish_brief_work());
                         return None;
@@ -268,10 +268,7 @@ impl<'a> ClusterTask<'a> {
             Command::Run { operation, .. } => self.run_requested(operation),
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
             Command::Resize { resize: None, .. } => self.withdraw_resize(),
-            Command::Withdraw { .. } => {
-                let change = self.inbox.changes.withdraw();
-                self.report_withdrawal(change.map(|change| change.name()));
-            }
+            Command::Withdraw { .. } => self.withdraw_change(),
             Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {

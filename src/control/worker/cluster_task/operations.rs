@@ -14,8 +14,9 @@ use crate::control::scaling::{
     Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState,
     Outcome, Outdated, Reporter, ReversibleRemovals,
 };
+use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{ClusterState, Evaluation, EventKind, WaitingChange, cancelled_by};
-use crate::model::cluster::{Observation, Work};
+use crate::model::cluster::{DropletId, Observation, Work};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 
@@ -186,7 +187,7 @@ impl ClusterTask<'_> {
 
     fn queue(&mut self, operation: Operation) {
         if let Some(replaced) = self.inbox.queued.replace(operation) {
-            self.log(EventKind::OperationDropped(replaced.kind()));
+            self.cancel(replaced.kind(), replaced.change.droplet(), Cancellation::Superseded);
         }
         self.publish_queue();
     }
@@ -212,15 +213,39 @@ impl ClusterTask<'_> {
         self.needs_publish = true;
     }
 
-    /// Reports a confirmed operation that will not start, because the control loop ends.
-    pub(super) fn drop_queued(&mut self) {
+    /// Reports a confirmed change that will not start, and records it in the journal.
+    pub(super) fn cancel(
+        &mut self,
+        kind: &'static OperationKind,
+        droplet: Option<DropletId>,
+        why: Cancellation,
+    ) {
+        self.record_cancellation(kind, droplet, why);
+        self.log(EventKind::OperationDropped(kind));
+    }
+
+    pub(super) fn record_cancellation(
+        &self,
+        kind: &OperationKind,
+        droplet: Option<DropletId>,
+        why: Cancellation,
+    ) {
+        let droplet = droplet.and_then(|id| self.state.observation.as_ref()?.droplet(id));
+        self.runner.record_cancellation(kind, droplet, why);
+    }
+
+    /// Cancels all confirmed changes that wait.
+    pub(super) fn drop_queued(&mut self, why: Cancellation) {
+        if let Some(resize) = self.inbox.resize.waiting.get() {
+            self.record_cancellation(resize.change.kind(), resize.change.droplet(), why);
+        }
         self.drop_resize();
         if let Some(change) = self.inbox.changes.withdraw() {
-            self.log(EventKind::OperationDropped(change.kind()));
+            self.cancel(change.kind(), change.droplet(), why);
             self.publish_queue();
         }
         if let Some(operation) = self.take_queued() {
-            self.log(EventKind::OperationDropped(operation.kind()));
+            self.cancel(operation.kind(), operation.change.droplet(), why);
         }
         if self.needs_publish {
             self.shared.update(self.index, |published| published.clone_from(&self.state));
@@ -402,7 +427,7 @@ impl ClusterTask<'_> {
             Err(error) => {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 self.log(EventKind::OperationCrashed(error.to_string()));
-                self.drop_queued();
+                self.drop_queued(Cancellation::Obstacle);
                 self.inbox.changes.forget_started();
                 self.refresh_soon();
             }
@@ -426,7 +451,8 @@ impl ClusterTask<'_> {
                 self.start(next);
                 return;
             }
-            self.log(EventKind::OperationDropped(next.kind()));
+            let why = if is_allowed { Cancellation::Exit } else { Cancellation::Obstacle };
+            self.cancel(next.kind(), next.change.droplet(), why);
             self.inbox.changes.forget_started();
         }
 

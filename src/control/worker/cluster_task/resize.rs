@@ -9,6 +9,7 @@ use crate::control::scaling::{
     Change, Operation, OperationEnd, OperationKind, Outdated, Resize, Selection, WaitingResize,
 };
 use crate::control::worker::EventKind;
+use crate::control::worker::operation::Cancellation;
 use crate::model::cluster::{Observation, TemporaryLimits};
 use crate::model::findings::Level;
 
@@ -62,6 +63,9 @@ impl ClusterTask<'_> {
 
     pub(super) fn withdraw_resize(&mut self) {
         let resize = self.inbox.resize.withdraw();
+        if let Some(Resize { change, .. }) = &resize {
+            self.record_cancellation(change.kind(), change.droplet(), Cancellation::Withdrawn);
+        }
         self.report_withdrawal(resize.map(|resize| resize.change.kind().name));
     }
 

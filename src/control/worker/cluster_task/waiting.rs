@@ -10,6 +10,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::ClusterTask;
 use crate::control::scaling::{Change, Kind, OperationEnd};
 use crate::control::worker::driver::hold::HoldWriter;
+use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{EventKind, WaitingChange};
 use crate::model::cluster::{DropletId, Urgency};
 use crate::model::findings::Level;
@@ -65,10 +66,19 @@ impl ClusterTask<'_> {
         }
 
         if let Some(replaced) = self.inbox.changes.waiting.replace(confirmed) {
-            self.log(EventKind::OperationDropped(replaced.change.kind()));
+            let change = replaced.change;
+            self.cancel(change.kind(), change.droplet(), Cancellation::Superseded);
         }
         self.publish_queue();
         self.schedule();
+    }
+
+    pub(super) fn withdraw_change(&mut self) {
+        let change = self.inbox.changes.withdraw();
+        if let Some(change) = &change {
+            self.record_cancellation(change.kind(), change.droplet(), Cancellation::Withdrawn);
+        }
+        self.report_withdrawal(change.map(|change| change.name()));
     }
 
     /// Starts the waiting change if nothing is in its way.
@@ -90,7 +100,9 @@ impl ClusterTask<'_> {
             let name = confirmed.change.name();
             let text = format!("{name} has to be confirmed again: {}", warnings.join("; "));
             self.log(EventKind::Finding { level: Level::Warning, droplet: None, text });
-            self.state.unconfirmed = Some(Arc::new(confirmed.change));
+            let change = confirmed.change;
+            self.record_cancellation(change.kind(), change.droplet(), Cancellation::Unconfirmed);
+            self.state.unconfirmed = Some(Arc::new(change));
         }
         self.publish_queue();
     }

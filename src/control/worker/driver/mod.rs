@@ -27,10 +27,11 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterController;
+use super::operation::Cancellation;
 use crate::control::next::{
     Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
 };
-use crate::control::scaling::{OperationEnd, OperationState, Outcome, Reporter};
+use crate::control::scaling::{OperationEnd, OperationKind, OperationState, Outcome, Reporter};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Nonce, Observation, StuckDrain};
 use crate::model::findings::FindingKind;
@@ -192,8 +193,24 @@ impl<'a> Driver<'a> {
         if matches!(goal, Goal::Autoscale(..)) && end.is_ok() && self.has_stepped_aside {
             end = Box::pin(self.resume_after_stepping_aside()).await;
         }
+        if end == Err(DriverError::Stopped) {
+            self.record_cancellation(goal);
+        }
         self.is_current = false;
         (end, std::mem::take(&mut self.attempts).operations)
+    }
+
+    /// Records a confirmed change that was stopped while it waited for its turn.
+    fn record_cancellation(&self, goal: &Goal) {
+        let (kind, droplet) = match goal {
+            Goal::Request(operation) if operation.change.is_urgent() => {
+                (operation.kind(), operation.change.droplet())
+            }
+            Goal::Deploy(_) => (OperationKind::DEPLOY, None),
+            _ => return,
+        };
+        let droplet = droplet.and_then(|id| self.observation.as_ref()?.droplet(id));
+        self.controller.runner().record_cancellation(kind, droplet, Cancellation::Exit);
     }
 
     fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), DriverError>> {
