@@ -14,11 +14,11 @@ use super::health::{HealthReading, HealthResults, HealthWait, wait_for_health};
 use super::{balancer, join};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, lock};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Droplet, FailureClass, LoadBalancer, Membership, Observation, OperationTag, RecordedReason,
-    ScalingRecord, Timing, elapsed, parse_replaces,
+    Droplet, DropletId, FailureClass, LoadBalancer, Membership, Observation, OperationTag,
+    RecordedReason, ScalingRecord, Timing, elapsed, parse_replaces,
 };
 use crate::model::policy::Refusal;
 
@@ -129,6 +129,19 @@ impl<'a> Patience<'a> {
             && !self.time_left().is_zero()
     }
 
+    /// Returns true if this recovery's wait would keep out clones that DigitalOcean has created a
+    /// little later. Only the next recovery can attach those.
+    fn holds_up_other_clones(&self, observation: &Observation) -> bool {
+        let operation = &self.work.run.operation;
+        let is_first_wait = self.droplet.unconfirmed_until().is_none();
+        if !operation.kind().id().is_recovery() || !operation.gives_way() || !is_first_wait {
+            return false;
+        }
+        let own: Vec<DropletId> = lock(&self.work.run.state).droplets().collect();
+        let mut others = observation.members.iter().filter(|it| !own.contains(&it.droplet.id));
+        others.any(|clone| !clone.attached && observation.is_expected(clone))
+    }
+
     /// Returns `None` if the operation steps aside during this wait.
     async fn unless_stepping_aside<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
         if self.may_hand_over() {
@@ -157,6 +170,10 @@ impl<'a> Patience<'a> {
 
     async fn wait_for_health(&self, observation: &Observation) -> Result<Joined, OperationError> {
         let Self { work, balancer, droplet, timing, until } = *self;
+        if self.may_hand_over() && self.holds_up_other_clones(observation) {
+            return self.hand_over().await;
+        }
+
         let since = until - timing.longest_joining();
         let wait = HealthWait {
             work,
