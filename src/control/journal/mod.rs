@@ -25,7 +25,9 @@ pub use record::{Record, RecordKind};
 use steps::Steps;
 pub use writer::JournalWriter;
 
-use crate::control::scaling::{Operation, OperationKind, OperationState, Outcome, OutputRecorder, Reporter};
+use crate::control::scaling::{
+    Operation, OperationKind, OperationState, Outcome, OutputRecorder, Reporter,
+};
 use crate::io::cloud::{RecentRequests, ServerClock};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
@@ -105,7 +107,9 @@ impl Journal {
             droplet_name: droplet.map(|droplet| droplet.name.clone()),
             ..Record::new(self.clock.now(), &self.cluster, RecordKind::Ended)
         };
-        writer.write(record.outcome(&Outcome::Refused(format!("cancelled before it started: {why}"))));
+        writer.write(
+            record.outcome(&Outcome::Refused(format!("cancelled before it started: {why}"))),
+        );
     }
 
     /// Returns what records the output of `clone.prepare`, as a note.

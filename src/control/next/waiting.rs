@@ -4,7 +4,8 @@
 use super::{Attempts, Delay, Goal, Next, Situation, next};
 use crate::control::scaling::{Change, NotReplaced, Plan, PlanOptions, ReplacementPlan, Wish};
 use crate::model::cluster::{
-    DropletId, DropletStatus, Health, Member, Observation, Tag, TagValue, UNPREPARED_TAG, Urgency, elapsed,
+    DropletId, DropletStatus, Health, Member, Observation, Tag, TagValue, UNPREPARED_TAG, Urgency,
+    elapsed,
 };
 use crate::model::policy::Refusal;
 use crate::model::release::droplet_names;
@@ -69,7 +70,8 @@ impl Situation<'_> {
     /// Keeps a release that has stepped aside from continuing before the rollback has started.
     pub(super) fn wait_for_rollback(self) -> Option<Next> {
         let person = self.observation.waiting_person(self.spec)?;
-        let is_awaited = person.urgency == Urgency::Rollback && self.observation.is_trying_version();
+        let is_awaited =
+            person.urgency == Urgency::Rollback && self.observation.is_trying_version();
         is_awaited.then_some(Next::Wait(Delay::Person(person)))
     }
 

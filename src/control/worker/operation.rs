@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::{
-    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Reporter, ReversibleRemovals, UrgentChange,
-    WaitingResize,
+    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Reporter, ReversibleRemovals,
+    UrgentChange, WaitingResize,
 };
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::{ClusterSpec, Droplet};

@@ -9,6 +9,7 @@
 //! `power-on` give it up before they wait for a health check.
 
 use std::future::pending;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -19,7 +20,9 @@ use super::{DropletWork, Run, lock};
 use crate::control::scaling::Kind;
 use crate::control::scaling::result::OperationError;
 use crate::io::cloud::DynCloud;
-use crate::model::cluster::{DropletId, Observation, Urgency, WaitingPerson, elapsed, parse_replaces};
+use crate::model::cluster::{
+    DropletId, Observation, Urgency, WaitingPerson, elapsed, parse_replaces,
+};
 use crate::model::policy::Refusal;
 
 /// The base droplet is read once in this many times `step_poll`.
@@ -49,8 +52,8 @@ pub struct Aside {
     /// How many clones are in a wait that a later operation can continue.
     waiting_clones: watch::Sender<usize>,
     has_begun: watch::Sender<bool>,
-    /// What a change needs to make the operation step aside. `None` if nothing does.
-    needed_urgency: watch::Sender<Option<Urgency>>,
+    /// What a change needs to make the operation step aside. Not set if nothing does.
+    needed_urgency: OnceLock<Urgency>,
     /// Cancelled when the operation has made its last change, and goes on without the lock.
     pub(super) only_waits: CancellationToken,
 }
@@ -117,10 +120,10 @@ impl Run {
             // The steps of a rollback never step aside.
             if observation.is_trying_version() && !self.operation.awaits_confirmation {
                 self.give_turn(Urgency::Rollback, base_tags)?;
-                self.aside.needed_urgency.send_replace(Some(Urgency::Rollback));
+                let _ = self.aside.needed_urgency.set(Urgency::Rollback);
             }
         } else if matches!(kind, Kind::Up | Kind::Recover) && self.operation.gives_way() {
-            self.aside.needed_urgency.send_replace(Some(Urgency::Now));
+            let _ = self.aside.needed_urgency.set(Urgency::Now);
         }
         Ok(())
     }
@@ -139,12 +142,12 @@ impl Run {
 
     /// Runs the work of an operation, and lets it step aside when a person asks for that.
     pub async fn giving_way<T>(&self, work: impl Future<Output = T>) -> T {
-        let step_aside = async {
-            let mut needed = self.aside.needed_urgency.subscribe();
-            let known = needed.wait_for(Option::is_some).await.ok().and_then(|urgency| *urgency);
-            let Some(needed) = known else { return pending().await };
+        if !matches!(self.operation.kind().id(), Kind::Up | Kind::Recover | Kind::Replace) {
+            return work.await;
+        }
 
-            self.wait_for_urgent_change(needed).await;
+        let step_aside = async {
+            self.wait_for_urgent_change().await;
             self.aside.has_begun.send_replace(true);
             pending().await
         };
@@ -156,11 +159,15 @@ impl Run {
     }
 
     /// Returns at a moment when a person needs the lock, and every clone can be handed over.
-    async fn wait_for_urgent_change(&self, needed: Urgency) {
+    async fn wait_for_urgent_change(&self) {
         let step_poll = self.spec.timing.step_poll;
         loop {
+            // Until the operation has the lock, it is not known for whom it steps aside.
+            let needed = self.aside.needed_urgency.get().copied().unwrap_or(Urgency::Rollback);
             let waits_here = self.urgent.waits_within(needed, step_poll * READ_POLLS).await;
-            let Some(clones) = self.clones_in_waits() else {
+            let (Some(&needed), Some(clones)) =
+                (self.aside.needed_urgency.get(), self.clones_in_waits())
+            else {
                 sleep(PROGRESS_CHECK_INTERVAL).await;
                 continue;
             };

@@ -143,7 +143,7 @@ fn examples(prefix: &str) -> Vec<String> {
         RETIRED_TAG.to_owned(),
         Pause { until: at }.tag(prefix),
         SeriesHold::new(at, Nonce::new(7), "bastion").tag(prefix),
-        WaitingPerson::new(at, waiting::Urgency::Rollback, Nonce::new(7), "bastion").tag(prefix),
+        WaitingPerson::new(at, Urgency::Rollback, Nonce::new(7), "bastion").tag(prefix),
         LearnedLimit::new(
             at,
             std::time::Duration::from_secs(90_000),

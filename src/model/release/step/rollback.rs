@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::cluster::{DropletId, MassFailure, Member, Observation, ReleaseKind, Role, Stage};
+use crate::model::cluster::{
+    DropletId, MassFailure, Member, Observation, ReleaseKind, Role, Stage,
+};
 use crate::model::policy::Refusal;
 use crate::model::policy::levels::BUSY_PERCENT;
 use crate::model::release::rollout::TEMPORARY;
