@@ -1,5 +1,7 @@
 //! A person's change beside autoscaling's addition, with default timings.
 
+mod remedies;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -338,61 +340,86 @@ async fn a_tag_of_a_waiting_person_delays_autoscaling_by_a_minute_at_most() {
     }
 }
 
-/// Lets the request with this number fail, counted from the moment at which the person asks. Returns
-/// whether there was such a request within half a minute.
-async fn disturb(
+/// A request that fails, counted from the moment at which the person asks.
+#[derive(Debug, Clone)]
+struct Disturbance {
     side: u32,
     number: usize,
-    fault: &ApiFault,
+    fault: ApiFault,
     is_killed: bool,
-    day: (&str, Duration),
-) -> bool {
-    let (balancer, moment) = day;
-    let context = format!("request {number} of {side}: {fault:?}, killed: {is_killed}, {day:?}");
-    let bench = rush(balancer).await;
+}
 
-    let (has_hit, mut hit) = watch::channel(false);
-    let service = async {
-        let mut controller = bench.controller_of(SERVICE);
+impl Disturbance {
+    /// Runs both sides to their end. The person acts once `moment` has come. Returns whether there
+    /// was such a request within `window`.
+    async fn run(
+        &self,
+        bench: &Bench,
+        window: Duration,
+        service: impl Future<Output = ()>,
+        moment: impl Future<Output = ()>,
+        person: impl Future<Output = ()>,
+    ) -> bool {
+        let Self { side, number, is_killed, .. } = *self;
+        let (has_hit, mut hit) = watch::channel(false);
+        let person = async {
+            moment.await;
+            let (fault, has_hit) = (self.fault.clone(), has_hit.clone());
+            let end_ms = (bench.clock.now() + window).as_millisecond();
+            let mut requests = 0;
+            bench.world.with(|world| {
+                world.inject(move |call: &Call| {
+                    requests += usize::from(call.caller == side);
+                    if call.caller != side || requests != number || call.at_ms > end_ms {
+                        return ApiFault::None;
+                    }
+                    has_hit.send_replace(true);
+                    fault.clone()
+                });
+            });
+            person.await;
+        };
+        let killed = async |victim: u32| {
+            if is_killed && victim == side {
+                drop(has_hit.subscribe().wait_for(|has_hit| *has_hit).await);
+            } else {
+                pending::<()>().await;
+            }
+        };
+        let both = async {
+            tokio::join!(
+                async {
+                    tokio::select! { biased; () = killed(SERVICE) => {}, () = Box::pin(service) => {} }
+                },
+                async {
+                    tokio::select! { biased; () = killed(PERSON) => {}, () = Box::pin(person) => {} }
+                },
+            )
+        };
+        timeout(MINUTE * 60, both).await.unwrap_or_else(|_| panic!("{self:?}: it has not ended"));
+        *hit.borrow_and_update()
+    }
+}
+
+impl Bench {
+    async fn one_round_of_autoscaling(&self) {
+        let mut controller = self.controller_of(SERVICE);
         let evaluation = controller.evaluate().await.unwrap();
         Box::pin(controller.act(&evaluation, Arc::new(|_| {}), pending())).await;
-    };
-    let person = async {
-        bench.addition_has_run_for(moment).await;
-        let (fault, has_hit) = (fault.clone(), has_hit.clone());
-        let end_ms = bench.clock.now().as_millisecond() + 30_000;
-        let mut requests = 0;
-        bench.world.with(|world| {
-            world.inject(move |call: &Call| {
-                requests += usize::from(call.caller == side);
-                if call.caller != side || requests != number || call.at_ms > end_ms {
-                    return ApiFault::None;
-                }
-                has_hit.send_replace(true);
-                fault.clone()
-            });
-        });
-        bench.detach_by_command().await;
-    };
-    let killed = async |victim: u32| {
-        if is_killed && victim == side {
-            drop(has_hit.subscribe().wait_for(|has_hit| *has_hit).await);
-        } else {
-            pending::<()>().await;
-        }
-    };
-    let both = async {
-        tokio::join!(
-            async {
-                tokio::select! { biased; () = killed(SERVICE) => {}, () = Box::pin(service) => {} }
-            },
-            async {
-                tokio::select! { biased; () = killed(PERSON) => {}, () = Box::pin(person) => {} }
-            },
-        )
-    };
-    timeout(MINUTE * 30, both).await.unwrap_or_else(|_| panic!("{context}: it has not ended"));
+    }
+}
 
+async fn disturb(disturbance: Disturbance, day: (&str, Duration)) -> bool {
+    let (balancer, moment) = day;
+    let context = format!("{disturbance:?}, {day:?}");
+    let bench = rush(balancer).await;
+
+    let service = bench.one_round_of_autoscaling();
+    let moment = bench.addition_has_run_for(moment);
+    let person = async { drop(bench.detach_by_command().await) };
+    let has_hit = Box::pin(disturbance.run(&bench, SECOND * 30, service, moment, person)).await;
+
+    let Disturbance { side, fault, .. } = disturbance;
     let _next = bench.control_loop(SERVICE + 2, true);
     sleep(MINUTE * 20).await;
     // Any addition gives a clone up if DigitalOcean refuses to tell about it.
@@ -404,7 +431,7 @@ async fn disturb(
     }
     // Nothing that goes wrong for the service keeps the person from the droplet.
     assert!(side == PERSON || bench.is_suspect_out(), "{context}");
-    *hit.borrow_and_update()
+    has_hit
 }
 
 async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool, step: usize) {
@@ -412,7 +439,8 @@ async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool, step: usiz
     let sides: Vec<_> = pairs([SERVICE, PERSON], days).collect();
     for (index, (fault, (side, day))) in sample(step, pairs(faults, sides)).enumerate() {
         let mut number = 1 + index % crate::sample::small_or_full(7, 1);
-        while Box::pin(disturb(side, number, &fault, is_killed, day)).await {
+        let at = |number| Disturbance { side, number, fault: fault.clone(), is_killed };
+        while Box::pin(disturb(at(number), day)).await {
             number += crate::sample::small_or_full(7, 1);
         }
     }

@@ -1,0 +1,580 @@
+//! A remedy never costs a rush its droplets, and a rollback waits for no release.
+
+use std::future::pending;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use dropscale::cloud::{Clock, RebootMethod};
+use dropscale::cluster::{Lock, Metric, Nonce};
+use dropscale::control::scaling::{Change, Outcome};
+use dropscale::control::worker::{ClusterSetup, Command, EventKind, Handle, Setup, start};
+use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks, Processes, SharedSettings};
+use dropscale::journal::{self, Author, JournalWriter};
+use dropscale::scaling::{Deployment, PlanOptions};
+use dropscale::simulator::{ApiFault, Flaw, LastingFault, SharedWorld, World};
+use dropscale::worker::ReleaseError;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    BY_ID, BY_TAG, Disturbance, PERSON, SECOND, SERVICE, SUSPECT, WHILE_CHECKED, WHILE_CREATED,
+    Way, assert_done, rush, send, state,
+};
+use crate::release::driver::{MINUTE, OLD};
+use crate::release::faults::watch;
+use crate::sample::{pairs, sample, small_or_full};
+use crate::scaling::bench::Bench;
+use crate::scaling::faults::faults;
+
+const WAYS: [Way; 3] = [Way::Command, Way::KeyElsewhere, Way::KeyInSameProcess];
+const NEW: &str = "new";
+
+/// A `clone.check` that notes for each run whether its droplet was behind the load balancer.
+#[derive(Debug)]
+struct Check {
+    world: SharedWorld,
+    runs: Arc<Mutex<Vec<bool>>>,
+}
+
+impl Hooks for Check {
+    fn run(&self, _: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        async { Ok(String::new()) }.boxed()
+    }
+
+    fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
+        let id = call.droplet.id.0;
+        let is_attached =
+            self.world.with(|world| world.balancers().last().unwrap().members.contains_key(&id));
+        self.runs.lock().unwrap().push(is_attached);
+        async { Ok(String::new()).into() }.boxed()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resumed_addition_checks_a_clone_only_before_it_gets_requests() {
+    for (balancer, moment) in pairs([BY_ID, BY_TAG], [WHILE_CREATED, MINUTE * 3]) {
+        let mut bench = rush(balancer).await;
+        Arc::make_mut(&mut bench.spec).clone.check = vec!["check".to_owned()];
+        let runs = Arc::default();
+        bench.hooks = Some(Arc::new(Check { world: bench.world.clone(), runs: Arc::clone(&runs) }));
+
+        timeout(moment, bench.up()).await.unwrap_err();
+        sleep(MINUTE * 6).await;
+        assert_done(bench.run(dropscale::scaling::Change::Recover).await.outcome.as_ref());
+        assert_eq!(*runs.lock().unwrap(), [false], "{balancer} after {moment:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_urgent_change_goes_before_an_interrupted_addition() {
+    for is_urgent in [true, false] {
+        let bench = rush(BY_ID).await;
+        let service = bench.control_loop(SERVICE, true);
+        bench.addition_has_run_for(WHILE_CHECKED).await;
+        service.stop(SECOND * 5).await;
+
+        let change = if is_urgent {
+            Change::Detach(bench.suspect())
+        } else {
+            Change::Reboot(bench.suspect(), RebootMethod::Graceful)
+        };
+        let out = async {
+            let time = bench.time_until(Bench::is_suspect_out).await;
+            (time, bench.tags_starting_with("dropscale:pending:"))
+        };
+        let (outcome, (time, unfinished)) = tokio::join!(bench.by_command(change), out);
+        assert_done(outcome.as_ref());
+        assert_eq!((time <= SECOND * 20, unfinished > 0), (is_urgent, is_urgent), "{time:?}");
+
+        let _service = bench.control_loop(SERVICE, true);
+        sleep(MINUTE * 10).await;
+        bench.assert_addition_is_finished("after the restart");
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Remedy {
+    Attach,
+    PowerOn,
+}
+
+impl Bench {
+    async fn by_command(&self, change: Change) -> Option<Outcome> {
+        Box::pin(self.controller_of(PERSON).request(change)).await?.outcome
+    }
+
+    /// Takes the suspect out of service, and returns the change that brings it back.
+    fn take_suspect_away(&self, remedy: Remedy, works: bool) -> Change {
+        self.by_hand(SUSPECT, |world, id| {
+            world.set_unhealthy(id, !works);
+            match remedy {
+                Remedy::Attach => world.detach_by_hand(id),
+                Remedy::PowerOn => assert!(world.power_off(id)),
+            }
+        });
+        match remedy {
+            Remedy::Attach => Change::Attach(self.suspect()),
+            Remedy::PowerOn => Change::PowerOn(self.suspect()),
+        }
+    }
+
+    /// Returns how long the two new clones stay outside the load balancer after their boot.
+    async fn joining_time(&self) -> Duration {
+        let new_clones = |bench: &Self| bench.clones().split_off(2);
+        self.time_until(|bench| new_clones(bench).iter().all(|it| it.status == "active")).await;
+        self.time_until(|bench| new_clones(bench).iter().all(|it| it.attached)).await
+    }
+}
+
+/// A change that was locked out tries again, so a refusal is no outcome.
+fn outcome_of_remedy(handle: &Handle) -> Option<Outcome> {
+    state(handle).events.iter().find_map(|event| match &event.kind {
+        EventKind::OperationEnded { outcome: Outcome::Refused(_), .. } => None,
+        EventKind::OperationEnded { kind, outcome, .. }
+            if ["attach", "power_on"].contains(&kind.key) =>
+        {
+            Some(outcome.clone())
+        }
+        _ => None,
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_clones_join_while_a_remedy_waits_for_the_health_check() {
+    let days: Vec<_> = pairs([Remedy::Attach, Remedy::PowerOn], [false, true]).collect();
+    for (way, (remedy, works)) in sample(5, pairs(WAYS, days)) {
+        let context = format!("{way:?}, {remedy:?}, works: {works}");
+        let bench = rush(BY_ID).await;
+        bench.by_hand(SUSPECT, |world, id| world.set_unhealthy(id, !works));
+        sleep(MINUTE * 10).await;
+        let service = bench.control_loop(SERVICE, true);
+        let laptop = bench.control_loop(PERSON, false);
+        bench.addition_has_run_for(WHILE_CREATED).await;
+        let change = bench.take_suspect_away(remedy, works);
+
+        let ask = async {
+            let handle = match way {
+                Way::Command => return bench.by_command(change).await,
+                Way::KeyElsewhere => &laptop,
+                Way::KeyInSameProcess => &service,
+            };
+            send(handle, change).await;
+            bench.time_until(|_| outcome_of_remedy(handle).is_some()).await;
+            outcome_of_remedy(handle)
+        };
+        let (outcome, time) = tokio::join!(ask, bench.joining_time());
+        assert!(time <= MINUTE, "{context}: {time:?}");
+        assert_eq!(outcome.as_ref().map(Outcome::is_done), Some(works), "{context}: {outcome:?}");
+
+        sleep(MINUTE * 6).await;
+        bench.assert_addition_is_finished(&context);
+        for handle in [&service, &laptop] {
+            assert!(!handle.state.borrow().clusters[0].is_operating(), "{context}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_boots_later_does_not_wait_for_the_health_check_of_the_first() {
+    let bench = rush(BY_ID).await;
+    bench.world.with(|world| world.start_lasting_fault(LastingFault::OneCreationHangs));
+    let _service = bench.control_loop(SERVICE, true);
+    bench.addition_has_run_for(WHILE_CREATED).await;
+    assert_done(bench.detach_by_command().await.as_ref());
+
+    bench.time_until(|bench| bench.clones()[2..].iter().any(|clone| clone.attached)).await;
+    bench.world.with(World::end_lasting_faults);
+    let time = bench.joining_time().await;
+    assert!(time <= MINUTE, "{time:?}");
+
+    sleep(MINUTE * 10).await;
+    bench.assert_addition_is_finished("after both recoveries");
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_new_clones_a_remedy_keeps_the_lock_until_its_droplet_is_healthy() {
+    for remedy in [Remedy::Attach, Remedy::PowerOn] {
+        let bench = rush(BY_ID).await;
+        let change = bench.take_suspect_away(remedy, false);
+        sleep(MINUTE * 10).await;
+        let start = async {
+            sleep(MINUTE * 2).await;
+            assert_eq!(bench.tags_starting_with("dropscale:claim:"), 1, "{remedy:?}");
+            bench.by_hand(SUSPECT, |world, id| world.set_unhealthy(id, false));
+        };
+        assert_done(tokio::join!(bench.by_command(change), start).0.as_ref());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_droplet_that_is_taken_out_during_the_wait_without_the_lock_is_no_success() {
+    let bench = rush(BY_ID).await;
+    let change = bench.take_suspect_away(Remedy::Attach, false);
+    sleep(MINUTE * 10).await;
+    timeout(WHILE_CREATED, bench.up()).await.unwrap_err();
+    bench.time_until(|bench| bench.count() == 4).await;
+    sleep(MINUTE * 6).await;
+
+    let colleague = async {
+        sleep(MINUTE).await;
+        assert_done(bench.detach_by_command().await.as_ref());
+    };
+    let (outcome, ()) = tokio::join!(bench.by_command(change), colleague);
+    assert!(
+        matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("taken out")),
+        "{outcome:?}"
+    );
+}
+
+/// Three droplets with little load, and a version to release.
+async fn calm(balancer: &str) -> Bench {
+    let mut bench = rush(balancer).await;
+    bench.configure().max = 12;
+    bench.configure().targets = [(Metric::Cpu, 50.0)].into();
+    bench.configure().min = 3;
+    bench.set_cpu(3, 30.0);
+    bench.world.with(|world| world.add_built_image(NEW, Flaw::None));
+    sleep(MINUTE * 15).await;
+    bench
+}
+
+/// Like `rush`, after a release and with room. The minimum makes it exactly two more droplets.
+async fn rush_after_release(balancer: &str) -> Bench {
+    let mut bench = calm(balancer).await;
+    bench.deploy(NEW).await.succeeds();
+    bench.configure().min = 5;
+    bench.set_cpu(3, 55.0);
+    sleep(MINUTE * 15).await;
+    bench
+}
+
+impl Bench {
+    async fn release_as(&self, caller: u32, wanted: &Deployment) -> Result<(), ReleaseError> {
+        let mut controller = self.controller_of(caller);
+        Box::pin(controller.release(wanted, &|_| {}, Arc::new(|_| {}), pending())).await.result
+    }
+
+    async fn roll_back(&self) -> Result<(), ReleaseError> {
+        self.release_as(PERSON, &self.request("--undo").await).await
+    }
+
+    async fn plan_of_rollback(&self) -> String {
+        let change = dropscale::scaling::Change::Deploy(self.request("--undo").await);
+        let options = PlanOptions { own: None, force: true };
+        change.plan(&self.look().await, &self.spec, &self.policy, options).unwrap().text
+    }
+
+    fn is_canary_attached(&self) -> bool {
+        self.clones().iter().any(|clone| clone.name == "web003" && clone.attached)
+    }
+
+    async fn canary_has_joined(&self) {
+        self.time_until(Self::is_canary_attached).await;
+        sleep(SECOND * 20).await;
+    }
+
+    fn wait_for_lock(&self, urgency: &str) {
+        let until = self.clock.now().as_second() + 45;
+        self.tag_base(&format!("dropscale-waiting:web:{until}:{urgency}:00000000000000aa:laptop"));
+    }
+
+    fn lock_holders(&self) -> Vec<Nonce> {
+        self.world.with(|world| {
+            let tags = world.droplets().flat_map(|droplet| &droplet.tags);
+            tags.filter_map(|tag| Lock::parse("web", tag)).map(|lock| lock.nonce).collect()
+        })
+    }
+
+    #[track_caller]
+    fn assert_nothing_is_left(&self, context: &str) {
+        for clone in self.clones() {
+            let is_marked = clone.tags.iter().any(|tag| tag.starts_with("dropscale:"));
+            assert!(clone.attached && !is_marked, "{context}: {clone:?}");
+        }
+        for start in ["dropscale-waiting:", "dropscale:claim:", "dropscale-replaces:"] {
+            assert_eq!(self.tags_starting_with(start), 0, "{context}: {start}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_replaces_the_clones_of_an_addition_in_its_first_step() {
+    // After a stop, the clones boot but nothing attaches them.
+    let moments = [(WHILE_CREATED, false), (WHILE_CHECKED, false), (WHILE_CREATED, true)];
+    for (balancer, (moment, has_stopped)) in sample(5, pairs([BY_ID, BY_TAG], moments)) {
+        let context = format!("{balancer} after {moment:?}, stopped: {has_stopped}");
+        let bench = rush_after_release(balancer).await;
+        let service = bench.control_loop(SERVICE, true);
+        bench.addition_has_run_for(moment).await;
+        if has_stopped {
+            service.stop(SECOND * 5).await;
+            sleep(MINUTE * 3).await;
+        }
+        let plan = bench.plan_of_rollback().await;
+        assert!(plan.contains("4 clones are replaced") && plan.contains("$60.00/mo"), "{plan}");
+
+        let creates = bench.creates();
+        let successors = bench.time_until(|bench| bench.creates() >= creates + 4);
+        let (result, time) = tokio::join!(bench.roll_back(), successors);
+        assert_eq!(result, Ok(()), "{context}");
+        assert!(time <= MINUTE, "{context}: {time:?}");
+        assert_eq!(bench.versions(), [OLD; 4], "{context}");
+        assert_eq!(bench.creates(), creates + 4, "{context}");
+        bench.assert_nothing_is_left(&context);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_replaces_only_as_many_additions_as_the_maximum_allows() {
+    for (max, clones, price) in [(12, 4, "$60.00/mo"), (6, 3, "$48.00/mo"), (5, 2, "")] {
+        let mut bench = rush_after_release(BY_ID).await;
+        bench.configure().max = max;
+        let service = bench.control_loop(SERVICE, true);
+        bench.addition_has_run_for(WHILE_CREATED).await;
+        service.stop(SECOND * 5).await;
+        bench.configure().min = 1;
+
+        let extremes = watch(&bench);
+        let plan = bench.plan_of_rollback().await;
+        assert!(plan.contains(price), "{plan}");
+        assert_eq!(bench.roll_back().await, Ok(()), "{max}");
+        assert!(extremes.1.load(Ordering::Relaxed) <= max);
+        assert_eq!(bench.versions(), vec![OLD; clones], "{max}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_whose_creation_outlasts_its_successor_gets_no_second_one() {
+    let bench = rush_after_release(BY_ID).await;
+    bench.world.with(|world| world.start_lasting_fault(LastingFault::OneCreationHangs));
+    let service = bench.control_loop(SERVICE, true);
+    bench.addition_has_run_for(WHILE_CREATED).await;
+    service.stop(SECOND * 5).await;
+
+    let creates = bench.creates();
+    let digitalocean = async {
+        sleep(MINUTE * 15).await;
+        bench.world.with(World::end_lasting_faults);
+    };
+    assert_eq!(tokio::join!(bench.roll_back(), digitalocean).0, Ok(()));
+    assert_eq!((bench.versions(), bench.creates()), (vec![OLD.to_owned(); 4], creates + 4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canary_is_out_within_a_minute_of_a_rollback() {
+    for (way, balancer) in sample(5, pairs(WAYS, [BY_ID, BY_TAG])) {
+        let context = format!("{way:?} with {balancer}");
+        let bench = calm(balancer).await;
+        let service = bench.control_loop(SERVICE, true);
+        let laptop = bench.control_loop(PERSON, false);
+        bench.start(NEW).await;
+        bench.canary_has_joined().await;
+
+        let rollback = Change::Deploy(bench.request("--undo").await);
+        let ask = async {
+            match way {
+                Way::Command => assert_eq!(bench.roll_back().await, Ok(())),
+                Way::KeyElsewhere => send(&laptop, rollback).await,
+                Way::KeyInSameProcess => send(&service, rollback).await,
+            }
+        };
+        let ((), time) = tokio::join!(ask, bench.time_until(|it| !it.is_canary_attached()));
+        assert!(time <= MINUTE, "{context}: {time:?}");
+
+        sleep(MINUTE * 5).await;
+        assert_eq!((bench.versions(), bench.creates()), (vec![OLD.to_owned(); 2], 1), "{context}");
+        bench.assert_nothing_is_left(&context);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_steps_aside_only_for_a_rollback_and_goes_on_if_that_never_starts() {
+    for (urgency, steps_aside) in [("now", false), ("rollback", true)] {
+        let bench = calm(BY_ID).await;
+        let person = async {
+            bench.canary_has_joined().await;
+            bench.wait_for_lock(urgency);
+            sleep(SECOND * 20).await;
+            for _ in 0..20 {
+                assert_eq!(bench.lock_holders().is_empty(), steps_aside, "{urgency}");
+                sleep(SECOND).await;
+            }
+        };
+        tokio::join!(bench.deploy(NEW), person).0.succeeds();
+        assert_eq!((bench.versions(), bench.creates()), (vec![NEW.to_owned(); 2], 2));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_does_not_step_aside_for_another_one() {
+    let mut bench = rush_after_release(BY_ID).await;
+    bench.configure().min = 3;
+    let colleague = async {
+        bench.time_until(|bench| bench.count() == 5).await;
+        let holders = bench.lock_holders();
+        for _ in 0..6 {
+            bench.wait_for_lock("rollback");
+            sleep(SECOND * 30).await;
+            assert_eq!(bench.lock_holders().first(), holders.first());
+        }
+    };
+    assert_eq!(tokio::join!(bench.roll_back(), colleague).0, Ok(()));
+}
+
+/// Returns the kind, the droplet and the text of the only record that ends an operation.
+fn only_end(writer: &JournalWriter) -> [Option<String>; 3] {
+    for _ in 0..600 {
+        writer.flush();
+        let records = writer.read().unwrap().records;
+        if let Some(end) = records.into_iter().find(|it| it.event == journal::RecordKind::Ended) {
+            assert_eq!(end.outcome.as_deref(), Some("refused"));
+            return [end.kind, end.droplet_name, end.text];
+        }
+    }
+    panic!("nothing was recorded");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
+    for (is_withdrawn, why) in [(false, "dropscale exited"), (true, "it was withdrawn")] {
+        let bench = rush(BY_ID).await;
+        bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        let folder = tempfile::tempdir().unwrap();
+        let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+        let cluster =
+            ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
+        let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
+        setup.journal_writer = Some(Arc::clone(&writer));
+        let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+
+        sleep(SECOND * 20).await;
+        send(&laptop, Change::Detach(bench.suspect())).await;
+        sleep(SECOND * 20).await;
+        if is_withdrawn {
+            laptop.commands.send(Command::Withdraw { cluster: 0 }).await.unwrap();
+            sleep(SECOND).await;
+        }
+        laptop.stop(SECOND * 5).await;
+
+        let text = format!("cancelled before it started: {why}");
+        assert_eq!(only_end(&writer), ["detach", SUSPECT, &text].map(|it| Some(it.to_owned())));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
+    let bench = calm(BY_ID).await;
+    bench.start(NEW).await;
+    bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+    let folder = tempfile::tempdir().unwrap();
+    let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+
+    let mut controller = bench.controller_of(PERSON).with_journal(Some(Arc::clone(&writer)));
+    let rollback = bench.request("--undo").await;
+    let end = Box::pin(controller.release(&rollback, &|_| {}, Arc::new(|_| {}), sleep(MINUTE)));
+    assert_eq!(end.await.result, Err(ReleaseError::Stopped));
+
+    assert_eq!(only_end(&writer)[0].as_deref(), Some("deploy"));
+    assert_eq!(bench.tags_starting_with("dropscale-waiting:"), 0);
+}
+
+/// The ways of stepping aside that the matrices interrupt.
+#[derive(Debug, Clone, Copy)]
+enum Day {
+    WaitWithoutLock(Remedy),
+    RollbackInRush,
+    RollbackOfCanary,
+}
+
+async fn disturb(disturbance: Disturbance, day: Day) -> bool {
+    let context = format!("{disturbance:?}, {day:?}");
+    let bench = match day {
+        Day::WaitWithoutLock(_) => rush(BY_ID).await,
+        Day::RollbackInRush => rush_after_release(BY_ID).await,
+        Day::RollbackOfCanary => calm(BY_TAG).await,
+    };
+    let extremes = watch(&bench);
+
+    let service = async {
+        match day {
+            Day::RollbackOfCanary => {
+                drop(bench.release_as(SERVICE, &bench.request(NEW).await).await);
+            }
+            _ => bench.one_round_of_autoscaling().await,
+        }
+    };
+    let moment = async {
+        match day {
+            Day::RollbackOfCanary => bench.canary_has_joined().await,
+            _ => bench.addition_has_run_for(WHILE_CREATED).await,
+        }
+    };
+    let person = async {
+        match day {
+            Day::WaitWithoutLock(remedy) => {
+                drop(bench.by_command(bench.take_suspect_away(remedy, true)).await);
+            }
+            _ => drop(bench.roll_back().await),
+        }
+    };
+    let has_hit = Box::pin(disturbance.run(&bench, SECOND * 45, service, moment, person)).await;
+
+    let _next = bench.control_loop(SERVICE + 2, true);
+    let is_settled = |bench: &Bench| {
+        let starts = ["claim", "pending", "adding", "draining", "deploying", "releasing"];
+        starts.iter().all(|start| bench.tags_starting_with(&format!("dropscale:{start}")) == 0)
+    };
+    for _ in 0..3 {
+        sleep(MINUTE * 4).await;
+        bench.time_until(is_settled).await;
+    }
+
+    assert!(extremes.1.load(Ordering::Relaxed) <= bench.policy.max, "{context}");
+    if let Day::WaitWithoutLock(_) = day {
+        bench.assert_two_new_clones_serve(&context);
+        return has_hit;
+    }
+    assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{context}");
+    bench.assert_nothing_is_left(&context);
+    let mut versions = bench.versions();
+    let needed = if let Day::RollbackInRush = day { 4 } else { 2 };
+    assert!(versions.len() >= needed, "{context}: {versions:?}");
+    versions.dedup();
+    // Nothing that goes wrong for the service keeps the person from rolling back.
+    let may_be_new = disturbance.side == PERSON && versions == [NEW];
+    assert!(versions == [OLD] || may_be_new, "{context}: {versions:?}");
+    has_hit
+}
+
+async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool) {
+    let days = [
+        Day::WaitWithoutLock(Remedy::Attach),
+        Day::WaitWithoutLock(Remedy::PowerOn),
+        Day::RollbackInRush,
+        Day::RollbackOfCanary,
+    ];
+    // The faults take turns, because each run lasts for half an hour.
+    for (index, (side, day)) in pairs([SERVICE, PERSON], days).enumerate() {
+        let step = small_or_full(29, 1);
+        for number in (1 + index * 5 % step..).step_by(step) {
+            let fault = faults[(index + number) % faults.len()].clone();
+            if !Box::pin(disturb(Disturbance { side, number, fault, is_killed }, day)).await {
+                break;
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn nothing_is_left_when_a_request_of_a_remedy_fails() {
+    disturb_each_request(faults(), false).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn nothing_is_left_when_either_side_of_a_remedy_is_killed() {
+    disturb_each_request(vec![ApiFault::ConnectionLost, ApiFault::ResponseLost], true).await;
+}
