@@ -306,6 +306,7 @@ impl ClusterController {
             droplets: samples.droplets(),
             records: self.observer.records(),
             unanswered_shares: samples.unanswered_shares.samples(),
+            returns: &samples.returns,
         }
     }
 

@@ -265,6 +265,7 @@ impl ClusterState {
                 droplets: &self.history.droplets,
                 records: &self.log,
                 unanswered_shares: unanswered_shares.unwrap_or_default(),
+                ..Past::UNKNOWN
             },
             ignores_errors: self.evaluation.as_ref().is_some_and(|it| it.ignores_errors),
         })

@@ -194,6 +194,7 @@ impl Story {
             droplets: &self.usages,
             records: &self.records,
             unanswered_shares: &self.unanswered_shares,
+            ..Past::UNKNOWN
         };
         diagnose(&self.observation, &self.spec, &self.policy, past, self.ignores_errors)
     }

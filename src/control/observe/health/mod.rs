@@ -8,6 +8,7 @@ pub(super) mod grade;
 pub(super) mod own_check;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -210,6 +211,33 @@ impl HealthChecks {
         latest
     }
 
+    /// Returns each droplet's first result after the last period in which only others were checked. It
+    /// was outside the load balancer then. A period without any results says nothing.
+    pub(crate) fn returns(
+        &self,
+        droplets: &[&Droplet],
+        step: Duration,
+    ) -> BTreeMap<DropletId, Timestamp> {
+        let all = self.results.values().flat_map(Series::samples);
+        let times: BTreeSet<Timestamp> = all.map(|result| result.at).collect();
+
+        let mut returns = BTreeMap::new();
+        for droplet in droplets {
+            let Some(own) = names(droplet).find_map(|name| self.results.get(&name)) else {
+                continue;
+            };
+            let mut previous = droplet.created_at;
+            for result in own.samples() {
+                let due = times.range((Bound::Excluded(previous), Bound::Unbounded)).next();
+                if due.is_some_and(|due| elapsed(*due, result.at) >= step * MAX_STEPS_BEHIND) {
+                    returns.insert(droplet.id, result.at);
+                }
+                previous = result.at;
+            }
+        }
+        returns
+    }
+
     /// Returns the number of healthy droplets at each time.
     pub fn count_healthy(&self) -> BTreeMap<Timestamp, usize> {
         let mut counts = BTreeMap::new();
@@ -289,6 +317,27 @@ pub async fn request(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_droplet_has_only_returned_if_others_were_checked_meanwhile() {
+        let at = |minute: i64| Timestamp::from_second(1_780_000_000 + minute * 60).unwrap();
+        let droplets =
+            [1, 2].map(|id| Droplet { created_at: at(-60), ..Droplet::example(id, "web") });
+        let find = |minutes: [&[i64]; 2]| {
+            let mut checks = HealthChecks::default();
+            for (droplet, minutes) in droplets.iter().zip(minutes) {
+                let results = minutes.iter().map(|minute| Sample { at: at(*minute), value: 1.0 });
+                checks.results.insert(droplet.id.to_string(), Series::new(results));
+            }
+            Vec::from_iter(checks.returns(&droplets.each_ref(), Duration::from_secs(120)))
+        };
+
+        let always = &[0, 2, 4, 6, 8];
+        assert_eq!(find([always, &[0, 6, 8]]), [(DropletId(2), at(6))]);
+        assert_eq!(find([always, &[6, 8]]), [(DropletId(2), at(6))], "it left before the first");
+        assert_eq!(find([always, &[0, 2, 6, 8]]), [], "one result is missing");
+        assert_eq!(find([&[0, 8], &[0, 8]]), [], "the source has failed");
+    }
 
     #[test]
     fn droplets_are_found_by_any_label_that_names_them() {

@@ -338,6 +338,7 @@ impl ClusterObserver {
             observation.members.iter().map(|member| &member.droplet).collect();
         let step = self.spec.timing.metrics_step;
         self.health = self.samples.checks.latest(&droplets, observation.at, step);
+        self.samples.returns = self.samples.checks.returns(&droplets, step);
     }
 
     /// Adds metrics and health to an observation.

@@ -29,6 +29,8 @@ pub struct Samples {
     /// The user's own metrics, as their sources report them.
     own: BTreeMap<Metric, Series>,
     pub(crate) checks: HealthChecks,
+    /// The first health result of each droplet that has returned to the load balancer.
+    pub(crate) returns: BTreeMap<DropletId, Timestamp>,
     pub(crate) counts: Counts,
     /// The CPU time that the host of each droplet has taken lately.
     pub(crate) stolen_percents: BTreeMap<DropletId, f64>,

@@ -75,11 +75,17 @@ pub(crate) struct Past<'a> {
     pub records: &'a [ScalingRecord],
     /// The share of each step's server errors that are unanswered requests.
     pub unanswered_shares: &'a [Sample],
+    /// The first health result of each droplet that has returned to the load balancer.
+    pub returns: &'a BTreeMap<DropletId, Timestamp>,
 }
 
 impl Past<'_> {
-    pub const UNKNOWN: Past<'static> =
-        Past { droplets: &BTreeMap::new(), records: &[], unanswered_shares: &[] };
+    pub const UNKNOWN: Past<'static> = Past {
+        droplets: &BTreeMap::new(),
+        records: &[],
+        unanswered_shares: &[],
+        returns: &BTreeMap::new(),
+    };
 
     pub(crate) fn series(&self, id: DropletId, metric: Metric) -> Option<&Series> {
         self.droplets.get(&id)?.get(&metric)
