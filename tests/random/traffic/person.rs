@@ -1,8 +1,9 @@
 //! Days on which a person takes a failing droplet out, while the service scales.
 
+use dropscale::CommandOutputs;
 use dropscale::cluster::RecordedReason;
 use dropscale::control::scaling::Change;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::day::{Day, Kind, Trouble, Workers};
 use super::run::{MINUTE, Outcome, Scaling, run_with};
@@ -73,4 +74,35 @@ fn a_take_out_during_an_overload_is_not_blamed_on_the_last_clones() {
         assert!(!outcome.scalings.iter().any(is_taken_back), "minute {minute}");
         assert!(!outcome.minutes.last().unwrap().is_failing(), "minute {minute}");
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_droplet_that_still_fails_when_it_is_put_back_is_named_again_and_costs_no_good_clone() {
+    const PUT_BACK_AT: u32 = 45;
+
+    let outcome = run_with(&Day { min: 3, ..site(PUT_BACK_AT + 20) }, async |stage| {
+        let started_at = Instant::now();
+        let service = stage.start_service();
+        // The droplet leaves before the clone that is tried has joined.
+        let mut state = service.state.clone();
+        state.wait_for(|state| state.clusters[0].is_operating()).await.unwrap();
+        sleep(MINUTE / 6).await;
+
+        let mut controller = stage.controller();
+        let members = controller.evaluate().await.unwrap().observation.members.clone();
+        let id = members.iter().find(|it| it.droplet.name == "web001").unwrap().droplet.id;
+        for change in [Change::Detach(id), Change::Attach(id)] {
+            let state = Box::pin(controller.request(change)).await.unwrap();
+            assert!(state.outcome.as_ref().unwrap().is_done(), "{state:?}");
+            sleep_until(started_at + MINUTE * PUT_BACK_AT).await;
+        }
+
+        sleep(MINUTE * 10).await;
+        let cause = CommandOutputs::cause_in(&state.borrow()).map(str::to_owned);
+        assert_eq!(cause.as_deref(), Some("web001 may be failing"));
+        std::future::pending::<()>().await;
+    });
+    println!("{outcome}");
+    assert!(!outcome.scalings.iter().any(|it| it.to < it.from && it.minute >= PUT_BACK_AT));
 }

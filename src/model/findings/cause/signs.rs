@@ -162,7 +162,12 @@ impl<'a> Signs<'a> {
         let Evidence { observation, policy, past, .. } = self.evidence;
         let joining_time = observation.preparation_time() + policy.metrics_step * JOINING_STEPS;
         let series = past.droplets.get(&member.droplet.id).and_then(|all| all.get(&metric));
-        series.map_or(&[], |series| series.after(observation.booted_at(member) + joining_time))
+        let mut since = observation.booted_at(member) + joining_time;
+        // A droplet that was out had no requests, and may have been failing before that.
+        if let Some(returned_at) = past.returns.get(&member.droplet.id) {
+            since = since.max(*returned_at);
+        }
+        series.map_or(&[], |series| series.after(since))
     }
 
     /// Returns the newest value of a droplet.

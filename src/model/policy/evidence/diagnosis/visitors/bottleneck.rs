@@ -82,7 +82,6 @@ impl Backfire {
                 newest.error_share() >= (after.error_share() - before.error_share()) / 2.0;
             if is_of_trouble
                 && is_still_there
-                && !person::is_between([before, after], timeline.evidence)
                 && have_errors_jumped(record, [before, after], trouble, timeline)
             {
                 return Some(Self {
@@ -100,13 +99,16 @@ impl Backfire {
 }
 
 /// Returns a step before the droplets of a record have served, and the first whole one with them.
+/// Returns `None` if a person has changed the cluster meanwhile. The count may then only rise when
+/// that person puts a droplet back.
 fn steps_around_joining<'a>(
     record: &ScalingRecord,
     timeline: &'a Timeline<'_>,
 ) -> Option<[&'a TrafficStep; 2]> {
     let steps = &timeline.steps;
     let start = steps.partition_point(|step| step.at <= record.at);
-    let serving_before = steps[..start].last()?.serving?;
+    let at_decision = steps[..start].last()?;
+    let serving_before = at_decision.serving?;
     let joining = start
         + steps[start..]
             .iter()
@@ -116,7 +118,12 @@ fn steps_around_joining<'a>(
     let before = last(&steps[..joining], 2)
         .iter()
         .min_by(|a, b| a.error_share().total_cmp(&b.error_share()))?;
-    Some([before, steps.get(joining + 1)?])
+    let after = steps.get(joining + 1)?;
+    let earliest = if before.at < at_decision.at { before } else { at_decision };
+    if person::is_between([earliest, after], timeline.evidence) {
+        return None;
+    }
+    Some([before, after])
 }
 
 /// Errors that come with longer waits or a higher load are an overload, which needs the droplets.
