@@ -48,7 +48,9 @@ pub(crate) use operations::{CountedDroplets, Retry, Wish, first_tags};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use plan_text::{PlanLine, PlanText};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
-pub(crate) use replacement::{NotReplaced, ReplacementOrder, ReplacementPlan, after_addition};
+pub(crate) use replacement::{
+    NotReplaced, ReplacementOrder, ReplacementPlan, after_addition, is_out_and_unneeded, is_spare,
+};
 pub use resize::Resize;
 pub(crate) use resize::WaitingResize;
 pub(crate) use result::{OperationEnd, OperationError, Outdated};

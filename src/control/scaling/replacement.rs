@@ -1,19 +1,20 @@
 //! Plans the replacement of one clone: a scale-up and a scale-down, each on the cluster that the
-//! other one leaves.
+//! other one leaves. A clone that was taken out, and that nobody misses, is only removed.
 
 use super::operations::first_tags;
 use super::{Change, Plan, PlanOptions, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
-    Advice, ClusterSpec, Droplet, DropletId, DropletStatus, Health, Member, Observation,
-    PROTECT_TAG, Remedy, Role,
+    Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member,
+    Observation, PROTECT_TAG, Remedy, Role,
 };
-use crate::model::policy::{NotRemovable, Policy, Refusal, RemainingLoad};
+use crate::model::policy::{LoadEstimate, NotRemovable, Policy, Refusal, RemainingLoad};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ReplacementPlan {
     pub order: ReplacementOrder,
-    pub addition: Plan,
+    /// `None` if the clone is only deleted.
+    pub addition: Option<Plan>,
     pub removal: Plan,
     /// Whether it ends the protection that `detach` has given the clone. That needs its own consent.
     pub ends_protection: bool,
@@ -24,6 +25,8 @@ pub(crate) enum ReplacementOrder {
     AddFirst,
     /// This limit leaves no room for another clone.
     RemoveFirst(Refusal),
+    /// The clone was taken out, and the cluster needs no other in its place.
+    RemoveOnly,
 }
 
 /// Why a clone is not replaced.
@@ -65,8 +68,22 @@ impl NotReplaced {
 }
 
 impl ReplacementPlan {
+    /// Plans what a person is asked to confirm.
     pub fn new(
         id: DropletId,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        policy: &Policy,
+        options: PlanOptions<'_>,
+    ) -> Result<Self, NotReplaced> {
+        let only_deletes = is_spare(id, observation, policy);
+        Self::of_choice(id, only_deletes, observation, spec, policy, options)
+    }
+
+    /// Like [`Self::new`], once it is settled whether a clone is added.
+    pub fn of_choice(
+        id: DropletId,
+        only_deletes: bool,
         observation: &Observation,
         spec: &ClusterSpec,
         policy: &Policy,
@@ -75,7 +92,18 @@ impl ReplacementPlan {
         let Some(unprotected) = without_own_protection(id, observation) else {
             return Self::of_unprotected(id, observation, spec, policy, options);
         };
-        let mut plan = Self::of_unprotected(id, &unprotected, spec, policy, options)?;
+        let mut plan = if only_deletes {
+            let change = Change::Down(Selection::Droplets(vec![id]));
+            let removal = change.plan(&unprotected, spec, policy, options)?;
+            Self {
+                order: ReplacementOrder::RemoveOnly,
+                addition: None,
+                removal,
+                ends_protection: true,
+            }
+        } else {
+            Self::of_unprotected(id, &unprotected, spec, policy, options)?
+        };
         plan.removal.requests.insert(0, ApiRequest::untag_droplet(PROTECT_TAG, id));
         Ok(Self { ends_protection: true, ..plan })
     }
@@ -104,7 +132,7 @@ impl ReplacementPlan {
                 let removal = remove_from(&after_addition(&addition, observation, spec))?;
                 return Ok(Self {
                     order: ReplacementOrder::AddFirst,
-                    addition,
+                    addition: Some(addition),
                     removal,
                     ends_protection: false,
                 });
@@ -128,21 +156,26 @@ impl ReplacementPlan {
         }
         Ok(Self {
             order: ReplacementOrder::RemoveFirst(no_room),
-            addition,
+            addition: Some(addition),
             removal,
             ends_protection: false,
         })
     }
 
     pub fn removes_first(&self) -> bool {
-        self.order != ReplacementOrder::AddFirst
+        matches!(self.order, ReplacementOrder::RemoveFirst(_))
+    }
+
+    pub fn only_deletes(&self) -> bool {
+        self.order == ReplacementOrder::RemoveOnly
     }
 
     /// Returns what a person has to know before the second question.
     pub fn describe_protection(&self) -> String {
         let name = self.old_name();
+        let subject = if self.only_deletes() { "This" } else { "Replacing" };
         format!(
-            "{name} was taken out, which protects it. Replacing deletes it, with all its files and logs."
+            "{name} was taken out, which protects it. {subject} deletes it, with all its files and logs."
         )
     }
 
@@ -158,15 +191,19 @@ impl ReplacementPlan {
     /// Describes both steps as one plan, for a single confirmation. Its droplet is the old clone.
     pub fn summary(&self) -> Plan {
         let name = self.old_name();
-        let (heading, first, second) = match &self.order {
-            ReplacementOrder::AddFirst => (
-                format!("Two steps. {name} is only removed once the new clone works:"),
-                &self.addition,
-                &self.removal,
-            ),
-            ReplacementOrder::RemoveFirst(_) => {
-                (format!("Two steps. {name} is removed first:"), &self.removal, &self.addition)
-            }
+        let Some(addition) = &self.addition else {
+            let mut plan = self.removal.clone();
+            plan.text.prepend(format!(
+                "No clone is added, because neither the minimum nor the load needs {name}:"
+            ));
+            plan.add_hold();
+            return plan;
+        };
+        let (heading, first, second) = if self.removes_first() {
+            (format!("Two steps. {name} is removed first:"), &self.removal, addition)
+        } else {
+            let heading = format!("Two steps. {name} is only removed once the new clone works:");
+            (heading, addition, &self.removal)
         };
 
         let mut plan = first.clone().followed_by(second.clone());
@@ -178,6 +215,28 @@ impl ReplacementPlan {
         }
         plan
     }
+}
+
+/// Returns true if `detach` protects a clone, and the cluster needs no other in its place.
+pub(crate) fn is_spare(id: DropletId, observation: &Observation, policy: &Policy) -> bool {
+    observation.droplet(id).is_some_and(Droplet::is_protected_by_detach)
+        && is_out_and_unneeded(id, observation, policy)
+}
+
+/// Returns true if a clone is still out, and the others are known to meet the minimum and the load.
+pub(crate) fn is_out_and_unneeded(
+    id: DropletId,
+    observation: &Observation,
+    policy: &Policy,
+) -> bool {
+    let Some(clone) = observation.member(id) else { return false };
+    let is_listed = observation.load_balancer.as_ref().is_none_or(|balancer| balancer.has(id));
+    if clone.attached || is_listed || !clone.droplet.has_tag(DETACHED_TAG) {
+        return false;
+    }
+
+    let load = LoadEstimate::of(observation, policy, observation.serving().count());
+    observation.can_spare(id, policy.min) && load.is_some_and(|load| load.is_fine())
 }
 
 /// Returns the cluster once the clones of a plan serve. Its load is not known yet.

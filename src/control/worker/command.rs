@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::ClusterSetup;
-use crate::control::scaling::{Operation, OperationKind, Resize};
+use crate::control::scaling::{Operation, OperationKind, ReplacementPlan, Resize};
 use crate::model::cluster::{DropletId, Urgency};
 
 /// A command from the user. `cluster` is an index into [`AppState::clusters`](super::AppState).
@@ -84,12 +84,26 @@ pub struct ConfirmedReplacement {
     pub may_remove_first: bool,
     /// Whether it may be deleted although `detach` has protected it.
     pub may_end_protection: bool,
+    /// Whether the confirmed plan adds no clone.
+    pub only_deletes: bool,
 }
 
 impl ConfirmedReplacement {
     /// The usual one, which adds first and ends no protection.
     pub fn of(droplet: DropletId) -> Self {
-        Self { droplet, may_remove_first: false, may_end_protection: false }
+        Self { droplet, may_remove_first: false, may_end_protection: false, only_deletes: false }
+    }
+
+    /// Says how a newer plan differs from what the user has agreed to.
+    pub(crate) fn difference_to(self, plan: &ReplacementPlan) -> Option<&'static str> {
+        if self.may_end_protection && !plan.ends_protection {
+            return Some("the clone is no longer out");
+        }
+        match (self.only_deletes, plan.only_deletes()) {
+            (true, false) => Some("the cluster may need another clone in its place"),
+            (false, true) => Some("the cluster no longer needs a clone in its place"),
+            _ => None,
+        }
     }
 }
 
@@ -105,7 +119,11 @@ impl WaitingChange {
     pub fn kind(&self) -> &'static OperationKind {
         match self {
             Self::Operation(operation) => operation.kind(),
-            Self::Replacement(confirmed) if confirmed.may_remove_first => OperationKind::DOWN,
+            Self::Replacement(confirmed)
+                if confirmed.may_remove_first || confirmed.only_deletes =>
+            {
+                OperationKind::DOWN
+            }
             Self::Replacement(_) => OperationKind::UP,
         }
     }
@@ -121,6 +139,7 @@ impl WaitingChange {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Operation(operation) => operation.kind().name,
+            Self::Replacement(confirmed) if confirmed.only_deletes => "Deletion",
             Self::Replacement(_) => "Replacement",
         }
     }

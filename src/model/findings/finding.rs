@@ -151,6 +151,10 @@ impl Finding {
         self.message().to_string()
     }
 
+    pub(crate) fn what(&self) -> String {
+        FindingGroup(vec![self]).what()
+    }
+
     pub(crate) fn message(&self) -> Advice {
         FindingGroup(vec![self]).message()
     }

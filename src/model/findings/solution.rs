@@ -125,7 +125,7 @@ impl FindingGroup<'_> {
             FindingKind::Outdated => {
                 run(command.unwrap_or("dropscale deploy")).then(format!(" to replace {them}"))
             }
-            FindingKind::TakenOut => self.or_replace(self.with_command(format!("put {them} back"))),
+            FindingKind::TakenOut => self.or_remove(self.with_command(format!("put {them} back"))),
             FindingKind::BaseNotReplaced if command.is_none() => "update it by hand".into(),
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
@@ -154,6 +154,10 @@ impl FindingGroup<'_> {
     }
 
     fn or_remove(&self, solution: impl Into<Advice>) -> Advice {
+        // `down` refuses a clone that `detach` has protected.
+        if self.first().kind == FindingKind::TakenOut {
+            return self.or_else(solution.into(), "delete", Remedy::Replace);
+        }
         let remove = |id: DropletId| Remedy::Command(advice::command(["down", &id.to_string()]));
         self.or_else(solution.into(), "remove", remove)
     }

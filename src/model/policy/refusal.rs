@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::model::cluster::{
-    Absence, Advice, ClusterSpec, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure, Member,
-    Metric, Observation, Problem, Remedy, SERVING, Stage, Work, elapsed, format_time_left,
+    Absence, Advice, ClusterSpec, DropletId, FailureClass, Lock, MAX_MEMBERS_BY_ID, MassFailure,
+    Member, Metric, Observation, Problem, Remedy, SERVING, Stage, Work, elapsed, format_time_left,
     seconds_left, short_list,
 };
 use crate::util::amount::plural;
@@ -256,7 +256,7 @@ pub enum NotReleased {
     #[error("the new droplet {name} is not behind the load balancer")]
     Detached { name: String },
     #[error("the new droplet {name} lacks the cluster's tag")]
-    Untagged { name: String, id: crate::model::cluster::DropletId },
+    Untagged { name: String, id: DropletId },
     #[error("{failures} steps failed in a row: {}", class.describe())]
     GaveUp { failures: u32, class: FailureClass },
     #[error("{why}. {way_out}")]
@@ -369,9 +369,24 @@ impl Refusal {
         {
             return self.message().then(format!(". It is {activity}"));
         }
+        if let Some(id) = self.taken_out_clone(observation) {
+            let text = self.message().then(", because it was taken out. To delete it, ");
+            return text.run(Remedy::Replace(id));
+        }
         match self.describe_leavers(observation) {
             Some(leavers) => self.message().then(format!("; {leavers}")),
             None => self.message(),
+        }
+    }
+
+    /// Returns the clone that is not removed because `detach` has protected it.
+    pub(crate) fn taken_out_clone(&self, observation: &Observation) -> Option<DropletId> {
+        let Self::NotRemovable { name, why: NotRemovable::Protected } = self else { return None };
+        // A refusal only has the name, which several droplets can share.
+        let mut named = observation.members.iter().filter(|it| it.droplet.name == *name);
+        match (named.next(), named.next()) {
+            (Some(clone), None) if clone.droplet.is_protected_by_detach() => Some(clone.droplet.id),
+            _ => None,
         }
     }
 

@@ -22,7 +22,7 @@ use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{Advice, DropletId, PROTECT_TAG};
 use crate::model::findings::{Level, Place};
 use crate::model::policy::{Refusal, ScalingAction};
-use crate::model::release::UnneededSnapshot;
+use crate::model::release::{UnneededSnapshot, droplet_names};
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_wait, name_change};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
@@ -87,6 +87,11 @@ pub enum Question {
 }
 
 impl Question {
+    /// Returns true if it opens as soon as another question has been answered.
+    fn is_second(&self) -> bool {
+        matches!(self, Self::InterruptJobs(_) | Self::EndProtection(_))
+    }
+
     /// Returns true if a change that is waiting stands in its way. A rollback takes its place.
     fn needs_queue(&self) -> bool {
         match self {
@@ -301,7 +306,7 @@ impl Confirm {
     /// Returns true while the key or the click that has answered the first question could also
     /// answer this one.
     fn is_repeated(&self, context: &Context) -> bool {
-        matches!(self.question, Question::InterruptJobs(_))
+        self.question.is_second()
             && self.shown_at.is_none_or(|at| context.time_since(at) < TIME_TO_READ)
     }
 
@@ -485,12 +490,25 @@ fn with_wait(effect: &Advice, is_urgent: bool, context: &Context) -> String {
     }
 }
 
+/// Names the new clones without which the minimum refuses a change. Such a change never goes first.
+fn name_needed_clones(change: &Change, context: &Context) -> Option<String> {
+    let situation = context.cluster.situation()?;
+    let clones = situation.needed_clones(change);
+    if clones.is_empty() { None } else { Some(droplet_names(&clones, situation.observation)) }
+}
+
 /// Shows the change that is waiting, because there is only room for one.
 fn explain_waiting(context: &Context) -> Option<Dialog> {
     let change = context.cluster.waiting.as_ref()?;
     let mut lines =
         vec![format!("You have confirmed this already: {}.", name_change(change, context))];
-    lines.extend(describe_wait(change.is_urgent(), context));
+    if let WaitingChange::Operation(operation) = change
+        && let Some(clones) = name_needed_clones(&operation.change, context)
+    {
+        lines.push(format!("It waits for {clones}, because the minimum needs the droplet."));
+    } else {
+        lines.extend(describe_wait(change.is_urgent(), context));
+    }
 
     let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
     if !key.is_empty() {
@@ -520,19 +538,21 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
         droplet: id,
         may_remove_first: plan.removes_first(),
         may_end_protection: plan.ends_protection,
+        only_deletes: plan.only_deletes(),
     };
     let replace = Command::Replace { cluster: context.settings.cluster, confirmed };
+    let verb = if plan.only_deletes() { "delete" } else { "replace" };
     Dialog {
-        title: "Replace?".to_owned(),
+        title: format!("{}?", capitalize(verb)),
         text: with_wait(&summary.text.effect(), false, context),
         remarks: String::new(),
         warnings: warnings(context, summary.warnings),
         requests: summary.requests.iter().map(describe_request).collect(),
-        button: Some("replace"),
+        button: Some(verb),
         effect: ConfirmedEffect {
             tasks: vec![Task::Send(replace)],
             next: plan.ends_protection.then_some(Question::EndProtection(id)),
-            droplets: Some(plan.addition.droplets),
+            droplets: plan.addition.map(|addition| addition.droplets),
         },
     }
 }
@@ -690,7 +710,8 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
 
     Dialog {
         title: format!("{}?", change.title()),
-        text: if kind.id().needs_no_lock() {
+        // A plan that needs new clones says itself that it waits for them.
+        text: if kind.id().needs_no_lock() || name_needed_clones(change, context).is_some() {
             context.advise(&plan.text.effect())
         } else {
             with_wait(&plan.text.effect(), change.is_urgent(), context)
@@ -724,8 +745,9 @@ fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
 /// Says which confirmed change quitting would drop.
 fn describe_waiting(cluster: &ClusterState) -> Option<String> {
     let name = &cluster.spec.name;
-    if let Some(WaitingChange::Replacement(_)) = cluster.waiting {
-        return Some(format!("A replacement in {name} has not started, and is cancelled."));
+    if let Some(WaitingChange::Replacement(confirmed)) = cluster.waiting {
+        let what = if confirmed.only_deletes { "deletion" } else { "replacement" };
+        return Some(format!("A {what} in {name} has not started, and is cancelled."));
     }
     let what = match Change::from(cluster.queued.as_ref()?.change.clone()) {
         Change::Up(clones) => format!("Adding {} to {name}", plural(clones, "droplet")),

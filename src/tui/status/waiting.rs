@@ -57,7 +57,10 @@ pub fn name_change(change: &WaitingChange, context: &Context) -> String {
         WaitingChange::Operation(operation) => {
             (operation.kind().button.to_owned(), operation.change.droplet())
         }
-        WaitingChange::Replacement(confirmed) => ("replace".to_owned(), Some(confirmed.droplet)),
+        WaitingChange::Replacement(confirmed) => {
+            let verb = if confirmed.only_deletes { "delete" } else { "replace" };
+            (verb.to_owned(), Some(confirmed.droplet))
+        }
     };
     match (droplet.and_then(|id| context.current_droplet(id)), change) {
         (Some(droplet), _) => format!("{verb} {}", droplet.name),

@@ -197,9 +197,11 @@ fn on_a_terminal_a_series_offers_the_clone_that_it_lacks() {
 fn only_a_person_can_replace_a_clone_that_was_taken_out() {
     let site = Site::new(2, "");
     site.run("detach web001 --yes", 0);
-    site.run("status", 0).says("or replace it with `dropscale replace");
+    site.run("status", 0).says("or delete it with `dropscale replace");
+    site.run("down web001 --yes", 3).says("To delete it, run `dropscale replace");
     site.run("replace web001 --yes", 3).says("it is protected").says("in a terminal");
 
+    site.run("limits --min 3 --until 1h --yes", 0);
     site.in_terminal("replace web001", "y\nn\n");
     assert_eq!(site.api.droplets(), ["base", "web001", "web002"]);
     site.in_terminal("replace web001", "y\ny\n");

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::cluster::{DETACHED_TAG, Metric, PROTECT_TAG, Reading};
+use dropscale::cluster::{Metric, Reading};
 use dropscale::control::worker::{Command, ConfirmedReplacement};
 use dropscale::policy::decide;
 use dropscale::tui::fixtures::Fixture;
@@ -47,23 +47,6 @@ fn without_room_the_dialog_says_that_it_removes_first() {
     screen.keys("C");
     screen.expect("web002 is removed first");
     assert_eq!(screen.keys("y"), replace(true));
-}
-
-#[test]
-fn a_clone_that_was_taken_out_gets_a_second_question() {
-    let mut screen = screen(Fixture::new(3), 20.0);
-    screen.update_observation(|observation| {
-        let clone = observation.members.last_mut().unwrap();
-        clone.attached = false;
-        clone.droplet.tags.extend([DETACHED_TAG, PROTECT_TAG].map(str::to_owned));
-        observation.load_balancer.as_mut().unwrap().members.pop();
-    });
-    assert_eq!(screen.keys("Cy"), []);
-    screen.expect("web002 was taken out, which protects it");
-
-    let confirmed =
-        ConfirmedReplacement { may_end_protection: true, ..ConfirmedReplacement::of(clone(2)) };
-    assert_eq!(screen.keys("y"), [Task::Send(Command::Replace { cluster: 0, confirmed })]);
 }
 
 #[test]

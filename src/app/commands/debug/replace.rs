@@ -1,4 +1,4 @@
-//! `replace`: adds a clone, and then removes the named one.
+//! `replace`: adds a clone, and then removes the named one. One that is out may only be removed.
 
 use serde_json::json;
 
@@ -34,7 +34,8 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
             .extend(assessment.limit_warning(&[droplet.id], &evaluation.observation));
     }
     let preview = preview(&plan, session, console);
-    if !preview.confirm(args.yes, "Replace it?", Stream::Out, session, console)? {
+    let question = if plan.only_deletes() { "Remove it?" } else { "Replace it?" };
+    if !preview.confirm(args.yes, question, Stream::Out, session, console)? {
         return Ok(Exit::Done);
     }
 
@@ -45,6 +46,7 @@ pub async fn run(args: &DropletArgs, session: &Session, console: Console) -> Res
     let mut operator = Operator::new(controller, session, console)?;
     let mut replacement = Replacement::new(droplet, plan.removes_first());
     replacement.may_end_protection = plan.ends_protection;
+    replacement.only_deletes = plan.only_deletes();
     let spec = session.spec();
     let begin = |step: &Plan| steps::begin(step, &evaluation.observation, spec, console);
     let replace =
@@ -84,7 +86,8 @@ fn preview(plan: &ReplacementPlan, session: &Session, console: Console) -> Previ
 
     let mut preview = Preview::new(&summary, console.style);
     preview.document["plan"]["removes_first"] = json!(plan.removes_first());
-    preview.document["plan"]["new_name"] = json!(plan.addition.new_names().first());
+    let new_name = plan.addition.as_ref().and_then(|addition| addition.new_names().first());
+    preview.document["plan"]["new_name"] = json!(new_name);
     preview
 }
 

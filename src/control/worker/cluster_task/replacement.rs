@@ -18,6 +18,8 @@ use crate::model::findings::Level;
 /// A replacement that was confirmed here, and has not ended.
 pub(in crate::control::worker) struct RunningReplacement {
     droplet: Droplet,
+    /// Why its operations run, for the events.
+    reason: String,
     /// Closes when the driver has ended.
     pub(super) news: mpsc::UnboundedReceiver<News>,
     /// The operation whose start was logged last.
@@ -53,8 +55,12 @@ impl ClusterTask<'_> {
         let (sender, news) = mpsc::unbounded_channel();
         let mut replacement = Replacement::new(droplet.clone(), confirmed.may_remove_first);
         replacement.may_end_protection = confirmed.may_end_protection;
+        replacement.only_deletes = confirmed.only_deletes;
+        let verb = if confirmed.only_deletes { "deleting" } else { "replacing" };
+        let reason = format!("{verb} {}", droplet.name);
         tokio::spawn(self.run_replacement(replacement, sender));
-        self.inbox.replacement = Some(RunningReplacement { droplet, news, announced: None });
+        self.inbox.replacement =
+            Some(RunningReplacement { droplet, reason, news, announced: None });
     }
 
     fn find_replaceable(&self, id: DropletId) -> Result<Droplet, String> {
@@ -120,7 +126,7 @@ impl ClusterTask<'_> {
             Some(News::Progress(operation)) => {
                 let is_new = running.announced.as_ref() != Some(&operation.nonce);
                 running.announced = Some(operation.nonce.clone());
-                let reason = format!("replacing {}", running.droplet.name);
+                let reason = running.reason.clone();
 
                 if is_new {
                     let kind = operation.kind;

@@ -1,5 +1,6 @@
 //! Replaces one clone by a series of two operations: a scale-up, and a scale-down of that clone.
 //! Nothing records that they belong together, so a kill between them leaves both clones.
+//! For a clone that was taken out, the person may have confirmed only the scale-down.
 
 use std::sync::Arc;
 
@@ -9,11 +10,14 @@ use super::{Driver, DriverError};
 use crate::control::next::{BlockReason, Purpose};
 use crate::control::scaling::{
     Change, Operation, OperationState, Outcome, Plan, PlanOptions, ReplacementOrder,
-    ReplacementPlan, Selection,
+    ReplacementPlan, Selection, is_out_and_unneeded,
 };
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{Droplet, DropletId, Member, Observation, PROTECT_TAG, Role};
+use crate::model::cluster::{
+    DETACHED_TAG, Droplet, DropletId, Member, Observation, PROTECT_TAG, Role,
+};
+use crate::model::policy::Policy;
 use crate::util::advice;
 use crate::util::message::Message;
 
@@ -30,6 +34,8 @@ pub struct Replacement {
     pub may_remove_first: bool,
     /// Whether a person has confirmed that it is deleted although `detach` has protected it.
     pub may_end_protection: bool,
+    /// Whether the confirmed plan adds no clone.
+    pub only_deletes: bool,
     has_ended_protection: bool,
     /// The new clone, once it has proved that it works.
     pub added: Option<Droplet>,
@@ -39,6 +45,7 @@ pub struct Replacement {
     is_step_unfinished: bool,
     /// Whether another replacement of the same clone has removed it.
     was_left_to_rival: bool,
+    was_put_back: bool,
 }
 
 impl Replacement {
@@ -47,13 +54,40 @@ impl Replacement {
             droplet,
             may_remove_first,
             may_end_protection: false,
+            only_deletes: false,
             has_ended_protection: false,
             added: None,
             is_removed: false,
             operations: Vec::new(),
             is_step_unfinished: false,
             was_left_to_rival: false,
+            was_put_back: false,
         }
+    }
+
+    /// Refuses if the person has confirmed the deletion of a clone that was out, and it no longer is.
+    fn require_still_out(&mut self, clone: &Droplet) -> Result<(), DriverError> {
+        if !self.may_end_protection || clone.has_tag(DETACHED_TAG) {
+            return Ok(());
+        }
+        self.was_put_back = true;
+        Err(refused(format!("{} was put back meanwhile", clone.name)))
+    }
+
+    /// Refuses unless the cluster is still as the confirmed plan has described it.
+    fn check_consent(
+        &mut self,
+        observation: &Observation,
+        policy: &Policy,
+    ) -> Result<(), DriverError> {
+        let Some(clone) = observation.droplet(self.droplet.id) else { return Ok(()) };
+        self.require_still_out(clone)?;
+        if self.only_deletes && !is_out_and_unneeded(clone.id, observation, policy) {
+            let text =
+                format!("the cluster may no longer have enough droplets without {}", clone.name);
+            return Err(refused(text));
+        }
+        Ok(())
     }
 
     /// Says what has become of both clones, and how to do the rest.
@@ -70,10 +104,15 @@ impl Replacement {
                 return format!("{old} was replaced by a new clone with the same name").into();
             }
             (Some(new), true) => return format!("{old} was replaced by {}", new.name).into(),
+            (None, true) if self.only_deletes => return format!("{old} was deleted").into(),
             (None, false) if self.has_ended_protection => {
                 return format!("{old} was not removed, but is no longer protected").into();
             }
             (None, false) => return format!("{old} was not removed").into(),
+            // Advice to remove it would undo what somebody else has just decided.
+            (Some(new), false) if self.was_put_back => {
+                return format!("{} was added, and {old} stays", new.name).into();
+            }
             (Some(new), false) => {
                 let command = match observation {
                     Some(observation) => observation.command_for("down", &self.droplet),
@@ -171,39 +210,38 @@ impl Driver<'_> {
         }
 
         let plan = self.plan_replacement(replacement, &evaluation).await?;
-        match plan.order {
-            ReplacementOrder::AddFirst => {
-                begin(&plan.addition);
-                replacement.added = self.add_clones(1, &mut replacement.operations).await?.pop();
-                begin(&plan.removal);
-                self.start_removal(replacement, Purpose::RemoveReplaced).await
-            }
-            ReplacementOrder::RemoveFirst(_) => {
+        if let Some(addition) = &plan.addition {
+            if plan.removes_first() {
                 begin(&plan.removal);
                 self.start_removal(replacement, Purpose::MakeRoom).await?;
                 self.finish_removal(replacement).await?;
-                begin(&plan.addition);
-                self.fill_free_place(replacement).await
+                begin(addition);
+                return self.fill_free_place(replacement).await;
             }
+            begin(addition);
+            replacement.added = self.add_clones(1, &mut replacement.operations).await?.pop();
         }
+        begin(&plan.removal);
+        self.start_removal(replacement, Purpose::RemoveReplaced).await
     }
 
     /// Plans again, because the cluster may have changed since the confirmation.
     async fn plan_replacement(
         &mut self,
-        replacement: &Replacement,
+        replacement: &mut Replacement,
         evaluation: &Evaluation,
     ) -> Result<ReplacementPlan, DriverError> {
         let evaluation = self.controller.count_other_droplets(evaluation).await;
-        let plan = ReplacementPlan::new(
+        replacement.check_consent(&evaluation.observation, &evaluation.policy)?;
+        let plan = ReplacementPlan::of_choice(
             replacement.droplet.id,
+            replacement.only_deletes,
             &evaluation.observation,
             &self.controller.spec,
             &evaluation.policy,
             PlanOptions { own: None, force: true },
         );
 
-        let refused = |text| DriverError::StepFailed(Outcome::Refused(text));
         let plan = plan.map_err(|why| refused(why.explain(&evaluation.observation)))?;
         if let ReplacementOrder::RemoveFirst(no_room) = &plan.order
             && !replacement.may_remove_first
@@ -232,9 +270,11 @@ impl Driver<'_> {
                 return Ok(());
             }
 
+            replacement
+                .check_consent(&observation, &self.controller.policy.in_force(&observation))?;
             let is_protected = observation.droplet(id).is_some_and(Droplet::is_protected_by_detach);
             if is_protected && replacement.may_end_protection && !replacement.has_ended_protection {
-                self.end_protection(id).await?;
+                self.end_protection(replacement).await?;
                 replacement.has_ended_protection = true;
                 continue;
             }
@@ -250,20 +290,21 @@ impl Driver<'_> {
 
     /// Ends the protection that `detach` has added. The clone stays out, and the removal has all its
     /// usual checks.
-    async fn end_protection(&mut self, id: DropletId) -> Result<(), DriverError> {
+    async fn end_protection(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {
         self.is_current = false;
         let cloud = Arc::clone(self.controller.runner().observer.cloud());
-        let unprotect = async {
-            // A person may have put it back and protected it since, which lists show late.
-            if cloud.droplet(id).await?.is_protected_by_detach() {
-                cloud.untag_droplet(PROTECT_TAG, id).await?;
-            }
-            Ok(())
-        };
-        unprotect.await.map_err(|error: CloudError| {
+        let failed = |error: CloudError| {
             let text = format!("its protection could not be ended: {error}");
             DriverError::StepFailed(Outcome::Failed(text))
-        })
+        };
+
+        // A person may have put it back and protected it since, which lists show late.
+        let clone = cloud.droplet(replacement.droplet.id).await.map_err(failed)?;
+        replacement.require_still_out(&clone)?;
+        if clone.is_protected_by_detach() {
+            cloud.untag_droplet(PROTECT_TAG, clone.id).await.map_err(failed)?;
+        }
+        Ok(())
     }
 
     async fn finish_removal(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {
@@ -276,8 +317,7 @@ impl Driver<'_> {
         replacement.is_removed =
             self.observation.as_ref().is_some_and(|observation| observation.member(id).is_none());
         if !replacement.is_removed {
-            let text = "the removal was called off".to_owned();
-            return Err(DriverError::StepFailed(Outcome::Refused(text)));
+            return Err(refused("the removal was called off".to_owned()));
         }
         Ok(())
     }
@@ -307,6 +347,10 @@ impl Driver<'_> {
         let clones = members.iter().filter(|member| member.role == Role::Clone);
         clones.map(|clone| clone.droplet.id).find(|id| earlier.member(*id).is_none())
     }
+}
+
+fn refused(text: String) -> DriverError {
+    DriverError::StepFailed(Outcome::Refused(text))
 }
 
 impl DriverError {

@@ -19,11 +19,11 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding};
 use text::{Text, warning};
 
-use super::LimitsDialog;
 use super::confirm::{
     Button, FRAME_COLUMNS, FRAME_ROWS, NotConfirmed, TIME_TO_READ, WIDTH, WIDTH_WITH_REQUESTS,
     draw_buttons,
 };
+use super::{LimitsDialog, confirm_replacement};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Resize, Selection};
 use crate::control::worker::Command;
@@ -50,6 +50,8 @@ pub struct ResizeDialog {
     changed_at: Option<Instant>,
     drawn: Option<Drawn>,
     needs_frame: bool,
+    /// The clone that the drawn refusal advises to delete with the key for a replacement.
+    taken_out: Option<DropletId>,
 }
 
 /// What the last frame showed.
@@ -69,6 +71,7 @@ impl ResizeDialog {
         Self {
             // A slow link delivers `u` and `y` together.
             needs_frame: !choice.may_delete,
+            taken_out: None,
             choice,
             reason: None,
             selected: Some(Button::Cancel),
@@ -266,6 +269,10 @@ impl View for ResizeDialog {
         KeyContext::Number
     }
 
+    fn borrowed_keys(&self) -> &'static [KeyAction] {
+        if self.taken_out.is_some() { &[KeyAction::Replace] } else { &[] }
+    }
+
     fn take_frame_request(&mut self) -> bool {
         mem::take(&mut self.needs_frame)
     }
@@ -298,6 +305,7 @@ impl View for ResizeDialog {
             KeyAction::Open => return Some(self.press_selected(context)),
             KeyAction::Back => return Some(self.cancel(context)),
             KeyAction::Limits => return Some(vec![self.open_limits(context)]),
+            KeyAction::Replace => return Some(vec![confirm_replacement(self.taken_out)]),
             KeyAction::Withdraw if context.cluster.waiting_resize().is_some() => {
                 return Some(send(None, context));
             }
@@ -324,6 +332,7 @@ impl View for ResizeDialog {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let proposal = self.propose(context);
         let proposal = proposal.as_ref();
+        self.taken_out = proposal.and_then(Proposal::refused_taken_out);
         let text = proposal.map(|proposal| Text::new(proposal, context));
         let text = text.as_ref();
         let consent = proposal.map(Proposal::consent).unwrap_or_default();

@@ -141,6 +141,12 @@ impl<'a> Proposal<'a> {
         }
     }
 
+    /// Returns the clone that is not removed because it was taken out.
+    pub fn refused_taken_out(&self) -> Option<DropletId> {
+        let ProposedAction::Refused(refusal) = &self.step else { return None };
+        refusal.taken_out_clone(self.start.cluster.observation.as_ref()?)
+    }
+
     /// Returns true if another minimum or maximum would help.
     pub fn exceeds_limits(&self) -> bool {
         matches!(self.limit(), Some(Refusal::AtMaximum { .. } | Refusal::AtMinimum { min: 2.. }))
