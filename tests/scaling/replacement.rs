@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dropscale::cluster::{DETACHED_TAG, DropletId, Metric, PROTECT_TAG};
-use dropscale::control::worker::{ReleaseError, Replacement};
+use dropscale::control::worker::{Command, ConfirmedReplacement, ReleaseError, Replacement};
 use dropscale::scaling::{Change, Phase, Reporter};
 use dropscale::simulator::{ApiError, ApiFault};
 use tokio::time::sleep;
@@ -13,6 +13,7 @@ use super::reboot::room::busy_cluster;
 use super::reboot::watch_for;
 use crate::release::driver::{MINUTE, cluster};
 use crate::release::faults::kill_at;
+use crate::release::large::worker;
 use crate::sample::{pairs, sample};
 
 type End = (Replacement, Result<(), ReleaseError>);
@@ -217,4 +218,105 @@ async fn a_protection_that_a_person_has_added_meanwhile_is_never_ended() {
     assert!(end.is_err());
     assert_eq!(bench.comings_and_goings(), ["add"]);
     assert!(bench.clones()[0].tags.contains(&PROTECT_TAG.to_owned()));
+}
+
+/// Returns a quiet cluster whose `web001` was taken out, and the confirmed deletion of that clone.
+async fn with_spare_clone(settings: &str) -> (Bench, Replacement) {
+    let bench = busy_cluster(4, 15.0, settings).await;
+    let id = bench.by_hand("web001", |_, id| DropletId(id));
+    assert!(bench.run(Change::Detach(id)).await.outcome.unwrap().is_done());
+    bench.set_cpu(3, 10.0);
+    sleep(MINUTE * 8).await;
+
+    let mut deletion = Replacement::new(bench.look().await.droplet(id).unwrap().clone(), false);
+    deletion.may_end_protection = true;
+    deletion.only_deletes = true;
+    (bench, deletion)
+}
+
+impl Bench {
+    async fn carry_out(&self, mut replacement: Replacement) -> End {
+        let end = self.controller().replace_clone(&mut replacement, Arc::new(|_| {})).await;
+        (replacement, end)
+    }
+
+    /// Does what `attach` does on a machine that has been faster to get the lock.
+    fn put_back_by_hand(&self) {
+        self.by_hand("web001", |world, id| {
+            let balancer = world.balancers()[0].id.clone();
+            world.add_members(&balancer, &[id]).unwrap();
+            for tag in [PROTECT_TAG, DETACHED_TAG] {
+                world.untag_droplet(tag, id).unwrap();
+            }
+        });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_nobody_misses_is_deleted_without_buying_another() {
+    for settings in sample(2, ["", "consistency = { lag = '60s', late_share = 0.5 }"]) {
+        let (bench, deletion) = with_spare_clone(settings).await;
+        assert_eq!(Box::pin(bench.carry_out(deletion)).await.1, Ok(()), "{settings}");
+        assert_eq!((bench.comings_and_goings(), bench.holds()), (vec!["remove"], 0));
+        assert_eq!(bench.names(), ["web002", "web003"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmed_deletion_is_checked_again() {
+    let cases: [(fn(&mut Bench), _); 3] = [
+        (|bench| bench.set_cpu(3, 80.0), "enough droplets"),
+        (|bench| bench.configure().min = 4, "enough droplets"),
+        (|bench| bench.put_back_by_hand(), "was put back"),
+    ];
+    for (change, why) in cases {
+        let (mut bench, deletion) = with_spare_clone("").await;
+        change(&mut bench);
+        sleep(MINUTE * 6).await;
+        let tags = bench.clones().remove(0).tags;
+        assert_ended_with(&Box::pin(bench.carry_out(deletion)).await, why);
+        assert_eq!((bench.comings_and_goings().len(), bench.clones().remove(0).tags), (0, tags));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_is_put_back_while_its_successor_boots_stays() {
+    let (bench, mut replacement) = with_clone_out("").await;
+    replacement.may_end_protection = true;
+    let put_back = async {
+        while bench.creates() == 0 {
+            sleep(MINUTE / 60).await;
+        }
+        bench.put_back_by_hand();
+    };
+    let (end, ()) = tokio::join!(Box::pin(bench.carry_out(replacement)), put_back);
+    assert_ended_with(&end, "was put back");
+    assert_eq!(bench.comings_and_goings(), ["add"]);
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_waiting_deletion_asks_again_if_a_colleague_has_put_the_clone_back() {
+    for is_put_back in [true, false] {
+        let (bench, deletion) = with_spare_clone("boot.time = '4m'").await;
+        let laptop = worker(&bench, false);
+        let confirm = async {
+            sleep(MINUTE).await;
+            let usual = ConfirmedReplacement::of(deletion.droplet.id);
+            let confirmed =
+                ConfirmedReplacement { may_end_protection: true, only_deletes: true, ..usual };
+            laptop.commands.send(Command::Replace { cluster: 0, confirmed }).await.unwrap();
+            sleep(MINUTE).await;
+            if is_put_back {
+                bench.put_back_by_hand();
+            }
+        };
+        tokio::join!(Box::pin(bench.up()), confirm);
+        sleep(MINUTE * 10).await;
+
+        let events = Arc::clone(&laptop.state.borrow().clusters[0].events);
+        let asks_again = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        let is_kept = bench.names().contains(&"web001".to_owned());
+        assert_eq!((asks_again, is_kept), (is_put_back, is_put_back), "{events:#?}");
+    }
 }

@@ -164,8 +164,12 @@ impl ClusterTask<'_> {
                 plan.warnings
             }
             WaitingChange::Replacement(replacement) => {
-                let plan = situation.plan_replacement_in_turn(replacement.droplet);
-                plan.map(|plan| plan.summary().warnings).unwrap_or_default()
+                let Ok(plan) = situation.plan_replacement_in_turn(replacement.droplet) else {
+                    return Vec::new();
+                };
+                let mut warnings = plan.summary().warnings;
+                warnings.extend(replacement.difference_to(&plan).map(str::to_owned));
+                warnings
             }
         }
     }
