@@ -7,6 +7,8 @@ use crate::control::scaling::Change;
 use crate::model::cluster::{Droplet, DropletId, TemporaryLimits};
 use crate::model::findings::Level;
 
+pub const HIGHEST_LIMIT: usize = 1000;
+
 /// Reads a line as the command line does. That is defined above the interface, so it is passed in.
 pub type CommandParser = fn(&str, &Context) -> Result<Request, CommandError>;
 
@@ -67,8 +69,8 @@ pub fn parse_limit(text: &str) -> Result<usize, String> {
         return Ok(TemporaryLimits::OPEN);
     }
     match text.parse() {
-        Ok(count @ 1..=1000) => Ok(count),
-        _ => Err(format!("{text:?} is not a number from 1 to 1000")),
+        Ok(count @ 1..=HIGHEST_LIMIT) => Ok(count),
+        _ => Err(format!("{text:?} is not a number from 1 to {HIGHEST_LIMIT}")),
     }
 }
 

@@ -1,11 +1,14 @@
 //! Carries out a remedy in the interface: with a key, or else with a line for the palette.
 
 use super::command::{CommandError, Request};
+use super::status::removal::OwnRemoval;
 use super::tab::Tab;
 use super::view::Context;
+use super::widgets::RunningOperation;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::Change;
-use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy};
+use crate::control::scaling::{Change, is_spare};
+use crate::control::worker::WaitingChange;
+use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy, Role, SeriesHold};
 
 /// A key that does the same as a remedy.
 pub struct RemedyKey<'a> {
@@ -45,6 +48,48 @@ impl<'a> Context<'a> {
             None => None,
         };
         Some(RemedyKey { action, key, droplet })
+    }
+
+    /// Returns true for a key that acts on the headline's droplet while the person has selected none.
+    /// No key that deletes or reboots does that.
+    pub(super) fn follows_headline(&self, action: KeyAction) -> bool {
+        match action {
+            KeyAction::Ssh | KeyAction::Operate(KeyOperation::Detach | KeyOperation::PowerOn) => {
+                true
+            }
+            // During a removal, this key takes that back.
+            KeyAction::Operate(KeyOperation::Attach) => {
+                let is_removal = |it: RunningOperation| it.state.kind.id().is_scale_down();
+                OwnRemoval::find(self).is_none()
+                    && !RunningOperation::find(self).is_some_and(is_removal)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns true if an operation works on a droplet, or a confirmed change is about to.
+    pub(super) fn is_worked_on(&self, id: DropletId) -> bool {
+        let awaited = match &self.cluster.waiting {
+            Some(WaitingChange::Operation(operation)) => operation.change.droplet(),
+            Some(WaitingChange::Replacement(confirmed)) => Some(confirmed.droplet),
+            None => None,
+        };
+        let has_droplet = |it: RunningOperation| it.state.droplets().any(|other| other == id);
+        if awaited == Some(id) || RunningOperation::find(self).is_some_and(has_droplet) {
+            return true;
+        }
+
+        // While its successor is added, only a hold shows that a clone is being replaced.
+        let Some(clone) = self.member(id).filter(|it| it.role == Role::Clone) else { return false };
+        SeriesHold::of_droplet(&clone.droplet, &self.cluster.spec).any(|it| it.applies(self.now))
+    }
+
+    /// Says what the key that replaces a clone would do to this one.
+    pub(super) fn replace_verb(&self, id: DropletId) -> &'static str {
+        match &self.cluster.observation {
+            Some(observation) if is_spare(id, observation, &self.cluster.policy) => "delete",
+            _ => "replace",
+        }
     }
 
     fn action_for(&self, remedy: &Remedy) -> Option<(KeyAction, Option<DropletId>)> {

@@ -95,6 +95,11 @@ pub trait View {
         self.droplet()
     }
 
+    /// Like [`Self::selection`], but only while keys act on that droplet.
+    fn shown_selection(&self) -> Option<DropletId> {
+        self.selection().filter(|id| self.droplet() == Some(*id))
+    }
+
     fn visible_droplets(&self) -> Vec<DropletId> {
         Vec::new()
     }
@@ -349,6 +354,8 @@ pub enum Effect {
     Unpause,
     /// Returns to the first page.
     Home,
+    /// Returns to the overview, and selects this droplet there.
+    ShowDroplet(DropletId),
     /// Opens the log page, or changes what it shows.
     ShowLogs(LogScope),
     Show(Box<dyn View>),

@@ -133,9 +133,11 @@ async fn each_key_of_the_demo_tells_a_short_story() {
         (FIRST_KEY_S, "F"),
         (FIRST_KEY_S + 20, "wDyi"),
         (FIRST_KEY_S + 35, "Vi"),
-        (FIRST_KEY_S + 75, "??"),
+        (FIRST_KEY_S + 75, "CCy"),
+        (FIRST_KEY_S + 78, "y"),
+        (FIRST_KEY_S + 100, "??"),
     ];
-    check_story("tour", &remedy, FIRST_KEY_S + 80).await;
+    check_story("tour", &remedy, FIRST_KEY_S + 105).await;
 }
 
 #[tokio::test(start_paused = true)]

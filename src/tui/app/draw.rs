@@ -102,8 +102,12 @@ impl App {
         };
         let mut hint_area = draw_overflow(frame, hint_area, overflow.warnings);
         let mut invited = None;
-        let viewpoint =
-            Viewpoint { context: &context, tab: *tab, selected: view.droplet(), width: area.width };
+        let viewpoint = Viewpoint {
+            context: &context,
+            tab: *tab,
+            selected: view.shown_selection(),
+            width: area.width,
+        };
         if let Some(invitation) = self.demo.invitation(viewpoint, self.overlay.is_some()) {
             invited = invitation.action;
             hints.retain(|(action, _)| Some(*action) != invited);
@@ -124,7 +128,7 @@ fn draw_page(frame: &mut Frame, area: Rect, tab: Tab, view: &mut dyn View, conte
     headline::draw(
         frame,
         top,
-        Viewpoint { context, tab, selected: view.droplet(), width: top.width },
+        Viewpoint { context, tab, selected: view.shown_selection(), width: top.width },
     );
 }
 

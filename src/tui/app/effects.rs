@@ -15,6 +15,10 @@ impl App {
                 Effect::OpenTab(tab) => self.open_tab(tab),
                 Effect::Unpause => self.unpause(),
                 Effect::Home => self.go_home(),
+                Effect::ShowDroplet(id) => {
+                    self.go_home();
+                    self.open_first_page(Some(id));
+                }
                 Effect::ShowLogs(scope) => self.show_logs(scope),
                 Effect::Show(view) => self.set_overlay(Some(view)),
                 Effect::Close => {

@@ -8,6 +8,7 @@ use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, Role};
 
 use crate::tui::command::open_ssh;
+use crate::tui::headline::{self, Named, Viewpoint};
 use crate::tui::overlays::{
     Confirm, Help, LimitsDialog, Question, ResizeDialog, SnapshotList, choose_copy, choose_export,
     confirm, confirm_replacement, palette, roll_back, toggle_auto,
@@ -36,9 +37,7 @@ impl App {
         let context = self.page_context();
         let cluster = context.settings.cluster;
         let view = self.pages[self.pages.len() - 1].view.as_ref();
-        let selected = view.droplet();
-        // The suspect is not selected, because the keys that delete or reboot would then hit it.
-        let selected_or_suspect = selected.or_else(|| view.suspect(&context));
+        let selected = self.target_of(action, view);
         match action {
             KeyAction::Operate(KeyOperation::Down) => {
                 // Only clones can be removed. If another droplet is selected, dropscale chooses.
@@ -49,12 +48,17 @@ impl App {
             KeyAction::Operate(_) | KeyAction::Replace if context.cluster.waiting.is_some() => {
                 vec![Effect::overlay(Confirm::new(Question::Withdraw))]
             }
-            KeyAction::Operate(KeyOperation::Detach) => {
-                confirm(KeyOperation::Detach, selected_or_suspect)
-            }
             KeyAction::Operate(operation) => confirm(operation, selected),
-            KeyAction::Replace => vec![confirm_replacement(selected)],
+            KeyAction::Replace => match self.read_headline().droplet_for(action) {
+                Some(id) if view.shown_selection().is_none() => {
+                    select_for_replacement(id, &context)
+                }
+                _ => vec![confirm_replacement(selected)],
+            },
             KeyAction::ToggleAuto => toggle_auto(&context),
+            KeyAction::Limits if self.read_headline().advises(action) => {
+                vec![Effect::overlay(LimitsDialog::raising(&context))]
+            }
             KeyAction::Limits => vec![Effect::overlay(LimitsDialog::new(&context))],
             KeyAction::RollBack => roll_back(&context),
             KeyAction::NewRelease => vec![
@@ -65,7 +69,7 @@ impl App {
             KeyAction::Copy => choose_copy(view.copy(&context)),
             KeyAction::Export => vec![export(view, &context)],
             KeyAction::Ssh => {
-                let droplet = selected_or_suspect.and_then(|id| context.current_droplet(id));
+                let droplet = selected.and_then(|id| context.current_droplet(id));
                 vec![open_ssh(droplet, context.state.demo)]
             }
 
@@ -92,6 +96,38 @@ impl App {
             KeyAction::Quit => vec![Task::Quit.into()],
             _ => self.change_demo(action, view.selection()),
         }
+    }
+
+    /// Returns the droplet on which a key acts. The headline's droplet is never selected for that,
+    /// because the keys that delete or reboot would then hit it too.
+    fn target_of(&self, action: KeyAction, view: &dyn View) -> Option<DropletId> {
+        let context = self.page_context();
+        if view.shown_selection().is_some() || !context.follows_headline(action) {
+            return view.droplet();
+        }
+
+        let named = self.read_headline();
+        if let Some(id) = named.droplet_for(action).or(named.subject) {
+            return Some(id);
+        }
+        view.droplet().or_else(|| view.suspect(&context))
+    }
+
+    fn read_headline(&self) -> Named {
+        let context = &self.page_context();
+        let Some(page) = self.page().filter(|page| !page.view.shows_operation(context)) else {
+            return Named::default();
+        };
+        let selected = page.view.shown_selection();
+        headline::named(Viewpoint { context, tab: page.tab, selected, width: u16::MAX })
+    }
+
+    /// Returns each key that the headline advises, with its droplet. The most urgent comes first.
+    #[doc(hidden)]
+    pub fn advised_keys(&self) -> Vec<(String, Option<DropletId>)> {
+        let context = self.page_context();
+        let keys = self.read_headline().keys.into_iter();
+        keys.map(|key| (context.first_key(KeyContext::Page, key.action), key.droplet)).collect()
     }
 
     /// Handles the keys that lead to another page or cluster. Returns `None` for all others.
@@ -186,6 +222,14 @@ impl App {
 fn explain_digits(context: &Context) -> Effect {
     let key = context.first_key(KeyContext::Page, KeyAction::NextTab);
     Effect::info(format!("Digits select a cluster. For a tab, press its letter or {key}"))
+}
+
+/// Shows the clone that the headline names, because no key that deletes chooses its droplet unseen.
+fn select_for_replacement(id: DropletId, context: &Context) -> Vec<Effect> {
+    let name = context.current_droplet(id).map_or("The clone", |droplet| &droplet.name);
+    let key = context.first_key(KeyContext::Page, KeyAction::Replace);
+    let text = format!("{name} is selected. Press {key} again to {} it", context.replace_verb(id));
+    vec![Effect::ShowDroplet(id), Effect::info(text)]
 }
 
 fn is_clone(context: &Context, id: DropletId) -> bool {

@@ -1,4 +1,5 @@
-//! Invites a visitor of the demo to one step at a time: a failing droplet, its remedy, and a bad release.
+//! Invites a visitor of the demo to one step at a time: a failing droplet, its remedy, a bad release,
+//! and the deletion of the droplet that was taken out.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use super::Demo;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Member, elapsed};
-use crate::tui::headline::Viewpoint;
+use crate::tui::headline::{self, Viewpoint};
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 
@@ -21,7 +22,7 @@ const FAREWELL_SHOWN_FOR: Duration = Duration::from_secs(30);
 pub struct Tour {
     /// When the cluster was first on the screen.
     started_at: Option<Timestamp>,
-    /// When the bad release was first seen to be over.
+    /// When the last step was first seen to be over.
     ended_at: Option<Timestamp>,
     /// Whether the visitor has let a droplet fail, and has released the bad version.
     pub(super) has_failed: bool,
@@ -87,6 +88,10 @@ impl Demo {
             return press(KeyAction::Release { works: false }, "release a bad version", context);
         }
         if self.tour.has_released && !cluster.is_operating() && observation.release.is_some() {
+            if observation.members.iter().any(|it| it.droplet.is_protected_by_detach()) {
+                self.tour.ended_at = None;
+                return deletion(viewpoint);
+            }
             let ended_at = *self.tour.ended_at.get_or_insert(context.now);
             if elapsed(ended_at, context.now) < FAREWELL_SHOWN_FOR && !self.tour.has_seen_help {
                 return press(KeyAction::Help, "see what else can go wrong", context);
@@ -99,7 +104,7 @@ impl Demo {
 /// Leads from the errors to the logs, and from there to the key that takes the droplet out.
 fn remedy(failing: &Member, viewpoint: Viewpoint<'_>) -> Option<Invitation> {
     let Viewpoint { context, tab, selected, .. } = viewpoint;
-    if context.cluster.waiting.is_some() || is_being_taken_out(failing, context) {
+    if context.cluster.waiting.is_some() || context.is_worked_on(failing.droplet.id) {
         return None;
     }
 
@@ -115,9 +120,15 @@ fn remedy(failing: &Member, viewpoint: Viewpoint<'_>) -> Option<Invitation> {
     Some(Invitation { action: None, text: "Wait until the errors show".to_owned() })
 }
 
-fn is_being_taken_out(member: &Member, context: &Context) -> bool {
-    let Some(operation) = context.cluster.running() else { return false };
-    operation.droplets().any(|id| id == member.droplet.id)
+/// Invites to delete the clone that is still out, unless the key would act on another droplet.
+fn deletion(viewpoint: Viewpoint<'_>) -> Option<Invitation> {
+    let context = viewpoint.context;
+    let id = headline::named(viewpoint).droplet_for(KeyAction::Replace)?;
+    if viewpoint.selected.is_some_and(|selected| selected != id) {
+        return None;
+    }
+    let purpose = format!("{} {}", context.replace_verb(id), context.current_droplet(id)?.name);
+    press(KeyAction::Replace, &purpose, context)
 }
 
 fn press(action: KeyAction, purpose: &str, context: &Context) -> Option<Invitation> {

@@ -3,6 +3,7 @@
 use ratatui::text::Line;
 
 use super::Viewpoint;
+use super::health::Lead;
 use super::outlook::{self, Outlook};
 use super::row::{Part, Priority, Row, title};
 use crate::control::worker::ConnectionState;
@@ -27,8 +28,8 @@ pub struct Action {
 }
 
 impl Action {
-    pub fn describe(viewpoint: Viewpoint<'_>, is_reason_told: bool) -> Self {
-        let mut action = Self::of_cluster(viewpoint, is_reason_told);
+    pub fn describe(viewpoint: Viewpoint<'_>, lead: Option<&Lead>) -> Self {
+        let mut action = Self::of_cluster(viewpoint, lead);
         if let Some([short, long]) = waiting_change(viewpoint.context) {
             action
                 .row
@@ -47,7 +48,7 @@ impl Action {
         Self { is_calm: true, ..Self::busy(row) }
     }
 
-    fn of_cluster(viewpoint: Viewpoint<'_>, is_reason_told: bool) -> Self {
+    fn of_cluster(viewpoint: Viewpoint<'_>, lead: Option<&Lead>) -> Self {
         let context = viewpoint.context;
         let cluster = context.cluster;
         let theme = context.theme();
@@ -73,7 +74,7 @@ impl Action {
             return Self::calm(row);
         }
         match cluster.decision.as_deref() {
-            Some(decision) => outlook::describe(decision, viewpoint, is_reason_told),
+            Some(decision) => outlook::describe(decision, viewpoint, lead),
             None => Self::calm(Row::new(Part::new(Priority::Always, describe_wait(context)))),
         }
     }

@@ -100,7 +100,7 @@ fn blame_release(row: &mut Row, viewpoint: Viewpoint<'_>, news: &mut Vec<News>) 
     let context = viewpoint.context;
     if is_overload_to_blame(context) {
         row.add(Part::new(Priority::Always, "The cluster has too few droplets"));
-        row.add_right(viewpoint.key_of_remedy(&Remedy::AddDroplet).unwrap_or_else(Part::none));
+        row.add_right(viewpoint.key_of_remedy(&Remedy::AddDroplet, row).unwrap_or_default());
         return true;
     }
     if is_rollback_advisable(context) {
@@ -126,23 +126,24 @@ fn blame_release(row: &mut Row, viewpoint: Viewpoint<'_>, news: &mut Vec<News>) 
         return false;
     };
     row.add(Part::new(Priority::Always, "The last release may be the cause"));
-    let key = viewpoint.key_of_advice(&errors.solution);
+    let key = viewpoint.key_of_advice(&errors.solution, row);
     row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
     true
 }
 
 fn rollback_key(context: &Context) -> Part {
     let key = context.first_key(KeyContext::Page, KeyAction::RollBack);
-    Part::of_key(&key, "rolls back", context.theme())
+    Part::of_key(&key, "rolls back", context.theme()).advising(KeyAction::RollBack, None)
 }
 
 fn add_log_finding(row: &mut Row, finding: &LogFinding, viewpoint: Viewpoint<'_>) {
     row.add(Part::new(Priority::Always, finding.claim.clone()));
     row.continue_with(Priority::Low, finding.detail.clone());
+    row.droplets.clone_from(&finding.droplets);
 
     let chosen = finding.droplets.iter().find(|id| Some(**id) == viewpoint.selected);
     let take_out = chosen.or(finding.droplets.first()).map(|id| Remedy::Detach(*id));
-    let key = take_out.and_then(|remedy| viewpoint.key_of_remedy(&remedy));
+    let key = take_out.and_then(|remedy| viewpoint.key_of_remedy(&remedy, row));
     row.add_right(key.unwrap_or_else(|| viewpoint.key_of_logs("shows the requests")));
 }
 
@@ -160,13 +161,16 @@ fn add_cause(row: &mut Row, cause: &LikelyCause, viewpoint: Viewpoint<'_>) {
         row.continue_with(Priority::Low, format!(": {}", cause.detail));
     }
 
-    // The second row says who adds droplets.
-    if cause.kind == CauseKind::Overload || cause.step.is_empty() {
+    row.droplets.clone_from(&cause.suspects);
+
+    // The second row says who adds droplets, and what is being done to a suspect.
+    let is_worked_on = cause.suspects.first().is_some_and(|id| viewpoint.context.is_worked_on(*id));
+    if cause.kind == CauseKind::Overload || cause.step.is_empty() || is_worked_on {
         return;
     }
     let key = match (cause.step.first_remedy(), cause.suspects.len()) {
         (Some(Remedy::SummarizeLogs), 1) => Some(viewpoint.key_of_logs("shows its errors")),
-        _ => viewpoint.key_of_advice(&cause.step),
+        _ => viewpoint.key_of_advice(&cause.step, row),
     };
     row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
 }
@@ -180,7 +184,8 @@ fn add_news(row: &mut Row, news: &News, viewpoint: Viewpoint<'_>) {
     } else {
         row.add(brief.or_longer(Priority::Medium, context.sentence(&news.what)));
     }
-    let key = viewpoint.key_of_advice(&news.solution);
+    row.droplets.clone_from(&news.droplets);
+    let key = viewpoint.key_of_advice(&news.solution, row);
     row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
 }
 

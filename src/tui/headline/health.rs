@@ -65,14 +65,16 @@ fn describe_news(news: &News, viewpoint: Viewpoint<'_>) -> Row {
         line
     };
 
-    let whole = Row::new(Part::new(Priority::Always, line(&news.message)));
-    let key = viewpoint.key_of_advice(&news.solution);
+    let what = Part::new(Priority::Always, line(&Advice::new(&news.brief)));
+    let mut row = Row::new(what.or_longer(Priority::High, line(&Advice::new(&news.what))));
+    row.droplets.clone_from(&news.droplets);
+    let key = viewpoint.key_of_advice(&news.solution, &row);
+
+    let mut whole = Row::new(Part::new(Priority::Always, line(&news.message)));
+    whole.droplets.clone_from(&news.droplets);
     if key.is_none() && whole.fits_whole(viewpoint.width.into()) {
         return whole;
     }
-
-    let what = Part::new(Priority::Always, line(&Advice::new(&news.brief)));
-    let mut row = Row::new(what.or_longer(Priority::High, line(&Advice::new(&news.what))));
     row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Medium)));
     row
 }

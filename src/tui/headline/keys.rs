@@ -1,72 +1,136 @@
-//! The key at the end of the first row, and what it does.
+//! The keys at the end of a row, what they do, and the droplets on which they act.
 
-use ratatui::text::{Line, Span};
+use ratatui::text::Line;
 
 use super::Viewpoint;
-use super::row::{Part, Priority, key_hint};
+use super::row::{Part, Priority, Row, key_hint};
 use crate::config::keymap::{KeyAction, KeyOperation};
-use crate::model::cluster::{Advice, Remedy};
+use crate::model::cluster::{Advice, DropletId, Remedy};
 use crate::tui::remedy::RemedyKey;
 use crate::tui::tab::Tab;
 
-impl Viewpoint<'_> {
-    /// Returns the key for the first remedy of some advice, if that has one.
-    pub(super) fn key_of_advice(&self, advice: &Advice) -> Option<Part> {
-        self.key_of_remedy(advice.first_remedy()?)
+/// A key that the headline advises.
+#[derive(Clone, Copy)]
+pub struct NamedKey {
+    pub action: KeyAction,
+    pub droplet: Option<DropletId>,
+}
+
+/// The keys and the droplet that the headline names.
+#[derive(Default)]
+pub struct Named {
+    /// Those of the first row come first.
+    pub keys: Vec<NamedKey>,
+    /// The first of the droplets that the headline is about.
+    pub subject: Option<DropletId>,
+}
+
+impl Named {
+    pub fn advises(&self, action: KeyAction) -> bool {
+        self.keys.iter().any(|key| key.action == action)
     }
 
-    pub(super) fn key_of_remedy(&self, remedy: &Remedy) -> Option<Part> {
-        let theme = self.context.theme();
+    pub fn advises_change(&self) -> bool {
+        self.keys.iter().any(|key| key.action.needs_confirmation())
+    }
+
+    /// Returns the droplet for which the headline advises this key.
+    pub fn droplet_for(&self, action: KeyAction) -> Option<DropletId> {
+        self.keys.iter().find(|key| key.action == action)?.droplet
+    }
+}
+
+impl Viewpoint<'_> {
+    /// Returns the key for the first remedy of some advice, if that has one.
+    pub(super) fn key_of_advice(&self, advice: &Advice, row: &Row) -> Option<Part> {
+        self.key_of_remedy(advice.first_remedy()?, row)
+    }
+
+    /// Returns the key for the end of this row.
+    pub(super) fn key_of_remedy(&self, remedy: &Remedy, row: &Row) -> Option<Part> {
         if *remedy == Remedy::SummarizeLogs {
             return Some(self.key_of_logs("shows the errors"));
         }
-        let RemedyKey { action, key, droplet } = self.context.key_for(remedy)?;
-        let hint = key_hint(&key, describe_effect(action)?, theme);
+        self.offer(&[self.context.key_for(remedy)?], row)
+    }
 
-        let acts_on_suspect =
-            matches!(action, KeyAction::Ssh | KeyAction::Operate(KeyOperation::Detach));
-        let mut target = self.selected;
-        if target.is_none() && acts_on_suspect {
-            target = self.context.only_suspect();
+    /// Returns the part for keys that all act on the same droplet, or on none.
+    pub(super) fn offer(&self, keys: &[RemedyKey<'_>], row: &Row) -> Option<Part> {
+        let first = keys.first()?;
+        let id = first.droplet.map(|droplet| droplet.id);
+        if id.is_some_and(|id| self.context.is_worked_on(id)) {
+            return None;
         }
-        let Some(droplet) = droplet.filter(|droplet| Some(droplet.id) != target) else {
-            return Some(Part::new(Priority::Key, hint));
-        };
+        let name = first.droplet.map_or("it", |droplet| &droplet.name);
+        let needs_selection = id.is_some_and(|id| !self.reaches(first.action, id));
 
-        let after_selecting = |subject: &str, rest: &[Span<'static>]| {
-            let mut line = Line::from(format!("select {subject}, then "));
-            line.extend(rest.iter().cloned());
-            line
+        let is_only_subject = id.is_some_and(|id| row.droplets == [id]);
+        let mut object = if needs_selection || is_only_subject { "it" } else { name };
+        let mut hints = Line::default();
+        for RemedyKey { action, key, .. } in keys {
+            if !hints.spans.is_empty() {
+                hints.push_span(", ");
+            }
+            let effect = self.describe_effect(*action, id, object)?;
+            hints.extend(key_hint(key, &effect, self.context.theme()));
+            object = "it";
+        }
+
+        let mut part = if needs_selection {
+            let mut short = Line::from("select it, then ");
+            short.extend(hints.spans.first().cloned());
+            let mut long = Line::from(format!("select {name}, then "));
+            long.extend(hints);
+            Part::new(Priority::Key, short).or_longer(Priority::Medium, long)
+        } else {
+            Part::new(Priority::Key, hints)
         };
-        let short = Part::new(Priority::Key, after_selecting("it", &hint.spans[..1]));
-        Some(short.or_longer(Priority::Medium, after_selecting(&droplet.name, &hint.spans)))
+        for key in keys {
+            part = part.advising(key.action, id);
+        }
+        Some(part)
+    }
+
+    /// Returns true if the key acts on this droplet once the headline advises that.
+    fn reaches(&self, action: KeyAction, id: DropletId) -> bool {
+        match self.selected {
+            Some(selected) => selected == id,
+            None => self.context.follows_headline(action) || action == KeyAction::Replace,
+        }
+    }
+
+    /// `object` is the word for the droplet.
+    fn describe_effect(
+        &self,
+        action: KeyAction,
+        droplet: Option<DropletId>,
+        object: &str,
+    ) -> Option<String> {
+        Some(match action {
+            KeyAction::Operate(KeyOperation::Up) => "adds a droplet".to_owned(),
+            KeyAction::Operate(KeyOperation::Detach) => format!("takes {object} out"),
+            KeyAction::Operate(KeyOperation::Attach) => format!("puts {object} back"),
+            KeyAction::Operate(KeyOperation::PowerOn) => format!("powers {object} on"),
+            KeyAction::Replace => format!("{}s {object}", self.context.replace_verb(droplet?)),
+            KeyAction::Limits => "raises the limit".to_owned(),
+            KeyAction::RollBack => "rolls back".to_owned(),
+            KeyAction::NewRelease => "starts a release".to_owned(),
+            KeyAction::Ssh => "logs in".to_owned(),
+            _ if action == Tab::Live.key_action() => "shows the programs".to_owned(),
+            _ => return None,
+        })
     }
 
     /// Returns the key that opens the Logs tab, unless that is open.
     pub(super) fn key_of_logs(&self, effect: &str) -> Part {
         let theme = self.context.theme();
         match self.context.key_for(&Remedy::SummarizeLogs) {
-            Some(RemedyKey { key, .. }) if self.tab != Tab::Logs => {
+            Some(RemedyKey { action, key, .. }) if self.tab != Tab::Logs => {
                 Part::of_key(&key, "logs", theme)
                     .or_longer(Priority::Medium, key_hint(&key, effect, theme))
+                    .advising(action, None)
             }
             _ => Part::none(),
         }
     }
-}
-
-fn describe_effect(action: KeyAction) -> Option<&'static str> {
-    Some(match action {
-        KeyAction::Operate(KeyOperation::Up) => "adds a droplet",
-        KeyAction::Operate(KeyOperation::Detach) => "takes it out",
-        KeyAction::Operate(KeyOperation::Attach) => "puts it back",
-        KeyAction::Operate(KeyOperation::PowerOn) => "powers it on",
-        KeyAction::Replace => "replaces it",
-        KeyAction::Limits => "raises the limit",
-        KeyAction::RollBack => "rolls back",
-        KeyAction::NewRelease => "starts a release",
-        KeyAction::Ssh => "logs in",
-        _ if action == Tab::Live.key_action() => "shows the programs",
-        _ => return None,
-    })
 }

@@ -3,7 +3,8 @@
 //! count that leads to Why.
 //!
 //! `health` and `harm` write the first row, and `action` and `outlook` the second. `news` lists what
-//! is wrong, `keys` names the key for a remedy, and `row` fits the parts into the width.
+//! is wrong, `taken_out` recalls a clone that is still out, `keys` names the key for a remedy, and
+//! `row` fits the parts into the width.
 
 mod action;
 mod harm;
@@ -13,7 +14,9 @@ mod log_finding;
 mod news;
 mod outlook;
 mod row;
+mod taken_out;
 
+pub use keys::Named;
 pub(crate) use log_finding::LogFinding;
 pub use news::News;
 pub use outlook::describe_reason;
@@ -41,7 +44,7 @@ pub struct Viewpoint<'a> {
     pub context: &'a Context<'a>,
     /// What its page explains is left out.
     pub tab: Tab,
-    /// The droplet on which keys act.
+    /// The droplet that the person has selected. A cursor that was never moved does not count.
     pub selected: Option<DropletId>,
     pub width: u16,
 }
@@ -56,14 +59,21 @@ pub fn draw(frame: &mut Frame, area: Rect, viewpoint: Viewpoint<'_>) {
     frame.render_widget(Paragraph::new(Vec::from(rows(viewpoint))), area);
 }
 
+/// Returns what the rows name. That does not depend on the width.
+pub fn named(viewpoint: Viewpoint<'_>) -> Named {
+    let lead = health::describe_trouble(viewpoint, &mut News::beside_harm(viewpoint));
+    let second = Action::describe(viewpoint, lead.as_ref()).row.named();
+    let first = lead.map(|lead| lead.row.named()).unwrap_or_default();
+    Named { keys: [first.keys, second.keys].concat(), subject: first.subject.or(second.subject) }
+}
+
 pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     let theme = viewpoint.context.theme();
     let width = usize::from(viewpoint.width);
     let mut news = News::beside_harm(viewpoint);
 
     let lead = health::describe_trouble(viewpoint, &mut news);
-    let is_reason_told = lead.as_ref().is_some_and(|lead| lead.is_reason);
-    let action = Action::describe(viewpoint, is_reason_told);
+    let action = Action::describe(viewpoint, lead.as_ref());
     let mut first = match lead {
         Some(lead) => lead.row,
         None => health::describe_calm(viewpoint, action.quotes_load || viewpoint.tab == Tab::Why),

@@ -9,14 +9,14 @@ use ratatui::text::{Line, Span};
 use super::Viewpoint;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::ClusterState;
-use crate::model::cluster::{Advice, ReleaseState, elapsed};
+use crate::model::cluster::{Advice, DropletId, ReleaseState, elapsed};
 use crate::model::findings::{FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::LoadSource;
 use crate::tui::format::clock;
 use crate::tui::status::repeats_failure;
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
-use crate::tui::widgets::live::present_anomalies;
+use crate::tui::widgets::live::{PresentAnomaly, present_anomalies};
 use crate::tui::widgets::{PendingRelease, has_just_ended};
 use crate::util::sort::Sort;
 
@@ -26,6 +26,7 @@ const SHOW_FAILURE: Duration = Duration::from_secs(600);
 pub struct News {
     pub level: Level,
     pub(super) subject: Subject,
+    pub(super) droplets: Vec<DropletId>,
     pub(super) what: String,
     /// `what` without its evidence.
     pub(super) brief: String,
@@ -65,8 +66,11 @@ impl News {
                 news.push(Self::of_problem(problem, context));
             }
         }
-        for (level, text) in present_anomalies(context) {
-            news.push(Self::plain(level, Subject::Anomaly, text.clone(), text));
+        for PresentAnomaly { level, text, droplets } in present_anomalies(context) {
+            news.push(Self {
+                droplets,
+                ..Self::plain(level, Subject::Anomaly, text.clone(), text)
+            });
         }
         news.stable_sort_by_key(|news| Reverse(news.level));
         news
@@ -104,7 +108,17 @@ impl News {
 
     fn plain(level: Level, subject: Subject, brief: String, what: String) -> Self {
         let message = Advice::new(&what);
-        Self { level, subject, what, brief, solution: Advice::default(), message, is_reason: false }
+        let solution = Advice::default();
+        Self {
+            level,
+            subject,
+            droplets: Vec::new(),
+            what,
+            brief,
+            solution,
+            message,
+            is_reason: false,
+        }
     }
 
     fn of_problem(problem: &Notice, context: &Context) -> Self {
@@ -119,13 +133,27 @@ impl News {
             what = format!("{brief}, and gets no requests");
         }
 
+        let droplets = droplets_of(problem, context);
+        let mut solution = problem.solution.clone();
+        let mut message = problem.message();
+        // The advice for several droplets starts with the first.
+        if droplets.first().is_some_and(|id| context.is_worked_on(*id)) {
+            solution = Advice::default();
+            message = if problem.kind == NoticeKind::Explained {
+                format!("{}. {}", problem.what, problem.consequence).into()
+            } else {
+                problem.text_without_advice().into()
+            };
+        }
+
         Self {
             level: problem.level,
             subject: subject_of(problem),
+            droplets,
             what,
             brief,
-            solution: problem.solution.clone(),
-            message: problem.message(),
+            solution,
+            message,
             is_reason: problem.is_reason,
         }
     }
@@ -163,6 +191,16 @@ impl News {
         let what = format!("{brief}: {text}");
         Some(Self::plain(Level::Error, Subject::Other, brief, what))
     }
+}
+
+fn droplets_of(problem: &Notice, context: &Context) -> Vec<DropletId> {
+    if let Some(id) = problem.droplet {
+        return vec![id];
+    }
+    if subject_of(problem) == Subject::Harm {
+        return context.cause().map(|cause| cause.suspects.clone()).unwrap_or_default();
+    }
+    problem.findings.iter().filter_map(|finding| finding.droplet).collect()
 }
 
 /// Returns true for unfinished work that the running operation has just taken up again.

@@ -6,13 +6,16 @@ use std::time::Duration;
 use jiff::Timestamp;
 use ratatui::style::Style;
 
-use super::Viewpoint;
 use super::action::Action;
 use super::harm::is_from_before_change;
+use super::health::Lead;
 use super::row::{Part, Priority, Row};
+use super::{Viewpoint, taken_out};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::next::Next;
-use crate::model::cluster::{Busy, Metric, elapsed, format_duration, format_time_left, last};
+use crate::model::cluster::{
+    Busy, Metric, Remedy, elapsed, format_duration, format_time_left, last,
+};
 use crate::model::findings::CauseKind;
 use crate::model::policy::{
     CapacitySource, Decision, Reason, Refusal, Ruler, ScalingAction, format_requests,
@@ -41,13 +44,24 @@ pub struct Outlook {
     is_steady: bool,
 }
 
-pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, is_reason_told: bool) -> Action {
+pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, lead: Option<&Lead>) -> Action {
     let context = viewpoint.context;
     let outlook = Outlook::new(decision, context);
     let has_harm = context.harm().is_some();
+    let is_reason_told = lead.is_some_and(|lead| lead.is_reason);
+    // A person makes one change at a time, and that of the first row is the more urgent one.
+    let may_advise = lead.is_none_or(|lead| !lead.row.named().advises_change());
+    let lacks_droplets = decision.wanted == ScalingAction::Up && !outlook.is_steady;
 
     if has_harm && outlook.is_steady {
         return Action::busy(describe_patience(decision, context));
+    }
+    if !has_harm
+        && !lacks_droplets
+        && may_advise
+        && let Some(row) = taken_out::describe(viewpoint)
+    {
+        return Action::calm(row);
     }
     if !has_harm && viewpoint.tab == Tab::Why && is_right(decision) && outlook.is_steady {
         let verb = if decision.serving == 1 { "is" } else { "are" };
@@ -67,20 +81,27 @@ pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, is_reason_told: b
         is_calm: outlook.is_steady,
         ..Action::busy(Row::titled(&outlook.title, outlook.style))
     };
-    if let Some(obstacle) = describe_new_obstacles(&outlook.obstacles, context) {
-        action.row.add(Part::new(Priority::High, context.highlight(obstacle)));
-        action.has_reason = true;
-    } else if !outlook.obstacles.is_empty()
-        && decision.wanted == ScalingAction::Up
-        && !outlook.is_steady
+    let mut key = outlook.key;
+    let mut brief_obstacle = Part::none();
+    if lacks_droplets
+        && may_advise
+        && let [Refusal::AtMaximum { max, .. }] = outlook.obstacles[..]
     {
+        key = viewpoint.key_of_remedy(&Remedy::RaiseMaximum, &action.row);
+        brief_obstacle = Part::new(Priority::High, format!("The maximum is {max}"));
+    }
+
+    if let Some(obstacle) = describe_new_obstacles(&outlook.obstacles, context) {
+        action.row.add(brief_obstacle.or_longer(Priority::High, context.highlight(obstacle)));
+        action.has_reason = true;
+    } else if !outlook.obstacles.is_empty() && lacks_droplets {
         action.row.continue_with(Priority::High, ", but cannot get any");
     } else if shows_reason {
         action.row.add(Part::new(Priority::High, with_time(&outlook.reason, decision, context)));
         action.has_reason = true;
         action.quotes_load = true;
     }
-    if let Some(key) = outlook.key {
+    if let Some(key) = key {
         action.row.add_right(key);
         action.has_reason = false;
     }
@@ -437,12 +458,13 @@ fn find_key(decision: &Decision, context: &Context) -> Option<Part> {
     } else {
         (KeyOperation::Down, "scales down")
     };
-    let key = context.first_key(KeyContext::Page, KeyAction::Operate(operation));
+    let action = KeyAction::Operate(operation);
+    let key = context.first_key(KeyContext::Page, action);
 
     // The key removes the selected clone, which need not be the failing one.
     let is_other_droplet = decision.target().is_some();
     if key.is_empty() || is_other_droplet || context.state.refusal().is_some() {
         return None;
     }
-    Some(Part::of_key(&key, effect, context.theme()))
+    Some(Part::of_key(&key, effect, context.theme()).advising(action, None))
 }

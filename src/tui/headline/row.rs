@@ -4,6 +4,9 @@
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
+use super::keys::{Named, NamedKey};
+use crate::config::keymap::KeyAction;
+use crate::model::cluster::DropletId;
 use crate::tui::Theme;
 use crate::tui::widgets::{command_style, shorten, wrap};
 use crate::util::sort::Sort;
@@ -31,21 +34,31 @@ enum Side {
     Right,
 }
 
-/// The forms of a part, the shortest first.
-#[derive(Clone)]
-pub struct Part(Vec<(Priority, Line<'static>)>);
+#[derive(Clone, Default)]
+pub struct Part {
+    /// The shortest first.
+    forms: Vec<(Priority, Line<'static>)>,
+    /// The keys that it advises.
+    keys: Vec<NamedKey>,
+}
 
 impl Part {
     pub fn new(priority: Priority, form: impl Into<Line<'static>>) -> Self {
-        Self(vec![(priority, form.into())])
+        Self::none().or_longer(priority, form)
     }
 
     pub fn none() -> Self {
-        Self(Vec::new())
+        Self::default()
     }
 
     pub fn or_longer(mut self, priority: Priority, form: impl Into<Line<'static>>) -> Self {
-        self.0.push((priority, form.into()));
+        self.forms.push((priority, form.into()));
+        self
+    }
+
+    /// Notes that the part advises this key, so that the key can act on the same droplet.
+    pub fn advising(mut self, action: KeyAction, droplet: Option<DropletId>) -> Self {
+        self.keys.push(NamedKey { action, droplet });
         self
     }
 
@@ -64,7 +77,11 @@ pub fn title(text: impl Into<String>, style: Style) -> Span<'static> {
     Span::styled(text.into(), style).bold()
 }
 
-pub struct Row(Vec<(Side, Part)>);
+pub struct Row {
+    parts: Vec<(Side, Part)>,
+    /// The droplets that the row is about.
+    pub droplets: Vec<DropletId>,
+}
 
 /// A row in the forms that fit.
 pub struct FittedRow {
@@ -74,7 +91,7 @@ pub struct FittedRow {
 
 impl Row {
     pub fn new(start: Part) -> Self {
-        Self(vec![(Side::Left, start)])
+        Self { parts: vec![(Side::Left, start)], droplets: Vec::new() }
     }
 
     pub fn titled(text: impl Into<String>, style: Style) -> Self {
@@ -82,16 +99,21 @@ impl Row {
     }
 
     pub fn add(&mut self, part: Part) {
-        self.0.push((Side::Left, part));
+        self.parts.push((Side::Left, part));
     }
 
     /// Adds the rest of a sentence, which starts with its punctuation.
     pub fn continue_with(&mut self, priority: Priority, rest: impl Into<Line<'static>>) {
-        self.0.push((Side::Attached, Part::new(priority, rest)));
+        self.parts.push((Side::Attached, Part::new(priority, rest)));
     }
 
     pub fn add_right(&mut self, part: Part) {
-        self.0.push((Side::Right, part));
+        self.parts.push((Side::Right, part));
+    }
+
+    pub fn named(&self) -> Named {
+        let keys = self.parts.iter().flat_map(|(_, part)| part.keys.iter().copied());
+        Named { keys: keys.collect(), subject: self.droplets.first().copied() }
     }
 
     /// Takes away the parts at the right end if none of them fits, and returns them.
@@ -99,25 +121,25 @@ impl Row {
         if !self.fit(width).right.spans.is_empty() {
             return Vec::new();
         }
-        let right = self.0.extract_if(.., |(side, _)| *side == Side::Right);
+        let right = self.parts.extract_if(.., |(side, _)| *side == Side::Right);
         right.map(|(_, part)| part).collect()
     }
 
     /// Returns true if the longest form of each part fits.
     pub fn fits_whole(&self, width: usize) -> bool {
         let longest: Vec<_> =
-            self.0.iter().map(|(_, part)| part.0.last().map(|it| &it.1)).collect();
+            self.parts.iter().map(|(_, part)| part.forms.last().map(|it| &it.1)).collect();
         self.arrange(&longest).width() <= width
     }
 
     pub fn fit(&self, width: usize) -> FittedRow {
         let mut offers = Vec::new();
-        for (index, (_, part)) in self.0.iter().enumerate() {
-            offers.extend(part.0.iter().map(|(priority, form)| (*priority, index, form)));
+        for (index, (_, part)) in self.parts.iter().enumerate() {
+            offers.extend(part.forms.iter().map(|(priority, form)| (*priority, index, form)));
         }
         offers.stable_sort_by_key(|(priority, ..)| *priority);
 
-        let mut chosen = vec![None; self.0.len()];
+        let mut chosen = vec![None; self.parts.len()];
         for (priority, index, form) in offers {
             let previous = chosen[index].replace(form);
             if priority != Priority::Always && self.arrange(&chosen).width() > width {
@@ -129,7 +151,7 @@ impl Row {
 
     fn arrange(&self, chosen: &[Option<&Line<'static>>]) -> FittedRow {
         let mut row = FittedRow { left: Line::default(), right: Line::default() };
-        for ((side, _), form) in self.0.iter().zip(chosen) {
+        for ((side, _), form) in self.parts.iter().zip(chosen) {
             let Some(form) = form else { continue };
             let line = if *side == Side::Right { &mut row.right } else { &mut row.left };
             if *side != Side::Attached && !line.spans.is_empty() {

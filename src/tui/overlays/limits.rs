@@ -1,6 +1,8 @@
 //! The dialog that changes the limits for a while. What was entered is confirmed like every other
 //! change.
 
+use std::time::Duration;
+
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Stylize;
@@ -12,13 +14,17 @@ use super::filter::draw_input;
 use super::{Confirm, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::Change;
-use crate::model::cluster::TemporaryLimits;
-use crate::tui::command::parse_limits;
+use crate::model::cluster::{TemporaryLimits, elapsed};
+use crate::model::policy::LoadEstimate;
+use crate::tui::command::{HIGHEST_LIMIT, parse_limits};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{boxed_panel, overlay_area};
 
 const LABELS: [&str; 3] = ["Minimum  ", "Maximum  ", "Until    "];
 const MAX_FIELD: usize = 1;
+
+/// A maximum that is raised for a rush lasts at least this long.
+const RAISED_HOURS: u64 = 4;
 
 const SIZE: (u16, u16) = (62, 10);
 const FIRST_FIELD_ROW: usize = 2;
@@ -62,6 +68,31 @@ impl LimitsDialog {
         *max = Input::new(policy.max.max(count).to_string());
         if count > policy.max {
             dialog.select(MAX_FIELD);
+        }
+        dialog
+    }
+
+    /// Starts with a maximum that has room for the present load, and for half as many droplets again.
+    pub fn raising(context: &Context) -> Self {
+        let policy = &context.cluster.policy;
+        let mut count = policy.max + policy.max.div_ceil(2);
+        if let Some(observation) = &context.cluster.observation {
+            let serving = observation.serving().count();
+            let needed = LoadEstimate::of(observation, policy, serving).and_then(|it| it.needed);
+            let idle = observation.count().saturating_sub(serving);
+            count = count.max(needed.unwrap_or(0).max(serving + 1) + idle);
+        }
+
+        let mut dialog = Self::allowing(count.min(HIGHEST_LIMIT), context);
+        let [min, _, until] = &mut dialog.fields;
+        let current = current(context);
+        // An empty minimum stays with the configuration and its schedule.
+        if current.is_none_or(|limits| limits.min == TemporaryLimits::OPEN) {
+            min.reset();
+        }
+        let least = Duration::from_secs(RAISED_HOURS * 3600);
+        if current.is_none_or(|limits| elapsed(context.now, limits.until) < least) {
+            *until = Input::new(format!("{RAISED_HOURS}h"));
         }
         dialog
     }

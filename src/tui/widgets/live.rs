@@ -15,7 +15,7 @@ use super::value;
 use crate::config::keymap::KeyAction;
 use crate::io::live::{Anomaly, Gauge, KEPT_S, Silence};
 use crate::io::ssh::check_running;
-use crate::model::cluster::{DropletId, Member, format_duration, short_list};
+use crate::model::cluster::{Droplet, DropletId, Member, format_duration, short_list};
 use crate::model::findings::Level;
 use crate::model::policy::levels::CROWDED_PERCENT;
 use crate::tui::Theme;
@@ -149,9 +149,9 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
     let notices = find_notices(live, context, droplet);
 
     let mut lines = Vec::new();
-    for SharedMessage { level, text, names } in notices.iter().take(most) {
+    for SharedMessage { level, text, droplets } in notices.iter().take(most) {
         let (symbol, style) = theme.level(*level);
-        let subject = format!("{symbol} {}  ", short_list(names, |name| *name));
+        let subject = format!("{symbol} {}  ", short_list(droplets, |it| it.name.clone()));
         lines.push(Line::from(vec![Span::styled(subject, style).bold(), text.clone().into()]));
     }
 
@@ -164,14 +164,23 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
     lines
 }
 
-/// Returns what is odd about the droplets now, with their names.
-pub fn present_anomalies(context: &Context) -> Vec<(Level, String)> {
+pub struct PresentAnomaly {
+    pub level: Level,
+    /// Starts with the names of its droplets.
+    pub text: String,
+    pub droplets: Vec<DropletId>,
+}
+
+/// Returns what is odd about the droplets now.
+pub fn present_anomalies(context: &Context) -> Vec<PresentAnomaly> {
     let Some(live) = context.live else { return Vec::new() };
     if live.timeline.is_past() || live.is_recorded() {
         return Vec::new();
     }
-    let describe = |SharedMessage { level, text, names }| {
-        (level, format!("{}: {text}", short_list(&names, |name| *name)))
+    let describe = |SharedMessage { level, text, droplets }| PresentAnomaly {
+        level,
+        text: format!("{}: {text}", short_list(&droplets, |droplet| droplet.name.clone())),
+        droplets: droplets.iter().map(|droplet| droplet.id).collect(),
     };
     find_notices(live, context, None).into_iter().map(describe).collect()
 }
@@ -180,7 +189,7 @@ pub fn present_anomalies(context: &Context) -> Vec<(Level, String)> {
 struct SharedMessage<'a> {
     level: Level,
     text: String,
-    names: Vec<&'a str>,
+    droplets: Vec<&'a Droplet>,
 }
 
 /// Returns the notices about one droplet or all, the most important first.
@@ -190,13 +199,13 @@ fn find_notices<'a>(
     droplet: Option<DropletId>,
 ) -> Vec<SharedMessage<'a>> {
     let is_wanted = |id| droplet.is_none_or(|wanted| wanted == id);
-    let mut names_by_message: BTreeMap<(Level, String), Vec<&str>> = BTreeMap::new();
+    let mut droplets_by_message: BTreeMap<(Level, String), Vec<&Droplet>> = BTreeMap::new();
     for (id, anomaly) in &live.anomalies {
         if is_wanted(*id)
             && let Some(member) = context.member(*id)
         {
             let message = (level(anomaly), anomaly.to_string());
-            names_by_message.entry(message).or_default().push(&member.droplet.name);
+            droplets_by_message.entry(message).or_default().push(&member.droplet);
         }
     }
     for member in running_members(context) {
@@ -204,16 +213,16 @@ fn find_notices<'a>(
             && let Err(Silence::Failed(error)) = live.timeline.sample(&member.droplet)
         {
             let message = (Level::Info, format!("no live metrics: {error}"));
-            names_by_message.entry(message).or_default().push(&member.droplet.name);
+            droplets_by_message.entry(message).or_default().push(&member.droplet);
         }
     }
 
-    let mut notices: Vec<SharedMessage> = names_by_message
+    let mut notices: Vec<SharedMessage> = droplets_by_message
         .into_iter()
-        .map(|((level, text), names)| SharedMessage { level, text, names })
+        .map(|((level, text), droplets)| SharedMessage { level, text, droplets })
         .collect();
     // The numbers in the texts change, and must not change the order.
-    notices.stable_sort_by_key(|notice| (Reverse(notice.level), notice.names[0]));
+    notices.stable_sort_by_key(|notice| (Reverse(notice.level), notice.droplets[0].name.clone()));
     notices
 }
 

@@ -63,9 +63,19 @@ fn three_keys_take_the_failing_droplet_out() {
 #[test]
 fn the_suspect_needs_no_selection_and_no_key_that_deletes_falls_back_on_it() {
     assert_eq!(page().keys("Dy"), [run(Change::Detach(clone(2)))]);
+    assert_eq!(page().keys("iDy"), [run(Change::Detach(clone(2)))]);
     for keys in ["by", "Cy"] {
         assert!(!page().keys(keys).iter().any(|task| matches!(task, Task::Send(_))), "{keys}");
     }
+}
+
+#[test]
+fn a_cursor_that_was_never_moved_is_no_selection() {
+    let mut screen = page();
+    // The live page lists its droplets in a fixed order.
+    screen.keys("p");
+    screen.expect_absent("select web002");
+    assert_eq!(screen.keys("Dy"), [run(Change::Detach(clone(2)))]);
 }
 
 #[test]

@@ -29,6 +29,7 @@ mod layout;
 pub mod live;
 pub mod log_summary;
 mod logs;
+mod named_keys;
 mod pages;
 mod paste;
 mod put_back;

@@ -107,10 +107,12 @@ impl DropletPage {
         // Findings only describe the present.
         if context.past().is_none() {
             let findings = context.cluster.findings.iter();
-            let mut problems: Vec<(Level, Advice)> = findings
-                .filter(|finding| finding.droplet == Some(self.id))
-                .map(|finding| (finding.level(), finding.message()))
-                .collect();
+            let mut problems: Vec<(Level, Advice)> = Vec::new();
+            for finding in findings.filter(|finding| finding.droplet == Some(self.id)) {
+                let is_worked_on = context.is_worked_on(self.id);
+                let text = if is_worked_on { finding.what().into() } else { finding.message() };
+                problems.push((finding.level(), text));
+            }
             if let Some(observation) = &context.cluster.observation
                 && let Some(notice) = Notice::waiting_base(observation)
                 && notice.droplet == Some(self.id)
@@ -220,7 +222,7 @@ impl View for DropletPage {
         }
         let situation = context.cluster.situation();
         if situation.is_some_and(|it| it.plan_replacement_in_turn(self.id).is_ok()) {
-            hints.push((KeyAction::Replace, "replace"));
+            hints.push((KeyAction::Replace, context.replace_verb(self.id)));
         }
         hints.extend([
             (KeyAction::Copy, "copy"),

@@ -1,0 +1,297 @@
+//! The key that the headline names is enough, and a clone that was taken out is not forgotten.
+
+use std::time::{Duration, Instant};
+
+use dropscale::cluster::{
+    DETACHED_TAG, DropletStatus, Health, Member, Membership, Metric, PROTECT_TAG, Reading,
+    TemporaryLimits,
+};
+use dropscale::control::worker::ConfirmedReplacement;
+use dropscale::findings::findings;
+use dropscale::policy::decide;
+use dropscale::scaling::OperationKind;
+
+use super::headline::with_targets;
+use super::*;
+
+const TABS: [&str; 8] = ["", "p", "T", "e", "R", "w", "c", "f"];
+
+/// Changes what is observed, and what follows from that.
+fn observe(screen: &mut Screen, change: impl FnOnce(&mut Observation)) {
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        change(seen);
+        let attached = seen.members.iter().filter(|member| member.attached);
+        seen.load_balancer.as_mut().unwrap().members = attached.map(|it| it.droplet.id).collect();
+        cluster.findings = Arc::new(findings(seen, &cluster.spec, &cluster.policy));
+        cluster.decision = Some(Arc::new(decide(seen, &cluster.spec, &cluster.policy)));
+    });
+}
+
+/// Four droplets, of which `web002` changes while the cursor rests on the base droplet.
+fn after(change: fn(&mut Member)) -> Screen {
+    let mut screen = Screen::with(Fixture::new(4).build(), fixtures::options(), (80, 24));
+    observe(&mut screen, |seen| {
+        seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
+        change(&mut seen.members[2]);
+    });
+    screen
+}
+
+fn crash(member: &mut Member) {
+    member.droplet.status = DropletStatus::Off;
+}
+
+fn fail_check(member: &mut Member) {
+    member.health = Health::Unhealthy;
+}
+
+fn lose_balancer(member: &mut Member) {
+    member.attached = false;
+}
+
+fn take_out(member: &mut Member) {
+    member.attached = false;
+    member.droplet.tags.extend([DETACHED_TAG, PROTECT_TAG].map(str::to_owned));
+}
+
+fn wait(screen: &mut Screen) {
+    screen.app.stop_time_at(Instant::now() + Duration::from_secs(2));
+}
+
+fn replace(confirmed: ConfirmedReplacement) -> [Task; 1] {
+    [Task::Send(Command::Replace { cluster: 0, confirmed })]
+}
+
+fn deletion() -> ConfirmedReplacement {
+    let usual = ConfirmedReplacement::of(clone(2));
+    ConfirmedReplacement { may_end_protection: true, only_deletes: true, ..usual }
+}
+
+#[test]
+fn on_every_tab_the_named_key_acts_on_the_named_droplet() {
+    let cases: [(fn(&mut Member), _, _); 3] = [
+        (crash, "P powers it on", Change::PowerOn(clone(2))),
+        (lose_balancer, "A puts it back", Change::Attach(clone(2))),
+        (take_out, "A puts it back", Change::Attach(clone(2))),
+    ];
+    for ((fault, hint, change), tab) in sample(5, pairs(cases, TABS)) {
+        let mut screen = after(fault);
+        screen.keys(tab);
+        screen.expect(hint);
+        screen.expect_absent("select web002, then");
+
+        let (key, droplet) = screen.app.advised_keys().remove(0);
+        assert_eq!((key.as_str(), droplet), (&hint[..1], Some(clone(2))));
+        assert_eq!(screen.keys(&format!("{key}y")), [run(change)], "{tab}");
+    }
+}
+
+#[test]
+fn harmless_keys_follow_the_headline_even_if_it_advises_another() {
+    assert_eq!(after(fail_check).keys("Dy"), [run(Change::Detach(clone(2)))]);
+    let tasks = after(fail_check).keys("S");
+    assert!(matches!(&tasks[..], [Task::Ssh(droplet)] if droplet.id == clone(2)), "{tasks:?}");
+}
+
+#[test]
+fn keys_that_delete_or_reboot_stay_with_the_cursor() {
+    let mut screen = after(fail_check);
+    screen.keys("b");
+    screen.expect("Reboot web-base");
+
+    // The headline advises no replacement of a droplet that is off.
+    let mut screen = after(crash);
+    screen.keys("C");
+    screen.expect("it is the base droplet");
+}
+
+#[test]
+fn a_selection_comes_before_the_headline() {
+    let mut screen = after(crash);
+    screen.keys("G");
+    screen.expect("select web002, then P powers it on");
+    screen.keys("P");
+    screen.expect("web003 is not changed");
+}
+
+#[test]
+fn without_news_the_keys_act_on_the_cursor() {
+    let mut screen = after(|_| {});
+    assert_eq!(screen.app.advised_keys(), []);
+    assert_eq!(screen.keys("Dy"), [run(Change::Detach(BASE))]);
+}
+
+#[test]
+fn the_advice_for_several_droplets_says_with_which_it_starts() {
+    let mut screen = after(crash);
+    observe(&mut screen, |seen| crash(&mut seen.members[3]));
+    screen.expect("P powers web002 on");
+    assert_eq!(screen.keys("Py"), [run(Change::PowerOn(clone(2)))]);
+}
+
+#[test]
+fn the_first_c_only_shows_the_clone() {
+    for tab in sample(3, TABS) {
+        let mut screen = after(fail_check);
+        screen.keys(tab);
+        screen.expect("C replaces it");
+        screen.keys("C");
+        screen.expect("web002 is selected. Press C again to replace it");
+        screen.expect("web002    ✗ unhealthy");
+        screen.expect_absent("Replace?");
+        assert_eq!(screen.keys("Cy"), replace(ConfirmedReplacement::of(clone(2))), "{tab}");
+    }
+}
+
+#[test]
+fn during_a_removal_a_keeps_its_meaning() {
+    let mut screen = Screen::new(Fixture::new(4).scaling_down());
+    observe(&mut screen, |seen| lose_balancer(&mut seen.members[2]));
+    screen.expect("select web002, then A");
+    assert_ne!(screen.keys("Ay"), [run(Change::Attach(clone(2)))]);
+}
+
+#[test]
+fn nothing_is_advised_for_a_droplet_that_an_operation_works_on() {
+    let powering_on = |droplet: DropletId| {
+        let mut screen = after(fail_check);
+        screen.update(|state| {
+            let mut operation = Fixture::new(4).scaling_up().build().clusters.remove(0).operation;
+            let running = Arc::make_mut(operation.as_mut().unwrap());
+            running.kind = OperationKind::POWER_ON;
+            running.clones[0].droplet = Some(droplet);
+            state.clusters[0].operation = operation;
+        });
+        screen
+    };
+    powering_on(clone(1)).expect("C replaces it");
+
+    let mut screen = powering_on(clone(2));
+    assert_eq!(screen.app.advised_keys(), []);
+    for tab in ["", "w"] {
+        screen.keys(tab);
+        screen.expect("web002 fails");
+        screen.expect_absent("replace");
+    }
+}
+
+#[test]
+fn nothing_is_advised_for_a_clone_whose_successor_is_on_its_way() {
+    for (ends_in_s, advised) in [(200, 0), (-200, 1)] {
+        let mut screen = after(fail_check);
+        observe(&mut screen, |seen| {
+            let until = seen.at.as_second() + ends_in_s;
+            seen.members[2].droplet.tags.push(format!("dropscale-series:web:{until}:aa:bastion"));
+        });
+        assert_eq!(screen.app.advised_keys().len(), advised);
+    }
+}
+
+#[test]
+fn at_the_maximum_l_is_advised_and_can_be_confirmed_as_it_opens() {
+    for percent in [84.0, 100.0] {
+        let state = with_targets(Fixture::new(4).max(4), &[(percent, 150.0); 8]);
+        let mut screen = Screen::with(state, fixtures::options(), (80, 24));
+        assert_eq!(screen.text().matches("L raises the limit").count(), 1, "{}", screen.text());
+
+        screen.keys("L");
+        screen.press(KeyCode::Enter);
+        let until = fixtures::now() + Duration::from_secs(4 * 3600);
+        let limits = TemporaryLimits { at: fixtures::now(), until, min: 0, max: 6 };
+        assert_eq!(screen.keys("y"), [run(Change::Limit(Some(limits)))]);
+    }
+}
+
+#[test]
+fn l_is_not_advised_if_the_load_is_met_or_a_droplet_only_has_to_be_powered_on() {
+    let full = |percent| with_targets(Fixture::new(4).max(4), &[(percent, 150.0); 8]);
+    let mut screen = Screen::with(full(55.0), fixtures::options(), (80, 24));
+    screen.expect_absent("L raises");
+    screen.keys("L");
+    screen.expect("Maximum  4");
+
+    let mut screen = Screen::with(full(84.0), fixtures::options(), (80, 24));
+    observe(&mut screen, |seen| crash(&mut seen.members[2]));
+    assert_eq!(screen.app.advised_keys(), [("P".to_owned(), Some(clone(2)))]);
+}
+
+#[test]
+fn a_change_that_the_minimum_delays_does_not_claim_to_go_first() {
+    let mut screen = Screen::new(Fixture::new(3).scaling_up());
+    screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = 3);
+    screen.update_observation(|seen| {
+        let record = format!("dropscale-log:web:{}:3:4:cpu-81-60:here", seen.at.as_second());
+        seen.members.last_mut().unwrap().droplet.tags.push(record);
+    });
+    screen.keys("jD");
+    screen.expect("This waits for web003");
+    screen.expect_absent("goes first");
+}
+
+#[test]
+fn a_clone_that_nobody_misses_is_only_deleted_after_two_separate_answers() {
+    let mut screen = after(take_out);
+    screen.expect("web002 is still out, and costs $");
+    screen.expect("A puts it back, C deletes it");
+
+    screen.keys("CC");
+    screen.expect("No clone is added");
+    assert_eq!(screen.keys("yy"), []);
+    screen.expect("Not confirmed: this is a second question");
+    wait(&mut screen);
+    assert_eq!(screen.keys("y"), replace(deletion()));
+}
+
+#[test]
+fn a_clone_is_replaced_unless_the_minimum_and_the_load_are_known_to_be_met() {
+    for (min, percent) in [(4, Some(20.0)), (1, Some(95.0)), (1, None)] {
+        let mut screen = after(take_out);
+        screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = min);
+        observe(&mut screen, |seen| {
+            for member in &mut seen.members {
+                member.readings.clear();
+                let reading = percent.map(|value| Reading { value, at: seen.at });
+                member.readings.extend(reading.map(|reading| (Metric::Cpu, reading)));
+            }
+        });
+        screen.expect_absent("C deletes");
+        screen.keys(":replace web002");
+        screen.press(KeyCode::Enter);
+        screen.keys("y");
+        wait(&mut screen);
+        let confirmed = ConfirmedReplacement { only_deletes: false, ..deletion() };
+        assert_eq!(screen.keys("y"), replace(confirmed), "{min} {percent:?}");
+    }
+}
+
+#[test]
+fn d_names_the_key_that_deletes_a_clone_that_is_out() {
+    let mut screen = after(take_out);
+    screen.keys("Cd");
+    screen.expect("because it was taken out");
+    screen.expect("press C");
+    screen.keys("C");
+    screen.expect("Remove clone web002");
+
+    // A person's own protection is never ours to end.
+    let mut screen = after(|member| member.droplet.tags.push(PROTECT_TAG.to_owned()));
+    screen.keys("jjd");
+    screen.expect("it is protected");
+    screen.expect_absent("press C");
+}
+
+#[test]
+fn the_headline_leaves_a_base_droplet_out_and_lets_trouble_go_first() {
+    let mut screen = after(|_| {});
+    observe(&mut screen, |seen| {
+        seen.members[0].attached = false;
+        seen.members[0].droplet.tags.push("dropscale-retired".to_owned());
+    });
+    screen.expect_absent("still out");
+
+    let mut screen = after(take_out);
+    observe(&mut screen, |seen| fail_check(&mut seen.members[1]));
+    assert_eq!(screen.app.advised_keys(), [("C".to_owned(), Some(clone(1)))]);
+}
