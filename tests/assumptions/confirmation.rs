@@ -59,7 +59,8 @@ async fn up_fails_in_the_end_and_only_a_lower_timeout_shortens_that() {
 async fn an_unconfirmed_clone_blocks_no_growth_and_replaces_no_droplet() {
     for (load_factor, count) in sample(2, [(1.25, 6), (0.4, 4)]) {
         let settings = format!("{TARGET}\nscale_down_after = '0s'");
-        let site = Site::new(BROKEN, &settings);
+        // After a slower boot, the clone's allowance ends after the sample that the next addition sees.
+        let site = Site::new(&format!("{BROKEN}\nboot.time = '40s'\nboot.jitter = 0.0"), &settings);
         site.serve(async {
             sleep(MINUTE * 2).await;
             site.pass(12, load_factor).await;

@@ -47,7 +47,10 @@ async fn only_a_steady_clone_replaces_another() {
     for (up, droplets) in [(0.6, 4), (1.0, 3)] {
         let flaw =
             format!("{{ droplet = 'web003', kind = 'flapping', up = {up:?}, period = '2m' }}");
-        let differences = format!("reports.health_window = '15m'\nworkload.troubles = [{flaw}]");
+        // The boot time decides how many failed checks of the start stay in the long window.
+        let differences = format!(
+            "reports.health_window = '15m'\nboot.jitter = 0.0\nworkload.troubles = [{flaw}]"
+        );
         let site = Site::new(&differences, TARGET);
         let mut controller = site.controller();
         let old = controller.evaluate().await.unwrap().observation.members[1].droplet.clone();
