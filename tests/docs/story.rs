@@ -176,9 +176,7 @@ async fn on_other_seeds_the_capacity_stays_and_the_cluster_grows_and_shrinks_onc
         for count in [6, 8] {
             let [least, most] =
                 [totals[&count].first(), totals[&count].last()].map(|it| *it.unwrap());
-            // On some seeds, the estimate is a fifth lower for a sample after a jump of the traffic.
-            let percent = if seed == DEFAULT_SEED { 115 } else { 130 };
-            assert!(most * 100 <= least * percent, "seed {seed}: {totals:?}");
+            assert!(most * 100 <= least * 115, "seed {seed}: {totals:?}");
         }
     }
 }

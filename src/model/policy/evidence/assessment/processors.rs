@@ -25,6 +25,9 @@ const SETTLING_STEPS: u32 = 4;
 /// Requests have become more work if the last samples exceed the line by this factor.
 const HEAVIER: f64 = 1.1;
 
+/// If the requests rise by this factor within a step, its mean load depends on when they did so.
+const JUMP: f64 = 1.3;
+
 /// Equal droplets differ by less than this.
 const LEAST_EXCESS_PERCENT: f64 = 4.0;
 
@@ -101,6 +104,9 @@ impl Usage {
         let rate = rate_at(sample.at, evidence)?;
         let previous_rate =
             rate_at(sample.at - evidence.policy.metrics_step, evidence).unwrap_or(rate);
+        if rate > previous_rate * JUMP {
+            return None;
+        }
         let load = rate.min(rate.midpoint(previous_rate)) / sample.serving;
         let fewest_vcpus = serving.iter().map(|member| member.droplet.size.vcpus).min()?;
 
