@@ -19,7 +19,7 @@ use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{Advice, DropletId, PROTECT_TAG};
+use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, Urgency};
 use crate::model::findings::{Level, Place};
 use crate::model::policy::{Refusal, ScalingAction};
 use crate::model::release::{UnneededSnapshot, droplet_names};
@@ -482,9 +482,9 @@ fn plan_replacement(context: &Context, id: DropletId) -> Result<ReplacementPlan,
 }
 
 /// Adds to the effect of a change what it would wait for.
-fn with_wait(effect: &Advice, is_urgent: bool, context: &Context) -> String {
+fn with_wait(effect: &Advice, urgency: Urgency, context: &Context) -> String {
     let effect = context.advise(effect);
-    match describe_wait(is_urgent, context) {
+    match describe_wait(urgency, context) {
         Some(wait) => format!("{effect}\n\n{wait}"),
         None => effect,
     }
@@ -507,7 +507,7 @@ fn explain_waiting(context: &Context) -> Option<Dialog> {
     {
         lines.push(format!("It waits for {clones}, because the minimum needs the droplet."));
     } else {
-        lines.extend(describe_wait(change.is_urgent(), context));
+        lines.extend(describe_wait(change.urgency(), context));
     }
 
     let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
@@ -544,7 +544,7 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     let verb = if plan.only_deletes() { "delete" } else { "replace" };
     Dialog {
         title: format!("{}?", capitalize(verb)),
-        text: with_wait(&summary.text.effect(), false, context),
+        text: with_wait(&summary.text.effect(), Urgency::Next, context),
         remarks: String::new(),
         warnings: warnings(context, summary.warnings),
         requests: summary.requests.iter().map(describe_request).collect(),
@@ -714,7 +714,7 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
         text: if kind.id().needs_no_lock() || name_needed_clones(change, context).is_some() {
             context.advise(&plan.text.effect())
         } else {
-            with_wait(&plan.text.effect(), change.is_urgent(), context)
+            with_wait(&plan.text.effect(), change.urgency(), context)
         },
         remarks: context.advise(&remarks),
         warnings: warnings(

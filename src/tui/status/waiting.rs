@@ -3,12 +3,12 @@
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::Change;
 use crate::control::worker::WaitingChange;
-use crate::model::cluster::{Activity, Addition};
+use crate::model::cluster::{Activity, Addition, Urgency};
 use crate::tui::view::Context;
 use crate::tui::widgets::RunningOperation;
 
 /// Says what a change would wait for if it were confirmed now. `None` if it would start at once.
-pub fn describe_wait(is_urgent: bool, context: &Context) -> Option<String> {
+pub fn describe_wait(urgency: Urgency, context: &Context) -> Option<String> {
     let cluster = context.cluster;
     let observation = cluster.observation.as_ref()?;
     let own_nonce = cluster.operation.as_ref().map(|operation| &operation.nonce);
@@ -24,8 +24,12 @@ pub fn describe_wait(is_urgent: bool, context: &Context) -> Option<String> {
         return Some(format!("It waits for the running operation{time}."));
     };
     let waits = format!("It waits for the operation that is {}{time}.", activity.describe());
-    if !is_urgent || activity.addition.is_none() {
+    if urgency == Urgency::Next || activity.addition.is_none() {
         return Some(waits);
+    }
+    let is_of_release = matches!(activity.addition, Some(Addition::Release));
+    if urgency == Urgency::Rollback && is_of_release && observation.is_trying_version() {
+        return Some("This goes first, as soon as the release can step aside.".to_owned());
     }
     Some(match why_lock_is_kept(&activity, context) {
         Some(why) => format!("{waits} That cannot step aside, because {why}."),
