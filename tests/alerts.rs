@@ -4,7 +4,7 @@ use dropscale::cluster::DropletId;
 use dropscale::scaling::Change;
 use tokio::time::sleep;
 
-use crate::assumptions::site::{MINUTE, Site, TARGET};
+use crate::assumptions::site::{MINUTE, Site};
 
 const SERVING_TAG: &str = "web-serving";
 
@@ -27,13 +27,12 @@ async fn detach(site: &Site, name: &str) {
     panic!("{name} was not taken out");
 }
 
-/// Returns a calm site whose load balancer selects a tag of its own.
+/// Returns a site that never scales, and whose load balancer selects a tag of its own.
 fn site_with_serving_tag(clones: usize) -> Site {
     let differences = format!(
         "history = '0s'\nload_balancer.tag = '{SERVING_TAG}'\ncluster.clones = {clones}\nworkload.base = 30.0"
     );
-    let settings = format!("{TARGET}\nscale_down_after = '1h'\nmin = {}", clones.max(1));
-    let site = Site::new(&differences, &settings);
+    let site = Site::new(&differences, "scale_up.cpu = 95\nscale_down.cpu = 1");
     site.world.with(|world| {
         world.create_tag(SERVING_TAG).unwrap();
         for id in world.droplets().map(|droplet| droplet.id).collect::<Vec<_>>() {
@@ -91,16 +90,22 @@ async fn a_lost_base_droplet_is_reported_after_five_minutes_and_until_it_returns
 async fn detach_ends_the_alert_about_a_lost_base_droplet() {
     let site = site_with_serving_tag(2);
     let story = async {
-        lose_tag(&site, 9).await;
+        // Neither an earlier take-out of the base droplet nor one of a clone explains the loss.
         detach(&site, "web-base").await;
+        set_serving_tag(&site, true);
+        sleep(MINUTE).await;
+        lose_tag(&site, 9).await;
+        detach(&site, "web001").await;
+        sleep(MINUTE * 8).await;
+        assert!(site.change(Change::Detach(id_of(&site, "web-base"))).await.is_done());
+        assert!(!site.change(Change::Detach(id_of(&site, "web-base"))).await.is_done(), "twice");
         sleep(MINUTE * 8).await;
     };
     let sent = site.serve(story).await;
 
     assert_eq!(events(&sent), ["droplet_failing", "recovered"]);
-    assert!(sent[1].contains("web-base was taken out of service"), "{sent:?}");
-    let again = site.change(Change::Detach(id_of(&site, "web-base"))).await;
-    assert!(!again.is_done(), "{again:?}");
+    let ending = "web-base was taken out of service";
+    assert!(sent[1].contains(ending) && sent[1].contains("lasted about 1"), "{sent:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,6 +122,12 @@ async fn a_base_droplet_that_is_out_on_purpose_sends_nothing() {
     set_serving_tag(&site, false);
     sleep(MINUTE).await;
     assert_eq!(site.serve(sleep(MINUTE * 10)).await, [""; 0], "it was out before the start");
+
+    for clone in ["web001", "web002"].map(|name| id_of(&site, name).0) {
+        site.world.with(|world| world.set_unhealthy(clone, true));
+    }
+    let sent = site.serve(sleep(MINUTE * 6)).await;
+    assert!(!sent.is_empty() && sent.iter().all(|it| !it.contains("Terraform")), "{sent:?}");
 }
 
 #[tokio::test(start_paused = true)]

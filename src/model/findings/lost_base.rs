@@ -1,6 +1,6 @@
 //! Notices when something else than dropscale takes the base droplet out of the load balancer, as
-//! Terraform does when it resets the tags. No tag marks a base droplet that is out on purpose, so only
-//! the change shows the difference.
+//! Terraform does when it resets the tags. No lasting tag marks a base droplet that is out on
+//! purpose, so only the change shows the difference.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::Finding;
 use crate::model::cluster::{
-    Absence, ClusterSpec, Membership, Observation, Remedy, Stage, elapsed,
+    Absence, ClusterSpec, Membership, Observation, Remedy, Stage, TakeOut, elapsed,
 };
 use crate::model::release::WaitingBase;
 
@@ -47,17 +47,23 @@ impl BaseState {
             Self::Attached { at } | Self::Lost { attached_at: at } => at,
             Self::Unseen | Self::TakenOut => Timestamp::MIN,
         };
-        let take_outs = observation.take_outs(spec);
+        let explains = |take_out: &TakeOut| {
+            let is_since = elapsed(take_out.at, attached_at) <= LONGEST_STALE_READ;
+            // The tag of version 0.10.0 does not say whose it is, so its time has to fit.
+            let is_at_loss = elapsed(attached_at, take_out.at) <= LONGEST_STALE_READ;
+            is_since && (take_out.is_of_base || is_at_loss)
+        };
         let is_meant = stage == Stage::Out(Absence::TakenOut)
             || WaitingBase::find(observation).is_some()
-            || take_outs.iter().any(|it| elapsed(it.at, attached_at) <= LONGEST_STALE_READ);
+            || observation.take_outs(spec).iter().any(explains);
         if is_meant {
             return Self::TakenOut;
         }
 
         let has_lost_tag =
             matches!(self, Self::Attached { .. }) && balancer.membership != Membership::ById;
-        let is_site_down = observation.serving().next().is_none();
+        // If other droplets only fail their check, the cause of the outage is elsewhere.
+        let is_site_down = balancer.members.is_empty();
         let is_stray = stage == Stage::Out(Absence::Stray) && !balancer.has(base.droplet.id);
         if is_stray && (has_lost_tag || is_site_down) && !matches!(self, Self::TakenOut) {
             return Self::Lost { attached_at };

@@ -1,5 +1,7 @@
 //! Takes a droplet out of the load balancer, for example to debug it. It keeps running.
 
+use std::time::Duration;
+
 use crate::control::scaling::droplet::outside::{self, check_minimum, needs_protection};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{DropletResult, OperationError};
@@ -8,13 +10,17 @@ use crate::control::scaling::{Change, Plan, PlanLine, release_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
     Absence, Advice, DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone,
-    Observation, PROTECT_TAG, Remedy, Role, Stage, TakeOut,
+    Observation, PROTECT_TAG, Remedy, Role, Stage, TakeOut, elapsed,
 };
 use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
 use crate::model::release::Rollout;
 use crate::util::amount::plural;
 
 const RELEASE_AND_RETURN: &str = "dropscale deploy --retire-base";
+
+/// A `detach` of the base droplet within this time of another only repeats it. A later one may answer
+/// an alert, because the droplet can have returned and been lost since.
+const REPETITION: Duration = Duration::from_secs(300);
 
 /// Plans to take this droplet out of the load balancer.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -25,9 +31,10 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     context.check_may_leave(member)?;
     let is_out = !member.attached && !balancer.has(id);
     // Only the tag of a take-out tells the service that the base droplet is out on purpose.
+    let is_fresh = |it: &TakeOut| it.is_of_base && elapsed(it.at, observation.at) < REPETITION;
     let lacks_record = member.role == Role::Base
         && member.stage() == Stage::Out(Absence::Stray)
-        && observation.take_outs(spec).is_empty();
+        && !observation.take_outs(spec).iter().any(is_fresh);
     if is_out && !lacks_record {
         return Err(Refusal::NotChanged {
             name: member.droplet.name.clone(),
@@ -168,7 +175,9 @@ impl Run {
 
             // If this fails, autoscaling may only add a clone for errors that have ended.
             if let Some(base) = observation.base {
-                let tag = TakeOut { at: self.cloud.clock().now() }.tag(&self.spec.clone_prefix);
+                let take_out =
+                    TakeOut { at: self.cloud.clock().now(), is_of_base: member.role == Role::Base };
+                let tag = take_out.tag(&self.spec.clone_prefix);
                 self.attempt(self.cloud.add_tag(&tag, base)).await;
             }
             Ok(done)

@@ -13,9 +13,13 @@ use crate::util::sort::Sort;
 /// A script can take out one droplet after another.
 const MAX_TAGS: usize = 5;
 
+const BASE_SUFFIX: &str = ":base";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TakeOut {
     pub at: Timestamp,
+    /// Whether it is known that the droplet was the base droplet.
+    pub is_of_base: bool,
 }
 
 impl TakeOut {
@@ -26,11 +30,13 @@ impl TakeOut {
     const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
-        Some(Self { at: parse_unix_seconds(fields)? })
+        let time = fields.strip_suffix(BASE_SUFFIX);
+        Some(Self { at: parse_unix_seconds(time.unwrap_or(fields))?, is_of_base: time.is_some() })
     }
 
     pub fn tag(self, prefix: &str) -> String {
-        format!("dropscale-out:{prefix}:{}", self.at.as_second())
+        let suffix = if self.is_of_base { BASE_SUFFIX } else { "" };
+        format!("dropscale-out:{prefix}:{}{suffix}", self.at.as_second())
     }
 
     pub(super) fn until(self) -> Timestamp {
