@@ -377,10 +377,12 @@ fn errors_that_return_are_sent_at_once_and_then_need_half_an_hour_to_end() {
 
     let minutes = |start: &str| -> Vec<u32> {
         let sent = outcome.statements.iter().filter(|it| it.text.starts_with(start));
-        sent.filter(|it| it.text.contains("% of all")).map(|it| it.minute).collect()
+        sent.map(|it| it.minute).collect()
     };
     let [_, again] = minutes("server_errors")[..] else { panic!("not two alerts") };
-    let [first_end, last_end] = minutes("recovered")[..] else { panic!("not two ends") };
+    let [first_end, last_end] = minutes("recovered: \"Resolved: requests succeed")[..] else {
+        panic!("not two ends")
+    };
     assert!(first_end < 30 && again <= 37 && last_end >= 94, "{first_end} {again} {last_end}");
 }
 
@@ -411,6 +413,6 @@ fn failing_checks_are_resolved_with_the_names_that_were_reported() {
     let outcome = notified(&day);
 
     let mut ends = outcome.statements.iter().filter(|it| it.text.starts_with("recovered"));
-    let end = ends.find(|it| it.text.contains("health check")).unwrap();
+    let end = ends.find(|it| it.text.contains("healthy again")).unwrap();
     assert!(end.minute > 35 && end.text.contains("3 droplets ("), "{}", end.text);
 }

@@ -199,6 +199,7 @@ impl Alerts {
             self.known.entry(*key).or_default().confirm(found, now);
         }
 
+        let is_live = cluster.connection == ConnectionState::Live;
         let mut alarms = BTreeMap::<AlertEvent, Vec<String>>::new();
         for (key, alert) in &mut self.known {
             let found = current.alerts.remove(key);
@@ -208,7 +209,7 @@ impl Alerts {
                 None if is_kept_open => Reading::Lingers,
                 None => ending::read_absence(*key, alert, cluster),
             };
-            if matches!(reading, Reading::GoesOn { .. } | Reading::Lingers) {
+            if found.is_some() || (is_live && reading == Reading::Lingers) {
                 alert.seen_at = now;
             }
             let message = alert.machine.step(reading, key.terms(), now);
@@ -251,14 +252,13 @@ impl Alerts {
 
     /// Returns true while any cause of `cannot_scale` goes on, even one that is not reported yet.
     fn is_scaling_prevented(&self) -> bool {
-        if self.unread_since.is_some() {
-            return true;
-        }
-        self.known.iter().any(|(key, alert)| {
+        let goes_on = |(key, alert): (&AlertKey, &Alert)| {
             let is_cause =
                 key.event == AlertEvent::CannotScale || self.implies_cannot_scale(key.event);
-            is_cause && (alert.machine.was_seen() || (alert.machine.is_firing() && alert.owes_end))
-        })
+            let may_return = alert.owes_end && !alert.machine.is_inactive();
+            is_cause && (alert.machine.was_seen() || may_return)
+        };
+        self.unread_since.is_some() || self.known.iter().any(goes_on)
     }
 
     /// Returns true if a receiver that only asks for `cannot_scale` gets this under that name.

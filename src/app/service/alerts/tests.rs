@@ -322,6 +322,13 @@ fn a_brief_cause_only_delays_the_recovery_while_it_lasts() {
 }
 
 #[test]
+fn scaling_does_not_recover_between_two_returns_of_a_cause() {
+    let of_api = [10..18, 28..31, 32..35].map(|minutes| (minutes, CloudErrorKind::Temporary));
+    let sent = sent_in_outages(0..26, &of_api);
+    assert_eq!(events(&sent).last(), Some(&(39, "recovered")));
+}
+
+#[test]
 fn a_repaired_token_only_means_that_scaling_works_if_nothing_else_fails() {
     for (of_metrics, can_scale) in [(0..0, true), (0..60, false)] {
         let sent = sent_in_outages(of_metrics, &[(18..30, CloudErrorKind::InvalidToken)]);
