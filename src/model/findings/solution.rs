@@ -121,11 +121,12 @@ impl FindingGroup<'_> {
                 let holds = self.number("it holds", "they hold");
                 self.with_command(format!("unless {holds} an untried update, put {them} back"))
             }
-            FindingKind::Detached => self.or_remove(self.with_command(format!("put {them} back"))),
+            FindingKind::Detached | FindingKind::TakenOut => {
+                self.or_remove(self.with_command(format!("put {them} back")))
+            }
             FindingKind::Outdated => {
                 run(command.unwrap_or("dropscale deploy")).then(format!(" to replace {them}"))
             }
-            FindingKind::TakenOut => self.or_remove(self.with_command(format!("put {them} back"))),
             FindingKind::BaseNotReplaced if command.is_none() => "update it by hand".into(),
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
