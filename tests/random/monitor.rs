@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cluster::DETACHED_TAG;
+use dropscale::cluster::{DETACHED_TAG, TemporaryLimits};
 use dropscale::simulator::{Call, Droplet, State, World};
 use dropscale::worker::ClusterSetup;
 
@@ -167,9 +167,13 @@ impl Monitor {
         self.ours.insert(new.id);
 
         let policy = &self.setup.policy;
-        let mut tags = world.droplets().flat_map(|droplet| &droplet.tags);
-        let has_extra = tags.any(|tag| promises::is_extra_tag(tag));
-        promises::check_maximum(world.droplets().count(), policy.max, has_extra)?;
+        let tags = || world.droplets().flat_map(|droplet| &droplet.tags);
+        let has_extra = tags().any(|tag| promises::is_extra_tag(tag));
+        // Only a person writes these limits.
+        let limits = TemporaryLimits::parse_all(&self.setup.spec.clone_prefix, tags());
+        let raised = limits.iter().filter(|it| it.until.as_millisecond() > world.now_ms());
+        let max = raised.map(|limits| limits.max).fold(policy.max, usize::max);
+        promises::check_maximum(world.droplets().count(), max, has_extra)?;
 
         let cost = world.droplets().map(|droplet| droplet.size.price_monthly).sum();
         promises::check_spending(cost, policy.max_monthly_cost)

@@ -1,0 +1,120 @@
+//! Days on which a simulated person sits at the real interface, and only does what its headline says.
+//!
+//! `story` draws what goes wrong on a day, `headline` reads the screen as a person would, and `person`
+//! presses the keys. These laws hold on every seed:
+//!
+//! 1. A named key leads to the dialog for the named droplet, and a confirmed change is not refused.
+//! 2. The headline gives no conflicting advice.
+//! 3. Once the fault is over, no clone is left off or out.
+//! 4. The README's promises.
+
+mod headline;
+mod person;
+mod story;
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Mutex;
+
+use self::person::{Diary, Person};
+use self::story::Story;
+use super::seeds::{chosen_seeds, on_all_cores, try_seeds};
+use super::traffic::run::{Outcome, run_with};
+use crate::sample::small_or_full;
+
+fn play_with_person(story: &Story) -> (Outcome, Diary) {
+    let mut diary = Diary::default();
+    let outcome = run_with(&story.day, async |stage| {
+        let person = Person::new(stage, story.day.seed, &mut diary);
+        tokio::join!(Box::pin(story.unfold(stage)), Box::pin(person.watch()));
+    });
+    (outcome, diary)
+}
+
+fn play_alone(story: &Story) -> Outcome {
+    run_with(&story.day, async |stage| {
+        let _interface = stage.start_interface(true);
+        Box::pin(story.unfold(stage)).await;
+        pending::<()>().await;
+    })
+}
+
+fn describe_faults(story: &Story, outcome: &Outcome, diary: &Diary) -> Option<String> {
+    let mut faults = diary.faults.clone();
+    faults.extend(outcome.violations.iter().map(ToString::to_string));
+    if !diary.forgotten_clones.is_empty() {
+        faults.push(format!("{:?} are left off or out:\n{}", diary.forgotten_clones, diary.screen));
+    }
+    if faults.is_empty() {
+        return None;
+    }
+    let (seed, actions) = (story.day.seed, diary.actions.join("\n"));
+    Some(format!("seed {seed}: {}\n{story:?}\n{actions}\n{outcome}", faults.join("; ")))
+}
+
+fn try_seed(seed: u64) -> Option<String> {
+    let story = Story::draw(seed);
+    let (outcome, diary) = play_with_person(&story);
+    describe_faults(&story, &outcome, &diary)
+}
+
+#[test]
+fn whoever_follows_the_headline_leaves_nothing_behind() {
+    try_seeds(small_or_full(0..1, 1..14).collect(), try_seed, "many_seeds_of_advice");
+}
+
+#[test]
+#[ignore = "takes many minutes"]
+fn many_seeds_of_advice() {
+    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_advice");
+}
+
+/// The failed requests in thousands and the droplet-hours of some days.
+#[derive(Default)]
+struct Cost {
+    failed_thousands: f64,
+    droplet_hours: f64,
+}
+
+impl Cost {
+    fn add(&mut self, outcome: &Outcome) {
+        self.failed_thousands += outcome.failed_requests / 1000.0;
+        self.droplet_hours += outcome.droplet_hours;
+    }
+}
+
+#[derive(Default)]
+struct Score {
+    days: usize,
+    changes: usize,
+    with_person: Cost,
+    alone: Cost,
+}
+
+#[test]
+#[ignore = "takes many minutes"]
+fn the_score_of_the_advice() {
+    let scores = Mutex::new(BTreeMap::<&str, Score>::new());
+    on_all_cores(chosen_seeds(), |seed| {
+        let story = Story::draw(seed);
+        let (outcome, diary) = play_with_person(&story);
+        let alone = play_alone(&story);
+        if let Some(faults) = describe_faults(&story, &outcome, &diary) {
+            println!("{faults}");
+        }
+
+        let mut scores = scores.lock().unwrap();
+        let score = scores.entry(story.fault.name()).or_default();
+        score.days += 1;
+        score.changes += diary.changes;
+        score.with_person.add(&outcome);
+        score.alone.add(&alone);
+    });
+
+    println!("| kind of day | days | changes | with the person | without |\n|---|---|---|---|---|");
+    for (kind, Score { days, changes, with_person, alone }) in scores.into_inner().unwrap() {
+        let [with_person, alone] = [with_person, alone]
+            .map(|cost| format!("{:.0} / {:.0}", cost.failed_thousands, cost.droplet_hours));
+        println!("| {kind} | {days} | {changes} | {with_person} | {alone} |");
+    }
+}
