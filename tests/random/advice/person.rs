@@ -65,9 +65,9 @@ impl<'a> Person<'a> {
         let mut rng = Rng::with_seed(!seed);
         let interface = stage.start_interface(true);
         let clock = Arc::clone(stage.cloud.world().clock());
-        let state = AppState::clone(&interface.state.borrow());
+        let published = AppState::clone(&interface.state.borrow());
         let options = Options { clock, ..fixtures::options() };
-        let screen = Screen::of_published(state, options, rng.choice(SIZES).unwrap());
+        let screen = Screen::of_published(published, options, rng.choice(SIZES).unwrap());
         Self {
             stage,
             diary,
