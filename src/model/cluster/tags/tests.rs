@@ -153,7 +153,6 @@ fn examples(prefix: &str) -> Vec<String> {
         )
         .tag(prefix),
         LimitReset { at }.tag(prefix),
-        TakeOut { at, is_of_base: false }.tag(prefix),
         TakeOut { at, is_of_base: true }.tag(prefix),
         TemporaryLimits { at, until: at, min: 2, max: 0 }.tag(prefix),
         backoff.tag(prefix),
