@@ -1,10 +1,11 @@
-//! The laws of the notifications in `docs/service.md`, checked against what the simulated visitors saw.
-//! The load balancer measures a little differently, so each check leaves a margin around its threshold.
+//! The laws of the notifications in `docs/service.md`, checked against the simulator's traffic at the moments
+//! of its samples. The samples have noise, so each check leaves a margin around its threshold.
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use dropscale::NotificationFeed;
+use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;
 
@@ -37,7 +38,8 @@ struct Message {
     text: String,
 }
 
-/// The share of the visitors' requests that failed at a minute at which the simulator takes a sample.
+/// The share of the requests that fail at a moment at which the simulator takes a sample. It can be far from
+/// the mean of those minutes, because visitors who give up and return make a collapse come in waves.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     minute: u32,
@@ -85,24 +87,32 @@ fn draw_day(seed: u64) -> Day {
     Day { driver: Driver::Service, ..draw(seed) }
 }
 
+fn failing_share(world: &World) -> f64 {
+    let traffic = world.balancers().last().unwrap().traffic;
+    1.0 - traffic.responses_per_second / traffic.requests_per_second
+}
+
 /// What the visitors saw on a day, and what the service sent.
 struct Record {
     day: Day,
     outcome: Outcome,
     samples: Vec<Sample>,
+    /// Whether requests failed at the start. The service then knows bad samples from before the day.
+    has_bad_start: bool,
     messages: Vec<Message>,
 }
 
 impl Record {
     fn of(day: Day) -> Self {
         let mut messages = Vec::new();
-        let mut totals = Vec::new();
+        let mut shares = Vec::new();
         let outcome = run_with(&day, async |stage| {
+            shares.push(stage.cloud.world().with(|world| failing_share(world)));
             let handle = stage.start_service();
             let mut feed = NotificationFeed::default();
             for check in 1..u32::MAX {
                 sleep(MINUTE / CHECKS_PER_MINUTE).await;
-                totals.push(stage.cloud.world().with(|world| world.totals()));
+                shares.push(stage.cloud.world().with(|world| failing_share(world)));
                 let now = stage.cloud.world().clock().now();
                 for body in feed.update(&handle.state.borrow().clusters[0], now) {
                     let resolved = body["resolved"].as_str();
@@ -119,12 +129,9 @@ impl Record {
         // Samples are taken at the odd minutes of the day.
         let mut samples = Vec::new();
         for minute in (1..day.minutes - 1).step_by(SAMPLE_MINUTES as usize) {
-            let check = (minute * CHECKS_PER_MINUTE) as usize;
-            let (before, after) = (totals[check - 1], totals[check]);
-            let failed = after.failed_requests - before.failed_requests;
-            samples.push(Sample { minute, share: failed / (after.requests - before.requests) });
+            samples.push(Sample { minute, share: shares[(minute * CHECKS_PER_MINUTE) as usize] });
         }
-        Self { day, outcome, samples, messages }
+        Self { day, outcome, samples, has_bad_start: shares[0] > MAYBE_HIGH, messages }
     }
 
     /// Returns the most minutes that can pass between a sample and its message.
@@ -223,6 +230,9 @@ impl Record {
     }
 
     fn is_blip(&self, minute: u32) -> bool {
+        if self.has_bad_start && minute <= self.delay() + SAMPLE_MINUTES {
+            return false;
+        }
         let mut candidates = self.sampled_before(minute, self.delay() + SAMPLE_MINUTES);
         !candidates.any(|at| self.do_errors_go_on(MAYBE_HIGH, at))
     }
@@ -232,7 +242,11 @@ impl Record {
             let has_grown = self.outcome.minutes[at as usize].droplets > self.day.min;
             has_grown && (0.005..SURELY_HIGH).contains(&self.last_shares(at, 1)[0])
         };
-        let mut recent = self.sampled_before(minute, 36 + self.delay());
+        let longest_wait = 36 + self.delay();
+        if self.has_bad_start && minute <= longest_wait {
+            return false;
+        }
+        let mut recent = self.sampled_before(minute, longest_wait);
         self.is_alarm_open(minute)
             && !recent.any(|at| self.do_errors_go_on(MAYBE_HIGH, at) || may_be_diluted(at))
     }
