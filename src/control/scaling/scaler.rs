@@ -192,6 +192,8 @@ impl ClusterScaler {
             }
         }
 
+        run.end_hold().await;
+
         // Others who cannot see a new droplet yet would create another one. Then the lock stays
         // until it expires.
         let is_visible = run.are_new_droplets_visible().await;

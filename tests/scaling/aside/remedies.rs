@@ -194,7 +194,7 @@ async fn a_clone_that_boots_later_does_not_wait_for_the_health_check_of_the_firs
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_new_clones_a_remedy_keeps_the_lock_until_its_droplet_is_healthy() {
+async fn without_autoscaling_a_remedy_keeps_the_lock_until_its_droplet_is_healthy() {
     for remedy in [Remedy::Attach, Remedy::PowerOn] {
         let bench = rush(BY_ID).await;
         let change = bench.take_suspect_away(remedy, false);
@@ -205,6 +205,41 @@ async fn without_new_clones_a_remedy_keeps_the_lock_until_its_droplet_is_healthy
             bench.by_hand(SUSPECT, |world, id| world.set_unhealthy(id, false));
         };
         assert_done(tokio::join!(bench.by_command(change), start).0.as_ref());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rush_that_begins_during_the_wait_of_a_remedy_gets_its_clones() {
+    for (way, remedy) in sample(3, pairs(WAYS, [Remedy::Attach, Remedy::PowerOn])) {
+        let context = format!("{way:?}, {remedy:?}");
+        let bench = rush(BY_ID).await;
+        bench.set_cpu(2, 45.0);
+        let change = bench.take_suspect_away(remedy, false);
+        sleep(MINUTE * 20).await;
+        let service = bench.control_loop(SERVICE, true);
+        let laptop = bench.control_loop(PERSON, false);
+        sleep(SECOND * 30).await;
+        let count = bench.count();
+
+        let ask = async {
+            let handle = match way {
+                Way::Command => return bench.by_command(change).await,
+                Way::KeyElsewhere => &laptop,
+                Way::KeyInSameProcess => &service,
+            };
+            send(handle, change).await;
+            bench.time_until(|_| outcome_of_remedy(handle).is_some()).await;
+            outcome_of_remedy(handle)
+        };
+        let growth = async {
+            bench.set_cpu(3, 80.0);
+            bench.time_until(|bench| bench.count() > count).await;
+            bench.tags_starting_with("dropscale-series:")
+        };
+        let (outcome, holds) = tokio::join!(ask, growth);
+        assert!(holds > 0, "{context}: the addition began after the wait");
+        assert!(matches!(outcome, Some(Outcome::Failed(_))), "{context}: {outcome:?}");
+        assert_eq!(bench.tags_starting_with("dropscale-series:"), 0, "{context}");
     }
 }
 

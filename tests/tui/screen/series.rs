@@ -98,5 +98,5 @@ fn why_says_that_a_series_keeps_the_droplets() {
     screen.keys("w");
     screen.expect("Keeping 3");
     screen.expect("Nothing scales down during a series");
-    screen.expect("not during a series");
+    screen.expect("not while a command works on droplets");
 }

@@ -128,7 +128,7 @@ impl Run {
             droplets.iter().map(|(work, member)| outside::attach(work, observation, member));
         let attached = join_all(changes).await;
 
-        self.unlock_for_new_clones(observation).await;
+        self.unlock_for_additions(observation).await;
         let waits = droplets.iter().zip(attached).map(|((work, member), attached)| async move {
             if let Err(error) = attached {
                 return work.end(Err(error));

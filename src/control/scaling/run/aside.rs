@@ -5,23 +5,25 @@
 //!
 //! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::aside`,
 //! with a `WaitingPerson` tag, and the interface in `worker::cluster_task::waiting`. Afterwards, a
-//! recovery continues each clone from its `Handover`. That recovery needs the lock, so `attach` and
-//! `power-on` give it up before they wait for a health check.
+//! recovery continues each clone from its `Handover`. That recovery needs the lock, and so does a new
+//! addition. So `attach` and `power-on` give it up before they wait for a health check, and only leave a
+//! `SeriesHold` on their droplet.
 
 use std::future::pending;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::lease::host_name;
 use super::{DropletWork, Run, lock};
 use crate::control::scaling::Kind;
 use crate::control::scaling::result::OperationError;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    DropletId, Observation, Urgency, WaitingPerson, elapsed, parse_replaces,
+    DropletId, Observation, SeriesHold, Urgency, WaitingPerson, elapsed, parse_replaces,
 };
 use crate::model::policy::Refusal;
 
@@ -56,6 +58,8 @@ pub struct Aside {
     needed_urgency: OnceLock<Urgency>,
     /// Cancelled when the operation has made its last change, and goes on without the lock.
     pub(super) only_waits: CancellationToken,
+    /// The tag that keeps scale-downs from removing its droplets while it has no lock.
+    hold_tag: Mutex<Option<String>>,
 }
 
 impl Aside {
@@ -86,12 +90,41 @@ impl DropletWork<'_> {
 }
 
 impl Run {
-    /// Gives up the lock if new clones need it to join. The operation may only read afterwards.
-    /// Without such clones it keeps the lock, so that no scale-down removes the droplet it waits for.
-    pub async fn unlock_for_new_clones(&self, observation: &Observation) {
-        if observation.is_trying_clone() {
+    /// Gives up the lock if new clones need it to join, or if autoscaling could need it to add some. The
+    /// operation may only read afterwards.
+    pub async fn unlock_for_additions(&self, observation: &Observation) {
+        let has_new_clones = observation.is_trying_clone();
+        if !has_new_clones && observation.scaled_by().is_none() {
+            return;
+        }
+        let is_held = self.renew_hold().await;
+        if is_held || has_new_clones {
             self.start().noting_delay(self.cloud.settle_load_balancer()).await;
             self.aside.only_waits.cancel();
+        }
+    }
+
+    /// Keeps autoscaling from scaling down for the next minutes. Returns false if that has failed.
+    pub(super) async fn renew_hold(&self) -> bool {
+        let hold = SeriesHold::new(self.cloud.clock().now(), self.nonce.clone(), &host_name());
+        let tag = hold.tag(&self.spec.clone_prefix);
+        let droplets: Vec<DropletId> = lock(&self.state).droplets().collect();
+        let previous = lock(&self.aside.hold_tag).replace(tag.clone());
+
+        let mut is_written = true;
+        for id in droplets {
+            is_written &= self.attempt(self.cloud.add_tag(&tag, id)).await;
+        }
+        if is_written && let Some(previous) = previous {
+            self.attempt(self.cloud.delete_tag(&previous)).await;
+        }
+        is_written
+    }
+
+    pub async fn end_hold(&self) {
+        let tag = lock(&self.aside.hold_tag).take();
+        if let Some(tag) = tag {
+            self.attempt(self.cloud.delete_tag(&tag)).await;
         }
     }
 

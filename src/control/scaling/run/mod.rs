@@ -37,7 +37,7 @@ use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
     ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Nonce, Observation,
-    OperationTag, RecordedReason, ScalingRecord,
+    OperationTag, RecordedReason, ScalingRecord, SeriesHold,
 };
 use crate::model::policy::{Policy, Refusal};
 
@@ -309,7 +309,7 @@ impl Run {
     }
 
     /// Renews the lock whenever that is due, until `ended` resolves. An early release happens here
-    /// too, so that no renewal can bring the lock back.
+    /// too, so that no renewal can bring the lock back. From then on, this renews the hold instead.
     pub async fn keep_lock(&self, mut ended: oneshot::Receiver<()>) {
         loop {
             let wait = self.lease.get().map_or(RETRY_AFTER, Lease::time_to_renewal);
@@ -328,6 +328,10 @@ impl Run {
             lease.release().await;
         }
         self.unlocked.cancel();
+
+        while timeout(SeriesHold::LIFETIME / 2, &mut ended).await.is_err() {
+            self.renew_hold().await;
+        }
     }
 
     /// Returns true if other controllers can see all droplets that this operation has requested.

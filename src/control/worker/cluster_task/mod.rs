@@ -112,6 +112,8 @@ pub(super) struct ClusterTask<'a> {
     urgent: UrgentChange,
     /// Cancelled if that operation releases the lock before its end.
     unlocked: CancellationToken,
+    /// Ends the reports of that operation when the next one starts, which may be before its end.
+    progress_guard: DropGuard,
     /// Whether that operation sets limits.
     is_setting_limits: bool,
     /// Lets a stop interrupt that operation, once this task has handled its last command or is gone.
@@ -188,6 +190,7 @@ impl<'a> ClusterTask<'a> {
             reversible: ReversibleRemovals::default(),
             urgent: UrgentChange::default(),
             unlocked: CancellationToken::new(),
+            progress_guard: CancellationToken::new().drop_guard(),
             is_setting_limits: false,
             may_interrupt: CancellationToken::new().drop_guard(),
             operation_ended_at: start,

@@ -17,7 +17,6 @@ use crate::control::scaling::{
 use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{ClusterState, Evaluation, EventKind, WaitingChange, cancelled_by};
 use crate::model::cluster::{DropletId, Observation, Work};
-use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 
 /// How long a pause, limits or the return of a clone may continue after a stop, since no other
@@ -96,13 +95,6 @@ impl ClusterTask<'_> {
         self.beside.spawn(async move { Ok(running.await?.state) });
         self.inbox.changes.forget_started();
         self.operation_ended_at = Instant::now();
-
-        if let Some(operation) = self.state.running() {
-            let droplet = operation.droplet();
-            let names = operation.names().join(", ");
-            let text = format!("Waiting for the health check of {names} while new clones join");
-            self.log(EventKind::Finding { level: Level::Info, droplet, text });
-        }
         self.refresh_soon();
     }
 
@@ -336,6 +328,7 @@ impl ClusterTask<'_> {
         }
 
         self.unlocked = CancellationToken::new();
+        self.progress_guard = CancellationToken::new().drop_guard();
         let reporter = self.reporter_with_cause(operation.cause());
         self.reversible = ReversibleRemovals::default();
         self.is_setting_limits = kind.id() == Kind::Limit;
@@ -349,10 +342,10 @@ impl ClusterTask<'_> {
     /// the droplets itself, because those of the decision get outdated.
     fn reporter_with_cause(&self, cause: String) -> Reporter {
         let report = Arc::clone(&self.reporter);
-        let unlocked = self.unlocked.clone();
+        let superseded = self.progress_guard.token().clone();
         Arc::new(move |state: &OperationState| {
             // The screen may be showing the next operation by now.
-            if unlocked.is_cancelled() {
+            if superseded.is_cancelled() {
                 return;
             }
             if state.outcome.is_some() {

@@ -10,7 +10,7 @@ use super::fields::{host_label, parse_unix_seconds};
 use crate::model::cluster::{ClusterSpec, Droplet, Nonce, Observation, Tag, TagValue, elapsed};
 
 /// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
-/// runs.
+/// runs. `attach` and `power-on` also write one while they wait without the lock.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SeriesHold {
     pub until: Timestamp,
@@ -56,14 +56,12 @@ impl SeriesHold {
     /// Says why nothing scales down.
     pub fn describe(&self, now: Timestamp) -> String {
         let whereabouts = self.whereabouts(now);
-        format!(
-            "nothing scales down during a series of reboots, commands or replacements{whereabouts}"
-        )
+        format!("nothing scales down while a command works on the droplets{whereabouts}")
     }
 
     /// Says why a second replacement of a clone waits.
     pub fn describe_rival(&self, clone: &str, now: Timestamp) -> String {
-        format!("Waiting for another replacement of {clone}{}", self.whereabouts(now))
+        format!("Waiting for another command that works on {clone}{}", self.whereabouts(now))
     }
 
     /// The series may have been killed, so this names the tag's end.

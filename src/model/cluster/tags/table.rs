@@ -455,7 +455,8 @@ const AUTOSCALING: &[TagKind] = &[
         read: |fields| SeriesHold::from_fields(fields).map(TagValue::SeriesHold),
         carrier: Carrier::BaseOrClone,
         meaning: "A [series](series.md) is running, so nothing scales down. A clone \
-                  has it while `replace` replaces it",
+                  has it while `replace` replaces it, and any droplet while `attach` or \
+                  `power-on` waits for it without the lock",
         end: "with the series, or after 5 minutes without renewal",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],

@@ -170,7 +170,7 @@ impl LoadDiagnosis {
             return Some(Hold::new("not while the load balancer has an error", HoldEnd::Open));
         }
         if self.series_hold.is_some() {
-            return Some(Hold::new("not during a series", HoldEnd::Open));
+            return Some(Hold::new("not while a command works on droplets", HoldEnd::Open));
         }
         if let Some(harm) = &self.visitors.harm
             && let Some(end) = harm.hold_ends_at
