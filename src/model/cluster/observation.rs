@@ -396,6 +396,11 @@ impl Observation {
         Presence::last_alive(self.presences.iter(), self.at)
     }
 
+    /// Returns true if an operation or autoscaling is there to finish the clones that are being added.
+    pub(crate) fn is_attended(&self) -> bool {
+        self.lock().is_some() || self.scaled_by().is_some()
+    }
+
     /// The locks that have not expired, oldest first.
     pub fn live_locks(&self) -> impl Iterator<Item = &Lock> {
         self.locks.iter().filter(|lock| !lock.is_expired(self.at))

@@ -59,7 +59,8 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         plan.warnings.push(format!("{name} is out already, so this only records that it is meant"));
     } else if let Some(shortage) = Shortage::without(member, observation, policy) {
         // `up` would be refused while clones are being added.
-        if observation.members.iter().any(|clone| observation.is_expected(clone)) {
+        let has_new_clones = observation.members.iter().any(|clone| observation.is_expected(clone));
+        if has_new_clones && observation.is_attended() {
             plan.warnings.push(format!("{}. New droplets are on their way", shortage.reason));
         } else {
             plan.text.remarks = Some(shortage.advice().then("."));

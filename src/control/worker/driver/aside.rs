@@ -7,7 +7,7 @@ use super::hold::HoldWriter;
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Situation};
 use crate::control::scaling::Change;
-use crate::model::cluster::{Observation, short_list};
+use crate::model::cluster::{Member, Observation, short_list};
 
 impl Driver<'_> {
     /// Follows the goal of an urgent change. Beside autoscaling's addition, that waits for the lock. A
@@ -50,14 +50,14 @@ impl Driver<'_> {
     /// Names the clones that an urgent change has passed, unless a service is going to finish them.
     pub(super) fn report_unattended_clones(&mut self) {
         let Some(observation) = self.observation.clone() else { return };
-        let mut clones = observation.next_to_recover();
-        clones.retain(|clone| clone.is_being_added());
-        if clones.is_empty() || observation.lock().is_some() || observation.scaled_by().is_some() {
+        let clones: Vec<&Member> =
+            observation.members.iter().filter(|clone| clone.is_being_added()).collect();
+        if clones.is_empty() || observation.is_attended() {
             return;
         }
         let names = short_list(&clones, |clone| clone.droplet.name.clone());
         self.remark(&format!(
-            "The addition of {names} is unfinished. To finish it now, run `dropscale doctor --fix`"
+            "The addition of {names} is unfinished. To finish it, run `dropscale doctor --fix`"
         ));
     }
 
