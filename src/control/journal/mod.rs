@@ -107,9 +107,8 @@ impl Journal {
             droplet_name: droplet.map(|droplet| droplet.name.clone()),
             ..Record::new(self.clock.now(), &self.cluster, RecordKind::Ended)
         };
-        writer.write(
-            record.outcome(&Outcome::Refused(format!("cancelled before it started: {why}"))),
-        );
+        let text = format!("{} cancelled before it started: {why}", kind.name);
+        writer.write(record.outcome(&Outcome::Refused(text)));
     }
 
     /// Returns what records the output of `clone.prepare`, as a note.

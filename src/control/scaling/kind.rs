@@ -348,6 +348,9 @@ impl OperationKind {
         request: |_| None,
     };
 
+    /// Names a `DEPLOY` that would have started a rollback.
+    pub(crate) const START_ROLLBACK: &'static Self = &Self { name: "Rollback", ..*Self::DEPLOY };
+
     /// Makes the next step of a release.
     pub const REPLACE: &'static Self = &Self {
         key: "replace",

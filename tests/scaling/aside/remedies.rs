@@ -493,7 +493,10 @@ async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
         }
         laptop.stop(SECOND * 5).await;
 
-        let text = format!("cancelled before it started: {why}");
+        let text = format!(
+            "{} cancelled before it started: {why}",
+            Change::Detach(bench.suspect()).kind().name
+        );
         assert_eq!(only_end(&writer), ["detach", SUSPECT, &text].map(|it| Some(it.to_owned())));
     }
 }
@@ -511,7 +514,9 @@ async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
     let end = Box::pin(controller.release(&rollback, &|_| {}, Arc::new(|_| {}), sleep(MINUTE)));
     assert_eq!(end.await.result, Err(ReleaseError::Stopped));
 
-    assert_eq!(only_end(&writer)[0].as_deref(), Some("deploy"));
+    let [kind, _, text] = only_end(&writer);
+    assert_eq!(kind.as_deref(), Some("deploy"));
+    assert!(text.unwrap().starts_with("Rollback cancelled"));
     assert_eq!(bench.tags_starting_with("dropscale-waiting:"), 0);
 }
 

@@ -206,6 +206,9 @@ impl<'a> Driver<'a> {
             Goal::Request(operation) if operation.change.is_urgent() => {
                 (operation.kind(), operation.change.droplet())
             }
+            Goal::Deploy(confirmed) if confirmed.deployment.is_rollback() => {
+                (OperationKind::START_ROLLBACK, None)
+            }
             Goal::Deploy(_) => (OperationKind::DEPLOY, None),
             _ => return,
         };

@@ -132,6 +132,9 @@ impl DeployCommand<'_> {
         if deployment.is_fresh {
             return deployment.advise_release();
         }
+        if deployment.is_rollback() {
+            return "The rollback has not started, so a running release goes on".to_owned();
+        }
         "The release has not started".to_owned()
     }
 
