@@ -22,6 +22,9 @@ const QUEUEING_STEPS: usize = 3;
 /// The good steps that show how the trouble has ended.
 const STEPS_AFTER: usize = 4;
 
+/// Above this share of usual errors, a droplet may be failing all the time.
+const MAX_SOUND_ERROR_SHARE: f64 = 0.02;
+
 /// Returns the successful responses per second for each droplet while requests failed, unless the
 /// droplets served less than at a load that was `fine`. That is the most that they can take.
 pub(super) fn served_load(trouble: &Trouble, fine: f64, timeline: &Timeline<'_>) -> Option<f64> {
@@ -80,7 +83,10 @@ impl Ending {
             return None;
         }
 
-        if trouble.is_ended_by_person || unanswered::is_only_evidence(trouble, timeline) {
+        if trouble.is_ended_by_person
+            || unanswered::is_only_evidence(trouble, timeline)
+            || may_be_diluted(trouble, timeline)
+        {
             return None;
         }
 
@@ -144,6 +150,14 @@ impl Ending {
             || have_droplets_failed(trouble, timeline)
             || served_load(trouble, fine, timeline).is_some()
     }
+}
+
+/// Returns true if added droplets may only have spread the errors of a failing one more thinly. The
+/// share of errors then follows the number of droplets just as in an overload, but no request waits.
+fn may_be_diluted(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let is_slow = |step: &TrafficStep| trouble.is_slow(step, timeline.target_ms());
+    trouble.usual_error_share() > MAX_SOUND_ERROR_SHARE
+        && !timeline.steps_of(trouble).iter().any(is_slow)
 }
 
 /// Returns true if the trouble may only be several of the site's usual bursts in a row.
