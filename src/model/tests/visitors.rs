@@ -436,3 +436,28 @@ fn errors_that_follow_the_number_of_droplets_teach_no_limit_unless_requests_wait
     }
     assert!(removal_and_return(0.01, 100.0).is_some());
 }
+
+/// Errors have begun with the two clones that a rush has bought.
+fn after_harmful_clones() -> Story {
+    let story = Story::new(3).fine(30, 170.0).fine(2, 270.0).scales_to(5);
+    story.with_samples(4, 270.0, 0.4, 100.0)
+}
+
+#[test]
+fn clones_that_have_brought_errors_get_one_trial_and_no_further_one() {
+    let tried = after_harmful_clones().scales_to(6).with_samples(2, 270.0, 0.5, 100.0);
+    let mut story = tried.scales_to(5);
+    for _ in 0..60 {
+        story = story.with_samples(1, 270.0, 0.4, 100.0);
+        assert!(story.desired() <= 5, "{}", story.cause());
+    }
+}
+
+#[test]
+fn no_clone_is_tried_for_errors_from_before_a_removal() {
+    let of_load = after_harmful_clones().scaled_to(3, RecordedReason::word("forecast"));
+    assert!(of_load.diagnosis().visitors.trial.is_none());
+
+    let confirmed = of_load.with_samples(2, 170.0, 0.4, 100.0);
+    assert!(confirmed.diagnosis().visitors.trial.is_some());
+}

@@ -177,6 +177,11 @@ pub(super) fn is_taken_back(record: &ScalingRecord) -> bool {
     record.reason == RecordedReason::addition_taken_back()
 }
 
+pub(super) fn was_trial_taken_back(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+    let mut records = timeline.evidence.past.records.iter();
+    records.any(|record| record.at >= trouble.started_at && is_taken_back(record))
+}
+
 /// Returns true after a trial was taken back, unless as many requests fail without it. After an hour,
 /// any errors are worth the risk again, but slow responses are not.
 pub(super) fn forbids_trial(timeline: &Timeline<'_>) -> bool {

@@ -164,9 +164,17 @@ impl Visitors {
             visitors.overload = Overload::find(trouble, known_good, learned.as_ref(), &timeline);
             // Clones that are overrun at once never serve, so a removal may never be taken back.
             if timeline.may_grow()
+                && removal::is_last_removal_seen(&timeline)
                 && visitors.overload.is_none_or(|overload| overload.is_taken_back)
             {
                 visitors.trial = VisitorTrial::find(trouble, &timeline);
+            }
+            // If errors have begun with new clones, and a trial was harmful too, so would the next be.
+            if matches!(visitors.trial, Some(VisitorTrial::Due { .. }))
+                && visitors.backfire.is_some()
+                && bottleneck::was_trial_taken_back(trouble, &timeline)
+            {
+                visitors.trial = None;
             }
         }
         visitors.fewest_after_removal = removal::fewest_droplets(known_good, &timeline);

@@ -45,7 +45,8 @@ pub(super) fn has_recent_trouble(timeline: &Timeline<'_>) -> bool {
     timeline.age(&timeline.steps[trouble.last]) <= timeline.evidence.policy.paced(RECENT_TROUBLE)
 }
 
-fn is_last_removal_seen(timeline: &Timeline<'_>) -> bool {
+/// Returns false until a sample shows the cluster without the droplets that were last removed for the load.
+pub(super) fn is_last_removal_seen(timeline: &Timeline<'_>) -> bool {
     let Some(record) = timeline.evidence.past.records.last() else { return true };
     let shows_at = record.at + timeline.step_length();
     !is_removal_for_load(record) || timeline.newest().is_some_and(|newest| newest.at >= shows_at)
