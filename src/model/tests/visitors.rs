@@ -461,3 +461,21 @@ fn no_clone_is_tried_for_errors_from_before_a_removal() {
     let confirmed = of_load.with_samples(2, 170.0, 0.4, 100.0);
     assert!(confirmed.diagnosis().visitors.trial.is_some());
 }
+
+/// This is accepted, because one sample of quick errors is just what a database's short stall looks like, and a
+/// false limit is billed for a day. If the droplets were too few, each repetition fails one more sample.
+#[test]
+fn a_removal_is_repeated_if_its_overload_only_shows_as_quick_errors_in_one_sample() {
+    let story = Story::new(4).fine(30, 160.0).scales_to(3).with_samples(1, 160.0, 0.4, 100.0);
+    assert_eq!(story.scales_to(4).fine(20, 160.0).desired(), 3);
+}
+
+/// This is accepted, because a locked database looks the same: all requests time out, at a rate that used to be
+/// fine. An application that has collapsed at such a rate may therefore fail for a long time.
+#[test]
+fn a_collapse_that_the_rate_does_not_explain_gets_one_clone_at_a_time() {
+    let collapsed = |story: Story, samples| story.overloaded(samples, 220.0, 0.97);
+    let tried = collapsed(Story::new(4).fine(30, 220.0), 4).scales_to(5);
+    assert_eq!(collapsed(tried.clone(), 14).desired(), 5);
+    assert_eq!(collapsed(tried, 32).desired(), 6);
+}

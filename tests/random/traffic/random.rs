@@ -218,7 +218,7 @@ fn random_days_have_no_lasting_overload() {
 fn sensitive_days_have_no_lasting_overload() {
     let seeds = vec![
         95, 267, 286, 298, 335, 360, 364, 1007, 1119, 1132, 1156, 1184, 1231, 1265, 1485, 1496,
-        1549, 1563, 1630,
+        1549, 1563, 1630, 2393,
     ];
     try_seeds(seeds, try_seed, "many_seeds_of_traffic");
 }
