@@ -285,6 +285,11 @@ impl ClusterObserver {
         true
     }
 
+    /// Says that requests fail, for which a full disk may be the reason.
+    pub fn note_errors(&mut self, at: Timestamp) {
+        self.schedule.note_errors(at, &self.spec.timing);
+    }
+
     /// Adds a metric to those that decisions depend on, so that the history has it.
     pub fn add_essential(&mut self, metric: Metric) {
         if !self.selection.essential.contains(&metric) {

@@ -197,6 +197,11 @@ impl ClusterController {
             };
             let evaluation = Evaluation::new(decided, &mut causes);
             self.causes = causes;
+
+            let harm = evaluation.assessment.harm;
+            if harm.is_some_and(|it| it.error_percent().is_some()) && evaluation.needs_suspects() {
+                self.observer.note_errors(evaluation.observation.at);
+            }
             Ok(evaluation)
         })
     }

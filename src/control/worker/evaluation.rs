@@ -7,8 +7,8 @@ use super::overdue;
 use crate::control::next::{Goal, Situation};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Series};
 use crate::model::findings::{
-    CauseHistory, Circumstances, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList,
-    ProblemSources,
+    CauseHistory, CauseKind, Circumstances, Finding, LikelyCause, LoadText, Notice, NoticeKind,
+    ProblemList, ProblemSources,
 };
 use crate::model::policy::{
     Assessment, Decision, Evidence, Explanation, LoadDiagnosis, Past, Policy, Ruler,
@@ -109,6 +109,14 @@ impl Evaluation {
 
     pub(crate) fn cause(&self) -> Option<&LikelyCause> {
         self.problems.cause()
+    }
+
+    /// Returns true if a control loop should read further metrics of the droplets to find the cause.
+    pub(crate) fn needs_suspects(&self) -> bool {
+        // Reads that fail are repeated, which must not delay the droplets for an overload.
+        let is_overloaded =
+            self.cause().is_some_and(|it| it.kind == CauseKind::Overload && !it.is_kept);
+        !is_overloaded && self.assessment.needs_suspects()
     }
 
     pub(crate) fn load_text(&self) -> LoadText<'_> {

@@ -1,10 +1,18 @@
 //! Checks the headline, the commands and the notifications in each kind of incident.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use dropscale::CommandOutputs;
+use dropscale::cluster::DropletSeries;
+use dropscale::simulator::{ApiFault, RequestKind};
+use tokio::time::sleep;
+
 use super::agreement::contradiction_with;
 use super::causes::{causes, causes_after};
 use super::day::{Day, Driver, Kind, Rule, Trouble, Workers};
 use super::outputs::{end_without_scaling, moments, visits};
-use super::run::{Outcome, run_with_notifications};
+use super::run::{MINUTE, Outcome, run_with, run_with_notifications};
 
 /// Three droplets at 50% CPU.
 fn site(minutes: u32) -> Day {
@@ -415,4 +423,53 @@ fn failing_checks_are_resolved_with_the_names_that_were_reported() {
     let mut ends = outcome.statements.iter().filter(|it| it.text.starts_with("recovered"));
     let end = ends.find(|it| it.text.contains("healthy again")).unwrap();
     assert!(end.minute > 35 && end.text.contains("3 droplets ("), "{}", end.text);
+}
+
+/// Returns the minute in which a disk that fills at minute 5 is first blamed, and how often disks were read.
+fn watch_disks(day: &Day) -> (Option<u32>, usize) {
+    let mut blamed_at = None;
+    let readings = Arc::new(AtomicUsize::new(0));
+    run_with(day, async |stage| {
+        let counter = Arc::clone(&readings);
+        stage.cloud.world().with(|world| {
+            world.inject(move |call| {
+                if RequestKind::of(call)
+                    == Some(RequestKind::DropletMetric(DropletSeries::FilesystemFree))
+                {
+                    counter.fetch_add(1, Ordering::Relaxed);
+                }
+                ApiFault::None
+            });
+        });
+        let service = stage.start_service();
+        sleep(MINUTE * 5).await;
+        stage.cloud.world().with(|world| {
+            let id = world.droplets().find(|it| it.name == "web001").unwrap().id;
+            world.fill_disk(id, 1.0);
+        });
+        for minute in 6..u32::MAX {
+            sleep(MINUTE).await;
+            let state = Arc::clone(&service.state.borrow());
+            if CommandOutputs::cause_in(&state) == Some("The disk of web001 is full") {
+                blamed_at = blamed_at.or(Some(minute));
+            }
+        }
+    });
+    (blamed_at, readings.load(Ordering::Relaxed) / day.droplets as usize)
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_disks_are_read_once_when_errors_begin() {
+    let calm = Day { max: 3, ..site(100) };
+    let (_, usual_readings) = watch_disks(&calm);
+    assert_eq!(usual_readings, 4);
+
+    let mut bursts = calm;
+    for from in (10..100).step_by(12) {
+        bursts = bursts.with(Trouble::between(Kind::UsualErrors(0.5), from, from + 6).on("web001"));
+    }
+    let (blamed_at, readings) = watch_disks(&bursts);
+    assert!(blamed_at.is_some_and(|minute| minute <= 15), "{blamed_at:?}");
+    assert!(readings <= usual_readings + 1, "{readings}");
 }

@@ -46,7 +46,7 @@ use crate::io::live::LoadWatch;
 use crate::model::cluster::{
     Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation,
 };
-use crate::model::findings::{CauseKind, Level};
+use crate::model::findings::Level;
 use crate::model::policy::{Assessment, Policy, ScalingMode};
 use crate::model::release::Deployment;
 
@@ -357,10 +357,7 @@ impl<'a> ClusterTask<'a> {
         if self.state.spec.has_load_balancer() {
             metrics.extend(Assessment::METRICS.iter().filter(|it| !Metric::WATCHED.contains(it)));
         }
-        // Reads that fail are repeated, which must not delay the droplets for an overload.
-        let is_overloaded =
-            self.state.cause().is_some_and(|it| it.kind == CauseKind::Overload && !it.is_kept);
-        if !is_overloaded && self.state.assessment().is_some_and(Assessment::needs_suspects) {
+        if self.state.evaluation.as_ref().is_some_and(|it| it.needs_suspects()) {
             metrics.extend(Assessment::METRICS_OF_SUSPECTS);
         }
         metrics

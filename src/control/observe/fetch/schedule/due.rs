@@ -66,9 +66,17 @@ impl Due<'_> {
         }
     }
 
-    pub(super) fn disk_window(&self, span: Span, fetched_at: Option<Timestamp>) -> Option<Window> {
-        let interval = self.timing.metrics_step * DISK_STEPS;
-        let is_due = fetched_at.is_none_or(|at| elapsed(at, self.now) >= interval);
+    pub(super) fn disk_window(
+        &self,
+        span: Span,
+        fetched_at: Option<Timestamp>,
+        errors_began_at: Option<Timestamp>,
+    ) -> Option<Window> {
+        let step = self.timing.metrics_step;
+        let is_due = fetched_at.is_none_or(|at| {
+            let is_before_errors = errors_began_at.is_some_and(|start| elapsed(at, start) > step);
+            is_before_errors || elapsed(at, self.now) >= step * DISK_STEPS
+        });
         (span == Span::Recent && is_due).then(|| self.recent(fetched_at))
     }
 

@@ -96,6 +96,8 @@ pub struct FetchSchedule {
     first_available: Option<RequestCount>,
     /// The droplets that the last refresh read, unless it kept the sample before.
     last_sample: Option<BTreeSet<DropletId>>,
+    /// From the first to the latest refresh that showed errors, without a long pause in between.
+    errors_seen: Option<Window>,
     /// Targets need health checks that go back as far as the responses, which takes no further
     /// request.
     pub has_targets: bool,
@@ -115,6 +117,16 @@ impl FetchSchedule {
     /// Sets the period whose requests are known already.
     pub fn set_known_requests(&mut self, known: Option<Window>) {
         self.known_requests = known;
+    }
+
+    /// Lets the disks be read once more if errors have begun, because a disk may have filled since its last
+    /// reading. Errors that return within the interval of the disks are no new beginning.
+    pub fn note_errors(&mut self, now: Timestamp, timing: &Timing) {
+        let start = match self.errors_seen {
+            Some(seen) if elapsed(seen.end, now) < timing.metrics_step * DISK_STEPS => seen.start,
+            _ => now,
+        };
+        self.errors_seen = Some(Window { start, end: now });
     }
 
     pub fn droplet_fetched_at(&self, id: DropletId, metric: Metric) -> Option<Timestamp> {
@@ -287,8 +299,9 @@ impl FetchSchedule {
             .filter(|member| member.stage().is_running())
             .map(|member| &member.droplet)
             .collect();
+        let errors_began_at = self.errors_seen.map(|seen| seen.start);
         let mut jobs = self.droplet_jobs(&groups(&[Metric::Disk]), &droplets, |span, at| {
-            due.disk_window(span, at)
+            due.disk_window(span, at, errors_began_at)
         });
 
         let recently_read = droplets.len() - jobs.len();
