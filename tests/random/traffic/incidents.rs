@@ -177,18 +177,22 @@ fn a_bug_is_neither_a_database_nor_an_overload() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
-    let site = collapsing(Day { max: 12, ..site(60) });
-    let full_workers = site.clone().with(Trouble::always(Kind::Workers(Workers::full_at(0.6))));
+    let site = Day { max: 12, ..site(60) };
+    let full_workers =
+        collapsing(site.clone()).with(Trouble::always(Kind::Workers(Workers::full_at(0.6))));
     let surge = full_workers.clone().with_step(2, 150.0);
     let full_database = site
         .with(Trouble::always(Kind::Throughput { rate: 170.0, timeout_s: 2 }))
-        .with(Trouble::always(Kind::Retries(3)))
         .with_step(2, 70.0);
+    // So many requests fail that a surge would leave the droplets just as idle.
+    let collapsed_database =
+        collapsing(full_database.clone()).with(Trouble::always(Kind::Retries(3)));
 
     for (day, is_database) in [
         (surge.clone().with(Trouble::always(Kind::Sticky)), false),
         (surge.with(Trouble::since(Kind::Crash, 6)), false),
         (full_workers.with_step(2, 1500.0), false),
+        (collapsed_database, false),
         (full_database, true),
     ] {
         let causes = causes(&day).0.split_off(40);
@@ -472,4 +476,17 @@ fn the_disks_are_read_once_when_errors_begin() {
     let (blamed_at, readings) = watch_disks(&bursts);
     assert!(blamed_at.is_some_and(|minute| minute <= 15), "{blamed_at:?}");
     assert!(readings <= usual_readings + 1, "{readings}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn no_database_is_blamed_while_each_clone_dilutes_the_errors_of_a_slow_droplet() {
+    for (droplets, failing) in [(1, 0.25), (2, 0.5), (3, 0.3)] {
+        let day = Day { min: droplets as usize, ..Day::new(droplets, 40.0, 90) }
+            .with(soon(Kind::ThirdParty(3000)).on("web-base"))
+            .with(soon(Kind::UsualErrors(failing)).on("web-base"));
+        let (causes, outcome) = causes(&day);
+        assert!(outcome.most_droplets() > droplets as usize, "{outcome}");
+        assert!(causes.iter().flatten().all(|it| !it.contains("did not help")), "{causes:?}");
+    }
 }

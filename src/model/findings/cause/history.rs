@@ -120,6 +120,7 @@ fn is_contradicted(kind: CauseKind, affected: &[&Member], signs: &Signs<'_>) -> 
             !shared::is_each_idler(signs)
                 || has_stopped
                 || have_droplets_helped
+                || signs.have_errors_fallen()
                 || signs.are_added_ones_idle()
         }
         CauseKind::Stopped => signs.evidence.observation.mass_failure().is_none(),

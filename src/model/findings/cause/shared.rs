@@ -21,6 +21,7 @@ const SAME_WORK: f64 = 0.9;
 const PROVING_SAMPLES: usize = 5;
 
 const MOST_FAIL: f64 = 0.5;
+const TOO_MANY_FAIL_TO_BE_BUSY: f64 = 0.75;
 const ALL_FAIL: f64 = 0.99;
 
 pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause> {
@@ -196,6 +197,11 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
 }
 
 fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
+    // Each clone takes requests away from a droplet that fails some, so it does help.
+    if signs.have_errors_fallen() {
+        return None;
+    }
+
     let before = signs.count_before();
     let now = signs.droplets.len();
     let is_each_idler = is_each_idler(signs);
@@ -214,8 +220,8 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
         ));
     }
     // Retries can make the load look too high for droplets that have hardly anything to do. But in a
-    // surge that times everything out, they are as idle.
-    let has_successes = signs.error_share <= ALL_FAIL;
+    // surge that times most requests out, they are as idle.
+    let has_successes = signs.error_share < TOO_MANY_FAIL_TO_BE_BUSY;
     let are_enough =
         signs.are_settled_ones_enough() || (is_each_nearly_idle(signs) && has_successes);
     if signs.count_settled() >= before * 2 && is_each_idler && are_enough {
@@ -231,6 +237,10 @@ fn is_overloaded(signs: &Signs<'_>) -> bool {
         .cpu_percent()
         .zip(signs.cpu_percent_before())
         .is_some_and(|(now, before)| now * CLEARLY_MORE >= before);
+    // Droplets that are still too few work as hard as before. Behind a full database, each works less.
+    if signs.count_settled() > signs.count_before() && !is_each_as_busy {
+        return false;
+    }
     if signs.do_checks_fail() && signs.was_slow() && !signs.are_settled_ones_enough() {
         return true;
     }

@@ -123,6 +123,13 @@ impl<'a> Signs<'a> {
         Some(count(newest) / count(self.responses_before(self.started_at)?))
     }
 
+    /// Returns true if clearly fewer requests fail than in the first samples of the trouble.
+    pub fn have_errors_fallen(&self) -> bool {
+        let all = self.evidence.observation.responses.iter().flatten();
+        let mut first = all.filter(|step| step.at >= self.started_at).take(LASTING_SAMPLES);
+        first.any(|step| step.error_share() > self.error_share * CLEARLY_MORE)
+    }
+
     /// Returns how the traffic has risen, if it clearly has.
     pub fn rise(&self) -> Option<Rise> {
         let Evidence { observation, spec, .. } = self.evidence;
