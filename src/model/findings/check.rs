@@ -177,7 +177,7 @@ fn errors_finding(
 }
 
 /// Returns the version of a running or recent release, if it can be rolled back.
-fn suspect_version(observation: &Observation) -> Option<String> {
+pub(super) fn suspect_version(observation: &Observation) -> Option<String> {
     let record = observation.release_record()?;
     if record.kind != ReleaseKind::Release || record.has_failed() {
         return None;

@@ -63,7 +63,10 @@ impl Insight {
             group.what()
         };
 
-        if let Some(cause) = &self.cause {
+        // Errors that are blamed on a release name its version and its rollback themselves.
+        if released.is_none()
+            && let Some(cause) = &self.cause
+        {
             return group
                 .notice(NoticeKind::Explained, what)
                 .with_consequence(format!("{}.", cause.statement()))

@@ -6,11 +6,11 @@ use super::row::{Part, Priority, Row, title};
 use super::{LogFinding, Viewpoint};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::model::cluster::{Metric, Remedy};
-use crate::model::findings::{CauseKind, Finding, Level, LikelyCause};
+use crate::model::findings::{CauseKind, Level, LikelyCause};
 use crate::model::policy::Harm;
 use crate::tui::status::health::is_release_in_doubt;
 use crate::tui::view::Context;
-use crate::tui::widgets::{is_overload_to_blame, is_rollback_advisable};
+use crate::tui::widgets::is_rollback_advisable;
 
 /// Returns `None` if visitors are not known to suffer. What the row tells is taken out of `news`.
 pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
@@ -28,14 +28,21 @@ pub fn describe(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Option<Row> {
 
     let Some(harm) = harm else { return describe_early_sign(viewpoint) };
     let mut row = describe_harm(harm, context);
-    if matches!(harm, Harm::Errors { .. }) && blame_release(&mut row, viewpoint, news) {
-        return Some(row);
-    }
+    let cause = context.cause().filter(|it| it.kind != CauseKind::Unknown);
+    let has_errors = matches!(harm, Harm::Errors { .. });
+    let rejection = news.iter().position(|it| it.subject == Subject::Rejection);
 
-    if let Some(finding) = context.log_finding() {
-        add_log_finding(&mut row, &finding, viewpoint);
-    } else if let Some(cause) = context.cause().filter(|it| it.kind != CauseKind::Unknown) {
+    if let Some(cause) = cause
+        && cause.kind.is_of_release()
+    {
         add_cause(&mut row, cause, viewpoint);
+    } else if let Some(finding) = context.log_finding() {
+        add_log_finding(&mut row, &finding, viewpoint);
+    } else if let Some(cause) = cause {
+        add_cause(&mut row, cause, viewpoint);
+    } else if has_errors && let Some(index) = rejection {
+        // The errors of a rejected version are reported late.
+        add_news(&mut row, &news.remove(index), viewpoint);
     } else if let Some(index) = news.iter().position(|it| it.subject == Subject::Outage) {
         add_news(&mut row, &news.remove(index), viewpoint);
     } else if is_from_before_change(context) {
@@ -95,42 +102,6 @@ fn describe_harm(harm: Harm, context: &Context) -> Row {
     }
 }
 
-/// Returns false unless a running or recent release has something to say about the errors.
-fn blame_release(row: &mut Row, viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> bool {
-    let context = viewpoint.context;
-    if is_overload_to_blame(context) {
-        row.add(Part::new(Priority::Always, "The cluster has too few droplets"));
-        row.add_right(viewpoint.key_of_remedy(&Remedy::AddDroplet, row).unwrap_or_default());
-        return true;
-    }
-    if is_rollback_advisable(context) {
-        row.add(Part::new(Priority::Always, "The new version may be the cause"));
-        row.add_right(rollback_key(context));
-        return true;
-    }
-
-    // The errors of a rejected version are reported late.
-    let rejection = news.iter().position(|it| it.subject == Subject::Rejection);
-    let is_known = context.cause().is_some_and(|cause| cause.kind != CauseKind::Unknown);
-    if let Some(index) = rejection
-        && !is_known
-        && context.log_finding().is_none()
-    {
-        add_news(row, &news.remove(index), viewpoint);
-        return true;
-    }
-
-    let problems = context.problems();
-    let Some(errors) = problems.iter().find(|it| it.findings.iter().any(Finding::suspects_release))
-    else {
-        return false;
-    };
-    row.add(Part::new(Priority::Always, "The last release may be the cause"));
-    let key = viewpoint.key_of_advice(&errors.solution, row);
-    row.add_right(key.unwrap_or_else(|| viewpoint.way_to_why("says more", Priority::Key)));
-    true
-}
-
 fn rollback_key(context: &Context) -> Part {
     let key = context.first_key(KeyContext::Page, KeyAction::RollBack);
     Part::of_key(&key, "rolls back", context.theme()).advising(KeyAction::RollBack, None)
@@ -162,6 +133,11 @@ fn add_cause(row: &mut Row, cause: &LikelyCause, viewpoint: Viewpoint<'_>) {
     }
 
     row.droplets.clone_from(&cause.suspects);
+
+    if cause.kind == CauseKind::Release && is_rollback_advisable(viewpoint.context) {
+        row.add_right(rollback_key(viewpoint.context));
+        return;
+    }
 
     // The second row says who adds droplets, and what is being done to a suspect.
     let is_worked_on = cause.suspects.first().is_some_and(|id| viewpoint.context.is_worked_on(*id));

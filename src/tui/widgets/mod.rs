@@ -45,8 +45,8 @@ use ratatui::widgets::{
     ScrollbarState,
 };
 pub use release::{
-    PendingRelease, format_minutes, has_just_ended, is_attaching, is_overload_to_blame,
-    is_rollback_advisable, release_clock, release_outline, release_steps,
+    PendingRelease, format_minutes, has_just_ended, is_attaching, is_rollback_advisable,
+    release_clock, release_outline, release_steps,
 };
 pub use scroll::{PAGE_ROWS, scrolled};
 pub use selection::{RowSelection, highlight_row};

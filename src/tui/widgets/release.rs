@@ -118,7 +118,7 @@ pub fn has_just_ended(observation: &Observation, context: &Context) -> bool {
 }
 
 /// Returns true if the load explains the bad responses of the running release.
-pub fn is_overload_to_blame(context: &Context) -> bool {
+fn is_overload_to_blame(context: &Context) -> bool {
     let cluster = context.cluster;
     let Some(observation) = cluster.observation.as_deref() else { return false };
     let running = Rollout::running(observation, &cluster.spec, &cluster.policy);

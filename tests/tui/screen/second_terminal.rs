@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::KeyCode;
+use dropscale::CommandOutputs;
 use dropscale::cluster::Metric;
 use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::{AppState, Command, Handle};
@@ -42,6 +43,15 @@ impl Watcher {
         let clusters = self.handle.state.borrow().clusters.clone();
         self.screen.update(|state| state.clusters = clusters);
         self.screen.text()
+    }
+
+    /// Expects a cause on the screen, and from `status` and `doctor`.
+    #[track_caller]
+    fn expect_everywhere(&self, cause: &str) {
+        self.screen.expect(cause);
+        let commands = CommandOutputs::of(&self.handle.state.borrow()).unwrap();
+        assert!(commands.status.contains(cause), "{}", commands.status);
+        assert!(commands.doctor.iter().any(|it| it.contains(cause)), "{:?}", commands.doctor);
     }
 
     /// Returns the frames up to the first one with this text.
@@ -178,6 +188,7 @@ async fn the_first_errors_name_the_key_for_a_rollback_and_the_rejection_keeps_it
 
     overview.frames_until("% of requests fail").await;
     overview.screen.expect("t rolls back");
+    overview.expect_everywhere("The new version may be the cause");
 
     overview.frames_until("bad was rejected").await;
     overview.screen.expect_absent("rolls back");
@@ -194,6 +205,7 @@ async fn nobody_is_advised_to_roll_back_for_the_errors_of_an_overload() {
 
     bench.world.with(|world| world.set_load_factor(10.0));
     overview.frames_until("The cluster has too few droplets").await;
+    overview.expect_everywhere("The cluster has too few droplets");
     for _ in 0..20 {
         let frame = overview.next_frame().await;
         assert!(

@@ -20,6 +20,10 @@ pub(crate) enum CauseKind {
     FullMemory,
     FullDisk,
     Steal,
+    /// The version of a running or recent release.
+    Release,
+    /// The load, and not the version, explains the errors of a running release.
+    OverloadInRelease,
     Unknown,
 }
 
@@ -36,7 +40,7 @@ pub(crate) enum Place {
 }
 
 impl CauseKind {
-    /// Returns `None` for an unknown cause.
+    /// Returns `None` for an unknown cause, and for those of a release, which has notifications of its own.
     pub fn place(self) -> Option<Place> {
         Some(match self {
             Self::Traffic | Self::Overload | Self::AtLimit => Place::Capacity,
@@ -46,7 +50,7 @@ impl CauseKind {
             Self::FullMemory => Place::Memory,
             Self::FullDisk => Place::Disk,
             Self::Steal => Place::Host,
-            Self::Unknown => return None,
+            Self::Release | Self::OverloadInRelease | Self::Unknown => return None,
         })
     }
 
@@ -60,9 +64,13 @@ impl CauseKind {
         matches!(self.place(), Some(Place::Application | Place::Memory | Place::Disk))
     }
 
-    /// Returns false if an event would say nothing, or only repeat the reason for an addition.
+    pub fn is_of_release(self) -> bool {
+        matches!(self, Self::Release | Self::OverloadInRelease)
+    }
+
+    /// Returns false if an event would say nothing, or only repeat those of an addition or a release.
     pub fn is_worth_an_event(self) -> bool {
-        !matches!(self, Self::Unknown | Self::Traffic)
+        !matches!(self, Self::Unknown | Self::Traffic) && !self.is_of_release()
     }
 
     /// Returns the words that mark a suspect in its row.

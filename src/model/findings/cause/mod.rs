@@ -5,10 +5,12 @@
 //!
 //! `signs` compares the cluster with the time before the trouble. `resources` looks for full memory, full
 //! disks and busy hosts, `suspects` for droplets that fail their requests, and `shared` for what affects
-//! all of them. `history` keeps a cause steady, and `kind` says how the outputs treat each cause.
+//! all of them. `release` comes before all of these. `history` keeps a cause steady, and `kind` says how the
+//! outputs treat each cause.
 
 mod history;
 mod kind;
+mod release;
 mod resources;
 mod shared;
 mod signs;
@@ -47,7 +49,7 @@ pub(crate) struct LikelyCause {
 pub(crate) struct Circumstances<'a> {
     pub decision: &'a Decision,
     pub stolen_percents: &'a BTreeMap<DropletId, f64>,
-    /// Whether the errors are blamed on a version, whose rollback is the next step.
+    /// Whether lasting errors are blamed on a version, whose rollback is the next step.
     pub is_release_suspect: bool,
 }
 
@@ -62,6 +64,13 @@ impl LikelyCause {
     ) -> Option<Self> {
         let observation = evidence.observation;
         observation.load_balancer.as_ref()?;
+        if matches!(harm, Some(Harm::Errors { .. }))
+            && let Some(cause) = release::find(diagnosis, evidence, circumstances)
+        {
+            *history = CauseHistory::default();
+            return Some(cause);
+        }
+
         let is_of_release = circumstances.is_release_suspect || observation.releasing.is_some();
         if is_of_release || observation.errored_balancer().is_some() {
             *history = CauseHistory::default();
