@@ -54,6 +54,20 @@ fn a_failing_health_metric_stops_no_addition() {
     assert_sends(&outcome, "cannot_scale");
 }
 
+/// A schedule lowers the maximum at 12 minutes, and raises the minimum at 62.
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_removal_that_lacks_the_health_checks_backs_off_and_delays_no_addition() {
+    let settings =
+        "schedule = [{ at = '20:40', min = 1, max = 3 }, { at = '21:30', min = 6, max = 8 }]";
+    for driver in [Driver::Service, TIMER] {
+        let plan = Plan { driver, settings, max: 8, ..Plan::new(5, Fault::Fails(HEALTH)) };
+        let outcome = run_and_check(&plan);
+        assert!((4..=8).contains(&outcome.failures.len()), "{outcome}");
+        assert!(outcome.creations[0].second <= 65 * MINUTE_S, "{outcome}");
+    }
+}
+
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn an_empty_health_metric_causes_no_addition() {

@@ -90,6 +90,8 @@ pub struct Outcome {
     pub requests: Vec<u64>,
     /// The seconds at which autoscaling has met the fault.
     pub encounters: Vec<u64>,
+    /// The seconds at which an operation of autoscaling has failed.
+    pub failures: Vec<u64>,
     /// The requests that have broken a promise of safety.
     pub breaches: Vec<String>,
     /// What autoscaling and the person's command have reported, by the second.

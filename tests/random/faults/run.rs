@@ -7,7 +7,7 @@ use std::time::Duration;
 use dropscale::NotificationFeed;
 use dropscale::cloud::Cloud;
 use dropscale::control::worker::{ClusterState, start};
-use dropscale::scaling::{Deployment, Nonces};
+use dropscale::scaling::{self, Deployment, Nonces};
 use dropscale::simulator::{Flaw, SharedWorld, SimulatedCloud, World};
 use dropscale::worker::{ClusterSetup, Controller, Setup};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -116,6 +116,13 @@ impl<'a> Stage<'a> {
         self.guard().outcome.said.push((self.second(), text.to_owned()));
     }
 
+    fn note_result(&self, result: &scaling::Outcome) {
+        if matches!(result, scaling::Outcome::Failed(_)) {
+            self.guard().outcome.failures.push(self.second());
+        }
+        self.say(&format!("{result:?}"));
+    }
+
     fn cloud(&self, caller: u32) -> Arc<SimulatedCloud> {
         let cloud = SimulatedCloud::new(self.world.clone(), Arc::clone(self.world.clock()));
         Arc::new(cloud.with_caller(caller).with_hooks(Arc::new(self.workers.clone())))
@@ -213,7 +220,7 @@ impl<'a> Stage<'a> {
             if let Some((_, outcome)) = &result
                 && result != last_result
             {
-                self.say(&format!("{outcome:?}"));
+                self.note_result(outcome);
                 last_result = result;
             }
         }
@@ -241,7 +248,7 @@ impl<'a> Stage<'a> {
                 Ok(evaluation) => {
                     let operation = controller.act(&evaluation, Arc::new(|_| {}), pending()).await;
                     if let Some(outcome) = operation.and_then(|operation| operation.outcome) {
-                        self.say(&format!("{outcome:?}"));
+                        self.note_result(&outcome);
                     }
                 }
                 Err(error) => self.say(&error.to_string()),

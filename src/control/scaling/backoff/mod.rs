@@ -15,7 +15,7 @@ use crate::model::policy::Refusal;
 /// Updates the delays after an operation. A recovery that has left a droplet unfinished gets a
 /// failure among its results.
 pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
-    let Some(base) = run.base() else { return };
+    let Some(base) = find_base(run).await else { return };
     let failures = failed_work(run, results);
     let stuck = find_stuck(run, results, &failures).await;
 
@@ -33,6 +33,17 @@ pub(super) async fn update(run: &Run, results: &mut Vec<DropletResult>) {
         return;
     }
     BaseTags::read(run, base).await.apply(ending).await;
+}
+
+/// Returns the droplet that stores the delays. Most operations write nothing before they have the lock. But
+/// an automatic removal needs the health checks to get that far, and would be repeated at once without them.
+async fn find_base(run: &Run) -> Option<DropletId> {
+    let is_automatic_removal =
+        matches!(run.operation.change, Change::Down(_)) && !run.options.is_confirmed;
+    if run.base().is_none() && is_automatic_removal {
+        return run.reader.lock().await.observer.base();
+    }
+    run.base()
 }
 
 /// Returns what has failed on each droplet, or at the start.

@@ -8,22 +8,27 @@ use std::cell::OnceCell;
 
 use super::fault::{Fault, HEALTH, REQUESTS, RESPONSES};
 use super::outcome::{Outcome, clock_time};
-use super::plan::{Form, MINUTE_S, Plan};
+use super::plan::{Driver, Form, MINUTE_S, Plan};
 use super::run::run;
 use crate::random::monitor::LONGEST_OPERATION;
 
 /// Half of a token's requests.
 const HOURLY_REQUESTS_OF_TEN: usize = 2500;
 
+/// Additions, removals and recoveries each wait 1, 2, 4, 8 and then 15 minutes, so each fails at most seven times
+/// within 40 minutes. They rarely all do.
+const MOST_FAILURES_IN_40_MINUTES: usize = 14;
+
 const LONGEST_OPERATION_S: u64 = LONGEST_OPERATION.as_secs();
 
 /// Each check has a name for reports, and returns what is wrong.
 type Check = fn(&Checker<'_>) -> Option<String>;
 
-const CHECKS: [(&str, Check); 14] = [
+const CHECKS: [(&str, Check); 15] = [
     ("safety", |it| it.outcome.breaches.first().cloned()),
     ("leftover", |it| it.check_leftovers()),
     ("requests", |it| it.check_requests()),
+    ("backoff", |it| it.check_failures_back_off()),
     ("locked", |it| it.check_locked_clone_stays()),
     ("growth", |it| it.check_growth()),
     ("delay", |it| it.check_removals_delay_nothing()),
@@ -118,6 +123,16 @@ impl Checker<'_> {
         }
         let usual = self.without_fault().most_requests_in_an_hour();
         Some(format!("{most} requests in an hour, and {usual} without the fault"))
+    }
+
+    fn check_failures_back_off(&self) -> Option<String> {
+        // A timer forgets the waits that it cannot write down.
+        if self.plan.driver != Driver::Service && self.plan.fault.kind() != Some(HEALTH) {
+            return None;
+        }
+        let mut runs = self.outcome.failures.windows(MOST_FAILURES_IN_40_MINUTES + 1);
+        let run = runs.find(|run| run[run.len() - 1] - run[0] <= 40 * MINUTE_S)?;
+        Some(format!("{} operations fail within 40m from {}", run.len(), clock_time(run[0])))
     }
 
     fn check_locked_clone_stays(&self) -> Option<String> {
