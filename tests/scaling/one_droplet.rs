@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use dropscale::cluster::{DETACHED_TAG, DropletId, Observation, PROTECT_TAG};
+use dropscale::cluster::{DETACHED_TAG, DropletId, LoadBalancerSeries, Observation, PROTECT_TAG};
 use dropscale::policy::Policy;
 use dropscale::scaling::{Change, OperationState, Outcome, PlanOptions, Selection};
-use dropscale::simulator::{ApiError, ApiFault, World};
+use dropscale::simulator::{ApiError, ApiFault, LastingFault, RequestKind, World};
 use tokio::time::{Instant, sleep};
 
 use super::bench::Bench;
@@ -208,4 +208,18 @@ async fn a_clone_without_the_clusters_tag_stays_if_its_answers_are_needed() {
     bench.by_hand("web002", |world, id| world.untag_droplet("web", id)).unwrap();
     let detach = bench.run(Change::Detach(id(&bench, "web002"))).await;
     assert_eq!(text(&detach), "the minimum of 3 serving droplets is reached");
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_health_checks_a_take_out_soon_says_so_and_writes_nothing() {
+    let bench = Bench::new(FAST);
+    let health = RequestKind::BalancerMetric(LoadBalancerSeries::HealthChecks);
+    let fault = LastingFault::Error(health, ApiError::new(500, "Unexpected server-side error"));
+    bench.world.with(|world| world.start_lasting_fault(fault));
+
+    let started_at = Instant::now();
+    let operation = bench.run(Change::Detach(id(&bench, "web001"))).await;
+    assert!(text(&operation).starts_with("cannot read the health checks"), "{operation:?}");
+    assert!(started_at.elapsed() < bench.spec.timing.attach / 2, "{:?}", started_at.elapsed());
+    assert_eq!(bench.mutations(), [""; 0]);
 }

@@ -49,6 +49,7 @@ use resources::account_tags::AccountTags;
 pub(crate) use resources::certificates::CertificateWatch;
 pub(crate) use resources::creation::CreationTime;
 use resources::other_droplets::OtherDroplets;
+pub(crate) use resources::read::ReadError;
 use resources::resolve::NameCache;
 pub use resources::resolve::find_image;
 pub(crate) use resources::unwritten::UnwrittenTags;

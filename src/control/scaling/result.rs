@@ -1,6 +1,7 @@
 //! The results of an operation: one for each droplet, and their summary.
 
 use super::{OperationState, Outcome};
+use crate::control::observe::ReadError;
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{DropletId, FailedAttempt, FailedStep, FailureClass};
 use crate::model::policy::Refusal;
@@ -137,6 +138,23 @@ impl From<CloudError> for OperationError {
             class: error.failure_class(),
             text: Message::new(error.to_string()).and(error.advice()),
             cause: Some(Box::new(error)),
+        }
+    }
+}
+
+impl From<ReadError> for OperationError {
+    fn from(error: ReadError) -> Self {
+        let cause = match error {
+            ReadError::HealthChecks(cause) => cause,
+            ReadError::Other(cause) => return cause.into(),
+        };
+        let headline = format!(
+            "cannot read the health checks, which show whether a droplet can be spared: {cause}"
+        );
+        Self::Failed {
+            class: cause.failure_class(),
+            text: Message::new(headline).and(cause.advice()),
+            cause: Some(Box::new(cause)),
         }
     }
 }

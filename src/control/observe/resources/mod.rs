@@ -7,6 +7,6 @@ pub(super) mod certificates;
 pub(super) mod creation;
 pub(super) mod other_droplets;
 mod preparation;
-mod read;
+pub(super) mod read;
 pub(super) mod resolve;
 pub(super) mod unwritten;

@@ -26,6 +26,31 @@ struct CanaryReading {
     canary_error: Option<CloudError>,
 }
 
+/// Why a cluster could not be read with its health checks.
+pub(crate) enum ReadError {
+    /// Everything else could be read.
+    HealthChecks(CloudError),
+    Other(CloudError),
+}
+
+impl ReadError {
+    pub fn cause(&self) -> &CloudError {
+        let (Self::HealthChecks(error) | Self::Other(error)) = self;
+        error
+    }
+
+    fn into_cause(self) -> CloudError {
+        let (Self::HealthChecks(error) | Self::Other(error)) = self;
+        error
+    }
+}
+
+impl From<CloudError> for ReadError {
+    fn from(error: CloudError) -> Self {
+        Self::Other(error)
+    }
+}
+
 impl ClusterObserver {
     /// Reads droplets, tags and load balancer, without metrics.
     pub fn read(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
@@ -104,7 +129,7 @@ impl ClusterObserver {
             self.names = self.names.fork();
             // A rollback must work while the canary cannot be read.
             let CanaryReading { mut observation, canary_error: _ } =
-                self.read_with_canary().await?;
+                self.read_with_canary().await.map_err(ReadError::into_cause)?;
             let cloud = &*self.cloud;
             let (sizes, images, droplets) =
                 future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
@@ -139,11 +164,16 @@ impl ClusterObserver {
 
     /// Like [`Self::read`], with current health checks, for removals. If the token may not read
     /// them, the last known ones count, and a running release is blocked.
-    pub fn read_with_health(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
+    pub async fn read_with_health(&mut self) -> Result<Observation, CloudError> {
+        self.read_with_health_or_cause().await.map_err(ReadError::into_cause)
+    }
+
+    /// Like [`Self::read_with_health`], but says whether only the health checks have failed.
+    pub fn read_with_health_or_cause(&mut self) -> BoxFuture<'_, Result<Observation, ReadError>> {
         Box::pin(async move {
             let CanaryReading { observation, canary_error } = self.read_with_canary().await?;
             match canary_error {
-                Some(error) => Err(error),
+                Some(error) => Err(error.into()),
                 None => Ok(observation),
             }
         })
@@ -173,7 +203,7 @@ impl ClusterObserver {
 
     /// Like [`Self::read_with_health`], but returns a temporary error of the canary beside the
     /// observation.
-    async fn read_with_canary(&mut self) -> Result<CanaryReading, CloudError> {
+    async fn read_with_canary(&mut self) -> Result<CanaryReading, ReadError> {
         let mut observation = self.read().await?;
         Box::pin(self.run_own_checks(&mut observation)).await;
 
@@ -182,7 +212,7 @@ impl ClusterObserver {
                 observation.members.iter().map(|member| &member.droplet).collect();
             match health::fetch(&*self.cloud, balancer, &droplets, &self.spec.timing).await {
                 Ok(health) => self.health = health,
-                Err(error) if error.is_transient() => return Err(error),
+                Err(error) if error.is_transient() => return Err(ReadError::HealthChecks(error)),
                 Err(error) if observation.releasing.is_some() => {
                     observation.problems.push(Unread::health(error).problem());
                     return Ok(CanaryReading { observation, canary_error: None });

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{FailedWork, LastRead, Leftover, Reads, RetryPause, Run, lock};
-use crate::control::observe::ClusterObserver;
+use crate::control::observe::{ClusterObserver, ReadError};
 use crate::control::scaling::result::{DropletResult, OperationError, summarize};
 use crate::control::scaling::{Change, CloneProgress, Phase};
 use crate::io::cloud::{CloudError, DynCloud};
@@ -21,6 +21,10 @@ const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The more clones are in progress, the less often each of them is checked, so that requests are
 /// left for others.
 const INTERVAL_PER_CLONE: Duration = Duration::from_millis(500);
+
+/// A removal or take-out waits this many times `step_poll` for the health checks before it has the lock.
+/// Nothing is half done by then, and a person or an addition may be waiting.
+const HEALTH_POLLS: u32 = 6;
 
 /// The work on one droplet of an operation.
 pub struct DropletWork<'a> {
@@ -271,7 +275,6 @@ impl DropletWork<'_> {
     /// errors. Clones that need it at the same moment share one observation.
     pub async fn read_cluster(&self) -> Result<Arc<Observation>, OperationError> {
         let called_at = Instant::now();
-        let deadline = called_at + self.run.spec.timing.attach;
         let mut reader = self.run.reader.lock().await;
         if let Some(last) = &reader.last
             && last.started_at + self.run.shared_age() > called_at
@@ -290,28 +293,41 @@ impl DropletWork<'_> {
                         Some(LastRead { started_at, observation: Arc::clone(&observation) });
                     return Ok(observation);
                 }
-                Err(error) if error.is_transient() && Instant::now() < deadline => {
-                    self.note(error.to_string());
+                Err(error) => {
+                    let deadline = called_at + self.patience_with(&error);
+                    if !error.cause().is_transient() || Instant::now() >= deadline {
+                        return Err(error.into());
+                    }
+                    self.note(error.cause().to_string());
                     sleep_until(deadline.min(Instant::now() + retry.after_failure())).await;
                 }
-                Err(error) => return Err(error.into()),
             }
         }
     }
 
+    /// Returns for how long a read of the cluster is repeated after this error.
+    fn patience_with(&self, error: &ReadError) -> Duration {
+        let timing = &self.run.spec.timing;
+        let is_removal = matches!(self.run.operation.change, Change::Down(_) | Change::Detach(_));
+        if is_removal && self.run.base().is_none() && matches!(error, ReadError::HealthChecks(_)) {
+            return timing.attach.min(timing.step_poll * HEALTH_POLLS);
+        }
+        timing.attach
+    }
+
     /// Reads the cluster once, with as much detail as the operation needs.
-    async fn observe(&self, observer: &mut ClusterObserver) -> Result<Observation, CloudError> {
+    async fn observe(&self, observer: &mut ClusterObserver) -> Result<Observation, ReadError> {
         let is_planning = lock(&self.run.state).droplet().is_none();
-        match self.run.options.reads {
-            Reads::Release if is_planning => observer.read_for_release().await,
-            Reads::Droplets | Reads::Release => observer.read().await,
-            Reads::Health => observer.read_with_health().await,
-            Reads::HealthIfPossible => observer.read_with_health_if_possible().await,
+        Ok(match self.run.options.reads {
+            Reads::Release if is_planning => observer.read_for_release().await?,
+            Reads::Droplets | Reads::Release => observer.read().await?,
+            Reads::Health => observer.read_with_health_or_cause().await?,
+            Reads::HealthIfPossible => observer.read_with_health_if_possible().await?,
             Reads::Verdict => {
                 observer.wait_for_new_droplets();
-                observer.read_with_health().await
+                observer.read_with_health().await?
             }
-        }
+        })
     }
 
     /// Reads the cluster until its list, which is updated late, shows a change.
