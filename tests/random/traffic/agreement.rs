@@ -20,11 +20,39 @@ const BEYOND: f64 = 0.1;
 const ADDITION_MINUTES: u32 = 10;
 const REMOVAL_MINUTES: u32 = 30;
 
+/// Words of each cause, but for the guess of an overload.
+const CAUSES: [&str; 13] = [
+    "Overloaded. ",
+    "Full at the maximum",
+    "Traffic rose from",
+    "seem to wait for something",
+    "More droplets did not help",
+    "may have stopped",
+    "may be failing:",
+    "Errors began when",
+    "out of memory:",
+    "The disk of",
+    "The disks of",
+    "CPU time",
+    "The work is uneven",
+];
+
+/// Compares the screen with what the commands would say if they knew as much as its control loop.
 fn contradiction(moment: &Moment) -> Option<String> {
-    contradiction_with(moment, moment.commands())
+    find_contradiction(moment, moment.commands(), false)
 }
 
+/// Compares the screen with commands that have read the cluster for themselves.
 pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<String> {
+    find_contradiction(moment, commands, CommandOutputs::is_cause_kept(&moment.0))
+}
+
+/// Commands that `may_know_less` cannot name a cause that rests on earlier samples, but name no other one.
+fn find_contradiction(
+    moment: &Moment,
+    commands: CommandOutputs,
+    may_know_less: bool,
+) -> Option<String> {
     let CommandOutputs { status, status_json, doctor, warnings_of_down } = commands;
     let mut screen = moment.screen("");
     let overview = screen.text();
@@ -59,14 +87,16 @@ pub fn contradiction_with(moment: &Moment, commands: CommandOutputs) -> Option<S
     let dialog_overloads = dialog.contains(", overloaded") || dialog.contains("→ overloaded");
 
     let cause = CommandOutputs::cause_in(&moment.0).unwrap_or_default();
-    let is_kept = CommandOutputs::is_cause_kept(&moment.0);
+    let agrees = |text: &str| {
+        text.contains(cause) || (may_know_less && !CAUSES.iter().any(|other| text.contains(other)))
+    };
     let checks = [
         (
             "cause in the headline",
             !has_harm || cause == "No cause is known" || overview.contains(cause),
         ),
-        ("cause in status", is_kept || status.contains(cause)),
-        ("cause in doctor", is_kept || doctor.contains(cause)),
+        ("cause in status", agrees(&status)),
+        ("cause in doctor", agrees(&doctor)),
         ("healthy during harm", !(has_harm && header.contains('●'))),
         ("harm only in the diagnosis", has_harm || !is_diagnosed || status.contains(" recently")),
         ("slow in status", is_slow == status.contains("Slow responses:")),
@@ -161,6 +191,24 @@ fn along_random_days_the_outputs_agree_and_the_marks_hold() {
     let seeds: Vec<u64> = (1994..2006).collect();
     try_seeds(seeds.clone(), try_outputs, "many_seeds_of_agreement");
     assert_eq!(score_marks(seeds).wrong, 0);
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn all_outputs_of_a_control_loop_name_the_cause_that_it_has_kept() {
+    let database = Trouble::always(Kind::Throughput { rate: 170.0, timeout_s: 2 });
+    let days = [
+        Day::new(3, 50.0, 40).with(Trouble::since(Kind::SlowDatabase, 2)),
+        Day::new(3, 50.0, 40).with(Trouble::since(Kind::OutdatedSnapshot, 2)).with_step(2, 110.0),
+        Day::new(3, 50.0, 40)
+            .with(database)
+            .with(Trouble::always(Kind::Collapse))
+            .with_step(2, 70.0),
+    ];
+    let mut moments: Vec<Moment> = days.iter().flat_map(|day| moments(day, true).0).collect();
+    moments.retain(|moment| CommandOutputs::is_cause_kept(&moment.0));
+    assert!(!moments.is_empty());
+    assert_eq!(moments.iter().find_map(contradiction), None);
 }
 
 #[test]
