@@ -79,6 +79,19 @@ pub fn causes_after(day: &Day, prepare: impl FnOnce(&mut World)) -> (Vec<Option<
     (causes, outcome)
 }
 
+/// Returns true if clearly more visitors come than at an earlier minute. Retries and bots are no visitors.
+fn has_traffic_risen(day: &Day, minute: u32) -> bool {
+    let rate_at = |minute: u32| {
+        let added = day.steps.iter().filter(|step| step.at <= minute).map(|step| {
+            let progress = f64::from(minute + 1 - step.at) / f64::from(step.minutes.max(1));
+            step.add * progress.min(1.0)
+        });
+        day.rate + added.sum::<f64>()
+    };
+    let lowest = (0..minute).map(rate_at).fold(day.rate, f64::min);
+    rate_at(minute) > lowest * 1.1
+}
+
 fn is_true(cause: &str, minute: u32, day: &Day, outcome: &Outcome) -> bool {
     let from = minute.saturating_sub(SAMPLE_AGE_MINUTES + day.reports.longest_extra_lag_s() / 60);
     let has = |is_kind: fn(Kind) -> bool| day.has(is_kind, from, minute);
@@ -91,13 +104,13 @@ fn is_true(cause: &str, minute: u32, day: &Day, outcome: &Outcome) -> bool {
             has(|it| matches!(it, Kind::Steal(_)))
         }
         _ if cause.starts_with("Traffic rose") => {
-            let has_risen = day.steps.iter().any(|step| step.add > 0.0 && step.at <= minute);
+            let has_risen = (from..=minute).any(|at| has_traffic_risen(day, at));
             let is_slow_anyway = has(|it| {
                 matches!(it, Kind::SlowDatabase | Kind::LockedDatabase | Kind::ThirdParty(_))
             });
             let is_full =
                 truths.any(|it| it.total > 0.85 * it.droplets as f64 || it.drops_requests);
-            is_full || (has_risen && !is_slow_anyway)
+            has_risen && (is_full || !is_slow_anyway)
         }
         "The application or its database may have stopped" => {
             has(|it| matches!(it, Kind::Crash | Kind::Exit | Kind::Flapping))
