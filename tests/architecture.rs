@@ -197,23 +197,9 @@ fn each_fault_of_the_replaced_function_has_a_test_or_a_reason() {
 }
 
 #[test]
-fn each_word_that_a_scaling_records_has_a_description() {
-    let table = fs::read_to_string(root().join("src/model/cluster/tags/scalings.rs")).unwrap();
-    let call = regex::Regex::new(r#"(?:RecordedReason|Self)::word\(("[a-z-]+")\)"#).unwrap();
-    let mut count = 0;
+fn no_decision_reads_a_recorded_reason_as_a_word() {
     for (path, text) in sources(&root().join("src")) {
-        if !text.contains("RecordedReason") {
-            continue;
-        }
-        for found in call.captures_iter(&text) {
-            assert!(
-                table.contains(&format!("{},", &found[1])),
-                "{}: {}",
-                path.display(),
-                &found[1]
-            );
-            count += 1;
-        }
+        let is_of_tags = path.starts_with(root().join("src/model/cluster/tags"));
+        assert!(is_of_tags || !text.contains("RecordedReason::"), "{}", path.display());
     }
-    assert!(count > 10);
 }

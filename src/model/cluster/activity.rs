@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{
-    ClusterSpec, Member, Observation, RecordedReason, Stage, Tag, TagValue, elapsed,
-    format_duration, short_list,
+    ClusterSpec, Member, Motive, Observation, Stage, Tag, TagValue, elapsed, format_duration,
+    short_list,
 };
 
 /// The usual times, for an estimate.
@@ -112,13 +112,13 @@ impl Observation {
         if clone.replaces.is_some() {
             return Addition::Release;
         }
-        let reason = clone.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
-            TagValue::ScalingRecord(record) => Some(record.reason),
+        let motive = clone.droplet.tags.iter().find_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::ScalingRecord(record) => Some(record.motive()),
             _ => None,
         });
-        match reason {
-            Some(reason) if reason == RecordedReason::trial() => Addition::HealthTrial,
-            Some(reason) if reason != RecordedReason::word("manual") => Addition::Automatic,
+        match motive {
+            Some(Motive::HealthTrial) => Addition::HealthTrial,
+            Some(motive) if motive != Motive::Manual => Addition::Automatic,
             _ if self.handover(clone).is_open() => Addition::Automatic,
             _ => Addition::Requested,
         }

@@ -91,10 +91,10 @@ pub use tags::limits::TemporaryLimits;
 pub use tags::lock::Lock;
 pub use tags::lost::LostTags;
 pub(crate) use tags::milestone::{Milestone, MilestoneTag};
+pub(crate) use tags::motive::{Loss, Motive};
 pub use tags::operation::{Nonce, OperationTag};
 pub(crate) use tags::preparation::{parse_preparation, preparation_tag};
 pub use tags::presence::Presence;
-pub(crate) use tags::scalings::Loss;
 pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};

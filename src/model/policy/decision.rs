@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::refusal::in_seconds;
 use super::{Forecast, Refusal, Surge};
-use crate::model::cluster::{DropletId, Loss, Metric, Problem, RecordedReason};
+use crate::model::cluster::{DropletId, Metric, Problem, RecordedReason};
 
 /// What to do with the number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -266,38 +266,6 @@ impl Decision {
     /// The reason in a few characters, for a scaling record. If errors or slow responses have decided, the
     /// program records those instead.
     pub fn logged_reason(&self) -> RecordedReason {
-        match &self.reason {
-            Reason::Target { need } => {
-                let need = self.named_need(need);
-                // A value below its target would read like a reason against adding droplets.
-                if self.wanted == ScalingAction::Up && need.looks_low(self) {
-                    if need.forecast.is_some() {
-                        return RecordedReason::word("forecast");
-                    }
-                    return RecordedReason::word("more-reserve");
-                }
-                RecordedReason::Target(
-                    need.metric,
-                    need.expected(self).unwrap_or(need.value),
-                    need.target,
-                )
-            }
-            Reason::Busy { metrics } => {
-                let rule = self.rules.iter().find(|rule| metrics.contains(&rule.metric));
-                match rule {
-                    Some(&Rule { metric, value: Some(value), up: Some(limit), .. }) => {
-                        RecordedReason::Threshold(metric, value, limit)
-                    }
-                    _ => RecordedReason::word("other"),
-                }
-            }
-            Reason::Calm => RecordedReason::word("calm"),
-            Reason::Surge { .. } => RecordedReason::word("surge"),
-            Reason::Forecast { .. } => RecordedReason::word("forecast"),
-            Reason::BelowMinimum { .. } => RecordedReason::word("minimum"),
-            Reason::AboveMaximum { .. } => RecordedReason::word("maximum"),
-            Reason::Unhealthy { name, .. } => RecordedReason::loss(&[name], Loss::Unhealthy),
-            _ => RecordedReason::word("other"),
-        }
+        self.motive(None).into()
     }
 }

@@ -8,8 +8,7 @@
 //!   added, start at `rule::decide`.
 //! - `words` explains a decision to people. No decision reads it.
 //!
-//! If the diagnosis has corrected the number, `findings::load::reason` replaces the sentence and the
-//! recorded reason. That reason is stored in a tag, which `cluster::tags::scalings` reads and words.
+//! If the diagnosis has corrected the number, `findings::load::reason` replaces the sentence.
 //!
 //! The files beside them have the inputs (`thresholds` and `schedule`) and the results (`decision` and
 //! `refusal`).

@@ -8,8 +8,8 @@ use jiff::Timestamp;
 
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, Estimate, Health, LearnedLimit, LoadBalancer, LoadSample,
-    Member, Membership, Metric, Observation, RecordedReason, Responses, Role, Sample,
-    ScalingRecord, Series, Timing,
+    Member, Membership, Metric, Motive, Observation, Responses, Role, Sample, ScalingRecord,
+    Series, Timing,
 };
 use crate::model::findings::LoadText;
 use crate::model::policy::{Decision, LoadDiagnosis, Past, Policy, decide_after, diagnose};
@@ -150,9 +150,9 @@ impl Story {
         self.observation.history.push(sample);
     }
 
-    pub fn scaled_to(mut self, to: usize, reason: RecordedReason) -> Self {
+    pub fn scaled_to(mut self, to: usize, motive: Motive) -> Self {
         let from = self.observation.members.len();
-        let record = ScalingRecord::new(self.observation.at, (from, to), reason, "test");
+        let record = ScalingRecord::new(self.observation.at, (from, to), motive.into(), "test");
         self.observation.members.truncate(to);
         for _ in from..to {
             self.add_member(Some(&record));
@@ -165,8 +165,8 @@ impl Story {
     #[track_caller]
     pub fn scales_to(self, droplets: usize) -> Self {
         assert_eq!(self.desired(), droplets, "{}", self.cause());
-        let reason = self.with_text(|text| text.explain(None).recorded);
-        self.scaled_to(droplets, reason)
+        let motive = self.diagnosis().motive(&self.decision(), None);
+        self.scaled_to(droplets, motive)
     }
 
     /// Lets a droplet fail its health check from the next sample on.

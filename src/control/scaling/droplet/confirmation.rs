@@ -17,8 +17,8 @@ use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, lock};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Droplet, DropletId, FailureClass, LoadBalancer, Membership, Observation, OperationTag,
-    RecordedReason, ScalingRecord, Timing, elapsed, parse_replaces,
+    Droplet, DropletId, FailureClass, LoadBalancer, Membership, Motive, Observation, OperationTag,
+    ScalingRecord, Timing, elapsed, parse_replaces,
 };
 use crate::model::policy::Refusal;
 
@@ -96,7 +96,7 @@ async fn attach(
 fn is_suspect(work: &DropletWork<'_>, droplet: &Droplet, observation: &Observation) -> bool {
     let prefix = &work.run.spec.clone_prefix;
     let record = droplet.tags.iter().find_map(|tag| ScalingRecord::parse(prefix, tag));
-    record.is_some_and(|record| record.reason == RecordedReason::trial())
+    record.is_some_and(|record| record.motive() == Motive::HealthTrial)
         || observation.member(droplet.id).is_some_and(|member| observation.is_set_aside(member))
 }
 

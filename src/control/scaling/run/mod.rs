@@ -36,8 +36,8 @@ use crate::control::observe::{ClusterObserver, UnwrittenTags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Nonce, Observation,
-    OperationTag, RecordedReason, ScalingRecord, SeriesHold,
+    ClusterSpec, DropletId, FailedAttempt, FailureClass, Marker, Member, Motive, Nonce,
+    Observation, OperationTag, ScalingRecord, SeriesHold,
 };
 use crate::model::policy::{Policy, Refusal};
 
@@ -185,11 +185,11 @@ impl Run {
     /// Returns the tag of the scaling record, after which the cluster has this many droplets.
     pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
         self.record_tag.get_or_init(|| {
-            let reason = match self.operation.explanation() {
-                Some(explanation) => explanation.recorded,
-                None => RecordedReason::word("manual"),
+            let motive = match self.operation.explanation() {
+                Some(explanation) => explanation.motive,
+                None => Motive::Manual,
             };
-            self.new_record_tag(observation, count_after, reason)
+            self.new_record_tag(observation, count_after, motive)
         })
     }
 
@@ -197,12 +197,13 @@ impl Run {
         &self,
         observation: &Observation,
         count_after: usize,
-        reason: RecordedReason,
+        motive: Motive,
     ) -> String {
         let count_before =
             observation.members.iter().filter(|member| !member.is_draining()).count();
         let now = self.cloud.clock().now();
-        let record = ScalingRecord::new(now, (count_before, count_after), reason, &host_name());
+        let record =
+            ScalingRecord::new(now, (count_before, count_after), motive.into(), &host_name());
         record.tag(&self.spec.clone_prefix)
     }
 

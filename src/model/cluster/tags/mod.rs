@@ -21,6 +21,7 @@ pub(super) mod limits;
 pub(super) mod lock;
 pub(super) mod lost;
 pub(super) mod milestone;
+pub(super) mod motive;
 pub(super) mod operation;
 pub(super) mod preparation;
 pub(super) mod presence;

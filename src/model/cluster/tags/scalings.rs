@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use super::fields::{host_label, parse_unix_seconds};
+use super::motive::{Motive, describe_word};
 use super::table::SCALING_RECORD;
 use crate::model::cluster::{Busy, Metric, Tag, TagValue, elapsed};
 use crate::util::sort::Sort;
@@ -16,9 +17,6 @@ use crate::util::sort::Sort;
 /// Older entries are deleted.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 const MAX_ENTRIES: usize = 100;
-
-/// A longer name would leave no room in the tag, or in the line that shows it.
-const MAX_NAME_LENGTH: usize = 40;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ScalingRecord {
@@ -44,115 +42,13 @@ pub enum RecordedReason {
     Word(String),
 }
 
-/// The fixed words of this version and of earlier ones, and what they mean.
-const WORDS: [(&str, &str); 19] = [
-    ("manual", "requested by hand"),
-    ("release", "a new version was released"),
-    ("calm", "all metrics are beyond their scale-down thresholds"),
-    ("forecast", "usually needed at this time"),
-    ("more-reserve", "the load needs more reserve"),
-    ("surge", "a sudden rise of the CPU usage"),
-    ("minimum", "below the minimum"),
-    ("maximum", "above the maximum"),
-    ("unhealthy", "a clone failed its health check"),
-    ("busiest", "one droplet was overloaded"),
-    ("trial", "most droplets failed the health check, so one clone was tried"),
-    ("too-many-requests", "visitors suffered at more requests than were known to be fine"),
-    ("removal-taken-back", "visitors suffered after the last removal"),
-    ("addition-taken-back", "errors rose when the last droplets joined"),
-    ("trial-for-visitors", "visitors suffered, so more droplets were tried"),
-    ("learned-limit", "the requests came close to the learned limit"),
-    ("test-of-the-limit", "a test of whether the learned limit still holds"),
-    ("did-not-help", "the last clone did not help"),
-    ("other", "unknown reason"),
-];
-
-/// Why droplets have stopped serving.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Loss {
-    Failed,
-    /// For so long that it is removed.
-    Unhealthy,
-    Off,
-    Detached,
-    Various,
-}
-
-impl Loss {
-    const ALL: [Self; 5] =
-        [Self::Failed, Self::Unhealthy, Self::Off, Self::Detached, Self::Various];
-
-    /// Returns how the reason ends for one droplet, and for several.
-    fn endings(self) -> [&'static str; 2] {
-        match self {
-            Self::Failed => ["-failed"; 2],
-            Self::Unhealthy => ["-failed-its-health-check", "-failed-their-health-checks"],
-            Self::Off => ["-is-off", "-are-off"],
-            Self::Detached => ["-is-detached", "-are-detached"],
-            Self::Various => ["-stopped-serving"; 2],
-        }
-    }
-}
-
 impl RecordedReason {
-    /// A reason such as `web002-is-off`. Earlier versions show a word that they don't know with
-    /// spaces, so they get it right, too.
-    pub(crate) fn loss(names: &[&str], loss: Loss) -> Self {
-        let [one, several] = loss.endings();
-        let [name] = names else { return Self::Word(format!("{}-droplets{several}", names.len())) };
-        let code = format!("{}{one}", name.replace('.', "_"));
-        let fits = name.len() <= MAX_NAME_LENGTH
-            && code.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
-        // With a name like `load`, the code would be read as a metric with invalid numbers.
-        let is_read_as_word = matches!(Self::parse(&code), Some(Self::Word(_)));
-        if fits && is_read_as_word {
-            Self::Word(code)
-        } else {
-            Self::Word(format!("a-droplet{one}"))
-        }
-    }
-
-    /// The reason for clones that relieve one overloaded droplet.
-    pub(crate) fn busiest() -> Self {
-        Self::word("busiest")
-    }
-
-    /// The reason for a clone that tries a health check which most droplets fail.
-    pub(crate) fn trial() -> Self {
-        Self::word("trial")
-    }
-
-    /// The reason for clones that try to end errors or slow responses.
-    pub(crate) fn trial_for_visitors() -> Self {
-        Self::word("trial-for-visitors")
-    }
-
-    /// The reason for clones that return to a load that was fine.
-    pub(crate) fn too_many_requests() -> Self {
-        Self::word("too-many-requests")
-    }
-
-    /// The reason for the removal of clones that seem to cause errors.
-    pub(crate) fn addition_taken_back() -> Self {
-        Self::word("addition-taken-back")
-    }
-
-    /// The reason for the removal of a clone that was only tried.
-    pub(crate) fn did_not_help() -> Self {
-        Self::word("did-not-help")
-    }
-
-    /// The reason for a removal that probes the learned limit.
-    pub(crate) fn probe() -> Self {
-        Self::word("test-of-the-limit")
-    }
-
     /// A reason in one of the known words.
     pub fn word(word: &str) -> Self {
         Self::Word(word.to_owned())
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let number = |text: &str| {
             text.replace('_', ".").parse().ok().filter(|value: &f64| value.is_finite())
         };
@@ -213,30 +109,6 @@ impl fmt::Display for RecordedReason {
     }
 }
 
-fn describe_word(word: &str) -> String {
-    if let Some((_, text)) = WORDS.into_iter().find(|(known, _)| *known == word) {
-        return text.to_owned();
-    }
-
-    // The word may name a user's metric, which this machine's configuration need not have.
-    let parts: Vec<&str> = word.split('-').collect();
-    if let [name, value, target] = parts[..]
-        && target.starts_with(|c: char| c.is_ascii_digit())
-    {
-        return format!("{name} {}, target {}", value.replace('_', "."), target.replace('_', "."));
-    }
-
-    describe_loss(word).unwrap_or_else(|| word.replace('-', " "))
-}
-
-/// Describes the loss of one droplet, whose name keeps its hyphens and dots.
-fn describe_loss(code: &str) -> Option<String> {
-    let mut endings = Loss::ALL.into_iter().map(|loss| loss.endings()[0]);
-    let (name, ending) = endings.find_map(|ending| Some((code.strip_suffix(ending)?, ending)))?;
-    let is_name = name != "a-droplet" && !name.ends_with("-droplets");
-    is_name.then(|| name.replace('_', ".") + &ending.replace('-', " "))
-}
-
 impl Serialize for RecordedReason {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
@@ -252,6 +124,10 @@ impl ScalingRecord {
         host: &str,
     ) -> Self {
         Self { at, from, to, reason, host: host_label(host) }
+    }
+
+    pub(crate) fn motive(&self) -> Motive {
+        Motive::from(&self.reason)
     }
 
     /// Parses a tag that belongs to this clone prefix.
@@ -305,6 +181,7 @@ impl fmt::Display for ScalingRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::cluster::Loss;
 
     fn entry(second: i64, reason: RecordedReason) -> ScalingRecord {
         ScalingRecord::new(
@@ -329,10 +206,10 @@ mod tests {
                 "Free memory 500 MB is below 800 MB",
             ),
             (RecordedReason::word("manual"), "requested by hand"),
-            (RecordedReason::loss(&["web-2.example.com"], Loss::Off), "web-2.example.com is off"),
-            (RecordedReason::loss(&["web001", "web002"], Loss::Failed), "2 droplets failed"),
-            (RecordedReason::loss(&["load"], Loss::Detached), "a droplet is detached"),
-            (RecordedReason::loss(&["a:b"], Loss::Failed), "a droplet failed"),
+            (Motive::loss(&["web-2.example.com"], Loss::Off).into(), "web-2.example.com is off"),
+            (Motive::loss(&["web001", "web002"], Loss::Failed).into(), "2 droplets failed"),
+            (Motive::loss(&["load"], Loss::Detached).into(), "a droplet is detached"),
+            (Motive::loss(&["a:b"], Loss::Failed).into(), "a droplet failed"),
             (RecordedReason::Word("full-moon".to_owned()), "full moon"),
         ] {
             let entry = entry(0, reason);

@@ -2,9 +2,9 @@
 
 use super::LoadText;
 use super::droplets::compare;
-use super::visitors::compare_with_limit;
-use crate::model::cluster::{Observation, RecordedReason};
-use crate::model::policy::diagnosis::{Adjustment, Basis, HealthTrial, MetricTrial, TrialStep};
+use super::visitors::{compare_with_limit, describe_probe};
+use crate::model::cluster::Observation;
+use crate::model::policy::diagnosis::{Adjustment, Basis, MetricTrial, TrialStep};
 use crate::model::policy::{Decision, Explanation, NAME_WIDTH, Reason, ScalingAction};
 use crate::util::amount::plural;
 use crate::util::text::fit_name;
@@ -12,29 +12,21 @@ use crate::util::text::fit_name;
 impl LoadText<'_> {
     pub fn explain(&self, observation: Option<&Observation>) -> Explanation {
         let Self { diagnosis, decision, .. } = *self;
-        let mut explanation = decision.explain(observation);
-        if let Some(trial) = &diagnosis.health_trial {
-            explain_health_trial(trial, decision, &mut explanation);
-        }
-        let Some(Adjustment { basis, .. }) = diagnosis.deciding(decision) else {
-            if let Some(hold) = diagnosis.deciding_hold(decision) {
-                explanation.cause = hold.describe(diagnosis.at);
-                explanation.keeps = Some(decision.current);
-            } else if let Some(cause) = self.describe_probe() {
-                explanation.cause = cause;
-                explanation.recorded = RecordedReason::probe();
-            }
-            return explanation;
-        };
+        let motive = diagnosis.motive(decision, observation);
+        let mut explanation = Explanation { motive, ..decision.explain(observation) };
 
-        explanation.cause = self.describe_reason(basis);
-        match decision.wanted {
-            ScalingAction::NoChange => explanation.keeps = Some(decision.current),
-            ScalingAction::Up => explanation.recorded = self.recorded_addition(basis),
-            ScalingAction::Down if basis == Basis::Bottleneck => {
-                explanation.recorded = RecordedReason::addition_taken_back();
+        if let Some(Adjustment { basis, .. }) = diagnosis.deciding(decision) {
+            explanation.cause = self.describe_reason(basis);
+            if decision.wanted == ScalingAction::NoChange {
+                explanation.keeps = Some(decision.current);
             }
-            ScalingAction::Down => explanation.recorded = RecordedReason::did_not_help(),
+        } else if let Some(hold) = diagnosis.deciding_hold(decision) {
+            explanation.cause = hold.describe(diagnosis.at);
+            explanation.keeps = Some(decision.current);
+        } else if let Some(limit) = diagnosis.probed_limit(decision) {
+            explanation.cause = describe_probe(limit);
+        } else if let Some(cause) = self.describe_step_of_health_trial() {
+            explanation.cause = cause;
         }
         explanation
     }
@@ -86,32 +78,14 @@ impl LoadText<'_> {
         }
     }
 
-    fn recorded_addition(&self, basis: Basis) -> RecordedReason {
-        let is_taken_back = self.diagnosis.visitors.overload.is_some_and(|it| it.is_taken_back);
-        match basis {
-            Basis::Overload if is_taken_back => RecordedReason::word("removal-taken-back"),
-            Basis::Overload => RecordedReason::too_many_requests(),
-            Basis::VisitorTrial => RecordedReason::trial_for_visitors(),
-            Basis::Limit => RecordedReason::word("learned-limit"),
-            _ => RecordedReason::busiest(),
-        }
-    }
-}
-
-fn explain_health_trial(trial: &HealthTrial, decision: &Decision, explanation: &mut Explanation) {
-    let is_addition = decision.wanted == ScalingAction::Up;
-    match &trial.step {
-        TrialStep::Due if is_addition && trial.limits(&decision.reason, &decision.rules) => {
-            "most droplets fail the health check, so one more is tried"
-                .clone_into(&mut explanation.cause);
-            explanation.recorded = RecordedReason::trial();
-        }
-        TrialStep::Failed { id, name } if decision.target() == Some(*id) => {
-            explanation.cause =
-                format!("{} fails the health check too", fit_name(name, NAME_WIDTH));
-            explanation.recorded = RecordedReason::did_not_help();
-        }
-        _ => {}
+    fn describe_step_of_health_trial(&self) -> Option<String> {
+        self.diagnosis.motive_of_health_trial(self.decision)?;
+        Some(match &self.diagnosis.health_trial.as_ref()?.step {
+            TrialStep::Failed { name, .. } => {
+                format!("{} fails the health check too", fit_name(name, NAME_WIDTH))
+            }
+            _ => "most droplets fail the health check, so one more is tried".to_owned(),
+        })
     }
 }
 

@@ -194,18 +194,6 @@ impl LoadText<'_> {
         advice
     }
 
-    /// Returns the reason for a removal that only a probe allows.
-    pub(super) fn describe_probe(&self) -> Option<String> {
-        let decision = self.decision;
-        let limit = self.diagnosis.binding_limit().filter(|limit| limit.probe.is_some())?;
-        let is_removal = decision.desired < decision.current && decision.reason.can_be_low_load();
-        if !is_removal || decision.desired >= limit.planned_droplets(decision.current) {
-            return None;
-        }
-        let full = format_load(limit.learned.load);
-        Some(format!("a test of whether droplets are still full at {full} requests a second"))
-    }
-
     /// Ends "Keeping 5 droplets" with why visitors who suffer get no more. It has no figures.
     pub fn describe_patience(&self) -> Option<&'static str> {
         let visitors = &self.diagnosis.visitors;
@@ -266,6 +254,11 @@ fn describe_plateau(Plateau { successes_per_second, fewer_droplets, droplets }: 
          {fewer_droplets} and with {droplets}",
         format_load(successes_per_second)
     )
+}
+
+pub(super) fn describe_probe(limit: &Limit) -> String {
+    let full = format_load(limit.learned.load);
+    format!("a test of whether droplets are still full at {full} requests a second")
 }
 
 /// Says why a limit adds or keeps droplets, on one line.

@@ -9,12 +9,16 @@
 //! 4. A `surge` of the live samples can raise the number.
 //! 5. The `limits` cap it, and any refusal holds it back. Late or unknown sources delay a removal in
 //!    `common_step` and `unknown_source`.
+//!
+//! `motive` then says what the scaling record stores, and `need` has the figures of each metric.
 
 mod common_step;
 pub(super) mod decide;
 pub(super) mod evaluate;
 pub(super) mod forecast;
 mod limits;
+mod motive;
+mod need;
 mod request_cost;
 pub(super) mod stepwise;
 pub(super) mod surge;

@@ -6,11 +6,9 @@ use std::fmt;
 use unicode_width::UnicodeWidthStr;
 
 use crate::model::cluster::{
-    Absence, Health, Loss, Member, Metric, Observation, RecordedReason, Role, Stage, elapsed,
-    format_duration, format_time_left, short_list,
+    Metric, Motive, Observation, elapsed, format_duration, format_time_left, short_list,
 };
 use crate::model::policy::refusal::titles;
-use crate::model::policy::target::round_up;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Vote};
 use crate::util::text::{fit, fit_name};
 
@@ -25,7 +23,8 @@ pub(crate) struct Explanation {
     /// The serving droplets before and after. They are equal if they would not show the change.
     pub counts: [usize; 2],
     pub cause: String,
-    pub recorded: RecordedReason,
+    /// What the rule has chosen for the scaling record.
+    pub motive: Motive,
     /// The droplets that stay because of the diagnosis, although the rule asks for a change.
     pub keeps: Option<usize>,
 }
@@ -74,14 +73,16 @@ impl Decision {
     /// With the observation, the cause can be a change of the traffic, or a droplet that has
     /// stopped serving.
     pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
-        let counts = self.serving_counts();
-        if let Some(observation) = observation
-            && let Some((cause, recorded)) = self.explain_loss(observation)
-        {
-            return Explanation { counts, cause, recorded, keeps: None };
+        let cause = match observation.and_then(|it| self.loss_to_make_up_for(it)) {
+            Some(loss) => self.explain_loss(loss),
+            None => self.cause(observation, &Metric::format),
+        };
+        Explanation {
+            counts: self.serving_counts(),
+            cause,
+            motive: self.motive(observation),
+            keeps: None,
         }
-        let cause = self.cause(observation, &Metric::format);
-        Explanation { counts, cause, recorded: self.logged_reason(), keeps: None }
     }
 
     fn serving_counts(&self) -> [usize; 2] {
@@ -162,45 +163,15 @@ impl Decision {
         }
     }
 
-    /// Names the droplets that an addition makes up for, if the load would not need it otherwise.
-    fn explain_loss(&self, observation: &Observation) -> Option<(String, RecordedReason)> {
-        if self.wanted != ScalingAction::Up {
-            return None;
-        }
-
-        let (recorded, effect) = match self.reason {
-            Reason::Target { need } if need.is_shared() => {
-                let mut lost = lost_droplets(observation);
-                let has_load_risen = need.droplets > round_up(need.serving);
-                if has_load_risen {
-                    // A droplet that has been off for long does not explain a higher load.
-                    lost.retain(|droplet| droplet.loss == Loss::Failed);
-                }
-                let blamed = self.blame(&lost, need.droplets)?;
-                (blamed, need.measured(self))
-            }
-            Reason::BelowMinimum { min } => {
-                let lost = lost_droplets(observation);
-                let blamed = self.blame(&lost, min)?;
-                (blamed, format!("and the minimum is {min}"))
-            }
-            _ => return None,
+    /// Names the droplets that an addition makes up for, and what their loss has done.
+    fn explain_loss(&self, loss: Motive) -> String {
+        let lost = loss.describe();
+        let effect = match self.reason {
+            Reason::Target { need } => need.measured(self),
+            Reason::BelowMinimum { min } => format!("and the minimum is {min}"),
+            _ => return lost,
         };
-        let cause = first_fitting([format!("{recorded}, {effect}"), recorded.to_string()]);
-        Some((cause, recorded))
-    }
-
-    /// Names the lost droplets as the reason, if the cluster would be large enough with them.
-    fn blame(&self, lost: &[LostDroplet<'_>], needed: usize) -> Option<RecordedReason> {
-        let first = lost.first()?;
-        if needed > self.current + lost.len() {
-            return None;
-        }
-
-        let is_same_loss = lost.iter().all(|droplet| droplet.loss == first.loss);
-        let kind = if is_same_loss { first.loss } else { Loss::Various };
-        let names: Vec<&str> = lost.iter().map(|droplet| droplet.name).collect();
-        Some(RecordedReason::loss(&names, kind))
+        first_fitting([format!("{lost}, {effect}"), lost])
     }
 
     /// Like its `Display`, with the cause that the observation shows.
@@ -238,30 +209,6 @@ impl Decision {
         };
         let refusals: Vec<String> = self.blocked_by.iter().map(explain).collect();
         Some(format!("{}: {}", self.action, refusals.join("; ")))
-    }
-}
-
-/// A droplet that has stopped serving.
-struct LostDroplet<'a> {
-    name: &'a str,
-    loss: Loss,
-}
-
-fn lost_droplets(observation: &Observation) -> Vec<LostDroplet<'_>> {
-    observation
-        .members
-        .iter()
-        .filter_map(|member| Some(LostDroplet { name: &member.droplet.name, loss: loss(member)? }))
-        .collect()
-}
-
-fn loss(member: &Member) -> Option<Loss> {
-    match member.stage() {
-        Stage::InService if member.health == Health::Unhealthy => Some(Loss::Failed),
-        Stage::Off => Some(Loss::Off),
-        // A release may have retired the base droplet long ago.
-        Stage::Out(Absence::TakenOut) if member.role == Role::Base => None,
-        stage => stage.is_detached().then_some(Loss::Detached),
     }
 }
 

@@ -1,14 +1,12 @@
-//! The words and numbers for a metric with a target. Sentences, tables and charts all take its
-//! value from here.
+//! The words for a metric with a target.
 
 use super::explain::{NAME_WIDTH, first_fitting};
 use super::trend::Trend;
 use crate::model::cluster::{Metric, Observation, elapsed, format_duration};
 use crate::model::policy::evidence::quiet::new_clones_stay_until;
-use crate::model::policy::rule::forecast::{SETTLED_AFTER, planned_limit};
-use crate::model::policy::rule::stepwise;
+use crate::model::policy::rule::forecast::SETTLED_AFTER;
 use crate::model::policy::rule::stepwise::NO_SAY;
-use crate::model::policy::target::{PEAK_ALLOWANCE, hidden_load, is_saturated, round_up};
+use crate::model::policy::target::{is_saturated, round_up};
 use crate::model::policy::{Decision, Forecast, Need, Rule, ScalingAction};
 use crate::util::amount::plural;
 use crate::util::text::fit_name;
@@ -16,15 +14,14 @@ use crate::util::text::fit_name;
 impl Decision {
     /// Returns the need that explains the decision best.
     pub(crate) fn named_need(&self, most_demanding: &Need) -> Need {
+        // A metric that stays above its target matters more than one that is fine.
         let mut needs = self.rules.iter().filter_map(|rule| rule.need);
-        let named = match self.wanted {
-            // A metric that stays above its target matters more than one that is fine.
-            ScalingAction::NoChange => needs.find(|need| need.explain_patience().is_some()),
-            // A short response time only permits a removal. The load is its cause.
-            ScalingAction::Down => needs.filter(Need::is_shared).max_by_key(|need| need.recent),
-            ScalingAction::Up => None,
-        };
-        named.unwrap_or(*most_demanding)
+        if self.wanted == ScalingAction::NoChange
+            && let Some(need) = needs.find(|need| need.explain_patience().is_some())
+        {
+            return need;
+        }
+        self.deciding_need(most_demanding)
     }
 
     /// Returns the forecast that needs the most droplets, whatever the mode.
@@ -71,62 +68,6 @@ pub(crate) fn explain_wait(observation: Option<&Observation>) -> String {
 }
 
 impl Need {
-    /// Returns true if the droplets share its load, so that their number can be calculated.
-    pub(crate) fn is_shared(&self) -> bool {
-        !stepwise::applies_to(self.metric)
-    }
-
-    /// Returns the mean for the droplets that serve now, if their number has changed since the
-    /// sample.
-    pub(crate) fn expected(&self, decision: &Decision) -> Option<f64> {
-        let metric = self.metric;
-        let serving = decision.serving as f64;
-        let has_changed =
-            self.is_shared() && serving > 0.0 && (self.serving - serving).abs() > 0.01;
-        if !has_changed {
-            return None;
-        }
-
-        let mut value = self.value * hidden_load(metric, self.value) * self.serving / serving;
-        if metric == Metric::Cpu {
-            value = value.min(100.0);
-        }
-        let looks_different = metric.format(value) != metric.format(self.value);
-        looks_different.then_some(value)
-    }
-
-    /// Returns true if the value that explanations quote is below the target.
-    pub(crate) fn looks_low(&self, decision: &Decision) -> bool {
-        self.expected(decision).unwrap_or(self.value) < self.target
-    }
-
-    /// Returns the droplets for the newest sample alone: without peaks, growth or patience.
-    pub(crate) fn plain_count(&self) -> usize {
-        if let Some(forecast) = self.forecast {
-            return round_up(forecast.work);
-        }
-        round_up(self.value * hidden_load(self.metric, self.value) * self.serving / self.target)
-    }
-
-    /// Returns the mean that droplets are planned for. With a full forecast, it is above the
-    /// target.
-    pub(crate) fn limit(&self) -> f64 {
-        if self.forecast.is_some() { planned_limit(self.metric, self.target) } else { self.target }
-    }
-
-    /// Estimates the mean from which another droplet is needed. Peaks and the usual growth lower
-    /// it.
-    pub(crate) fn ceiling(&self) -> f64 {
-        let reserve = if let Some(forecast) = self.forecast {
-            1.0 + forecast.growth
-        } else if let Some(peak) = self.peak {
-            (peak / self.value.max(f64::MIN_POSITIVE)).min(2.0) / PEAK_ALLOWANCE
-        } else {
-            1.0
-        };
-        self.limit() / reserve.max(1.0)
-    }
-
     fn title(&self) -> String {
         fit_name(self.metric.title(), NAME_WIDTH)
     }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::retry::{JUDGED_STEPS, TrialStep, has_fallen};
 use super::{Evidence, mean};
-use crate::model::cluster::{LoadSample, Member, Metric, RecordedReason, Role, ScalingRecord};
+use crate::model::cluster::{LoadSample, Member, Metric, Motive, Role, ScalingRecord};
 use crate::model::policy::rule::stepwise;
 
 /// If the requests have grown by this factor, the trial has shown nothing.
@@ -73,7 +73,9 @@ impl<'a> TriedClone<'a> {
         let clones = observation.members.iter().filter(|member| member.role == Role::Clone);
         let clone = clones.max_by_key(|clone| (clone.droplet.created_at, clone.droplet.id))?;
         let record = clone.scaling_record(spec)?;
-        let RecordedReason::Target(recorded, value_before, _) = record.reason else { return None };
+        let Motive::Target { metric: recorded, value: value_before, .. } = record.motive() else {
+            return None;
+        };
 
         // Its first samples have to be among those that are read.
         let oldest = observation.at - evidence.policy.metrics_step * 40;

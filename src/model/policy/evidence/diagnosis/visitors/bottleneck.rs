@@ -6,7 +6,7 @@ use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::trial::is_trial;
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use super::{HOUR, MEMORY, Timeline, person};
-use crate::model::cluster::{RecordedReason, ScalingRecord, elapsed, last};
+use crate::model::cluster::{Motive, ScalingRecord, elapsed, last};
 use crate::model::policy::target::round_up;
 
 /// As many requests succeed as with fewer droplets, and the rest still fails.
@@ -159,7 +159,7 @@ fn count_without_trials(
 ) -> Option<usize> {
     let evidence = timeline.evidence;
     let is_recent_trial = |it: &&ScalingRecord| {
-        let was_tried = is_trial(it) || it.reason == RecordedReason::too_many_requests();
+        let was_tried = is_trial(it) || it.motive() == Motive::TooManyRequests;
         was_tried
             && it.to > it.from
             && elapsed(it.at, evidence.observation.at) < evidence.policy.paced(HOUR)
@@ -174,7 +174,7 @@ fn count_without_trials(
 }
 
 pub(super) fn is_taken_back(record: &ScalingRecord) -> bool {
-    record.reason == RecordedReason::addition_taken_back()
+    record.motive() == Motive::AdditionTakenBack
 }
 
 pub(super) fn was_trial_taken_back(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {

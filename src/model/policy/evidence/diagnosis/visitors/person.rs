@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use super::step::TrafficStep;
 use super::trouble::Trouble;
 use super::{Evidence, Timeline};
-use crate::model::cluster::RecordedReason;
+use crate::model::cluster::Motive;
 
 /// One droplet fails at most this many times its share of the requests.
 const MOST_SHARES: f64 = 1.5;
@@ -16,7 +16,7 @@ pub(super) fn find_changes(evidence: Evidence<'_>) -> Vec<Timestamp> {
     let take_outs = evidence.observation.take_outs(evidence.spec).into_iter();
     let mut changes: Vec<Timestamp> = take_outs.map(|take_out| take_out.at).collect();
     for record in evidence.past.records {
-        if record.to < record.from && record.reason == RecordedReason::word("manual") {
+        if record.to < record.from && record.motive() == Motive::Manual {
             changes.push(record.at);
         }
     }

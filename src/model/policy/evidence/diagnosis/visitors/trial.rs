@@ -6,7 +6,7 @@ use super::limit::PLANNED_SHARE;
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep, differ};
 use super::trouble::{Trouble, TroubleSign};
 use super::{HOUR, Timeline};
-use crate::model::cluster::{Member, Metric, RecordedReason, ScalingRecord, elapsed};
+use crate::model::cluster::{Member, Metric, Motive, ScalingRecord, elapsed};
 use crate::model::policy::target::round_up;
 
 /// The bad samples that a trial waits for. Most stalls end sooner by themselves.
@@ -126,10 +126,10 @@ fn has_lasted(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) 
 }
 
 pub(super) fn is_trial(record: &ScalingRecord) -> bool {
-    match &record.reason {
-        RecordedReason::Target(metric, ..) => *metric == Metric::ResponseTime,
-        reason => *reason == RecordedReason::trial_for_visitors(),
-    }
+    matches!(
+        record.motive(),
+        Motive::TrialForVisitors | Motive::Target { metric: Metric::ResponseTime, .. }
+    )
 }
 
 /// Returns the droplets with which the requests that fail now would be served too.

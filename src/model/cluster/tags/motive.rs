@@ -1,0 +1,193 @@
+//! Why the cluster was scaled. The rule chooses a [`Motive`], a scaling record stores it as the released
+//! [`RecordedReason`], and later decisions read it back.
+
+use super::scalings::RecordedReason;
+use crate::model::cluster::Metric;
+
+/// A longer name would leave no room in the tag, or in the line that shows it.
+const MAX_NAME_LENGTH: usize = 40;
+
+/// The reason for a scaling. `WORDS` says what each variant without fields means.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Motive {
+    Target {
+        metric: Metric,
+        value: f64,
+        target: f64,
+    },
+    Threshold {
+        metric: Metric,
+        value: f64,
+        limit: f64,
+    },
+    Manual,
+    Release,
+    Calm,
+    Forecast,
+    MoreReserve,
+    Surge,
+    Minimum,
+    Maximum,
+    Unhealthy,
+    Busiest,
+    HealthTrial,
+    TooManyRequests,
+    RemovalTakenBack,
+    AdditionTakenBack,
+    TrialForVisitors,
+    LearnedLimit,
+    Probe,
+    DidNotHelp,
+    Other,
+    /// A word that no decision depends on: it names lost droplets, or only a later version knows it.
+    Word(String),
+}
+
+/// The word that a tag stores for each motive, and what it means. Released versions read these words.
+static WORDS: [(Motive, &str, &str); 19] = [
+    (Motive::Manual, "manual", "requested by hand"),
+    (Motive::Release, "release", "a new version was released"),
+    (Motive::Calm, "calm", "all metrics are beyond their scale-down thresholds"),
+    (Motive::Forecast, "forecast", "usually needed at this time"),
+    (Motive::MoreReserve, "more-reserve", "the load needs more reserve"),
+    (Motive::Surge, "surge", "a sudden rise of the CPU usage"),
+    (Motive::Minimum, "minimum", "below the minimum"),
+    (Motive::Maximum, "maximum", "above the maximum"),
+    (Motive::Unhealthy, "unhealthy", "a clone failed its health check"),
+    (Motive::Busiest, "busiest", "one droplet was overloaded"),
+    (Motive::HealthTrial, "trial", "most droplets failed the health check, so one clone was tried"),
+    (
+        Motive::TooManyRequests,
+        "too-many-requests",
+        "visitors suffered at more requests than were known to be fine",
+    ),
+    (Motive::RemovalTakenBack, "removal-taken-back", "visitors suffered after the last removal"),
+    (Motive::AdditionTakenBack, "addition-taken-back", "errors rose when the last droplets joined"),
+    (
+        Motive::TrialForVisitors,
+        "trial-for-visitors",
+        "visitors suffered, so more droplets were tried",
+    ),
+    (Motive::LearnedLimit, "learned-limit", "the requests came close to the learned limit"),
+    (Motive::Probe, "test-of-the-limit", "a test of whether the learned limit still holds"),
+    (Motive::DidNotHelp, "did-not-help", "the last clone did not help"),
+    (Motive::Other, "other", "unknown reason"),
+];
+
+/// Why droplets have stopped serving.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Failed,
+    /// For so long that it is removed.
+    Unhealthy,
+    Off,
+    Detached,
+    Various,
+}
+
+impl Loss {
+    const ALL: [Self; 5] =
+        [Self::Failed, Self::Unhealthy, Self::Off, Self::Detached, Self::Various];
+
+    /// Returns how the reason ends for one droplet, and for several.
+    fn endings(self) -> [&'static str; 2] {
+        match self {
+            Self::Failed => ["-failed"; 2],
+            Self::Unhealthy => ["-failed-its-health-check", "-failed-their-health-checks"],
+            Self::Off => ["-is-off", "-are-off"],
+            Self::Detached => ["-is-detached", "-are-detached"],
+            Self::Various => ["-stopped-serving"; 2],
+        }
+    }
+}
+
+impl Motive {
+    pub fn describe(self) -> String {
+        RecordedReason::from(self).to_string()
+    }
+
+    /// Returns a motive such as `web002-is-off`. Earlier versions show a word that they don't know with
+    /// spaces, so they get it right, too.
+    pub(crate) fn loss(names: &[&str], loss: Loss) -> Self {
+        let [one, several] = loss.endings();
+        let [name] = names else { return Self::Word(format!("{}-droplets{several}", names.len())) };
+        let code = format!("{}{one}", name.replace('.', "_"));
+        let fits = name.len() <= MAX_NAME_LENGTH
+            && code.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+        // With a name like `load`, the code would be read as a metric with invalid numbers.
+        let is_read_as_word = matches!(RecordedReason::parse(&code), Some(RecordedReason::Word(_)));
+        if fits && is_read_as_word {
+            Self::Word(code)
+        } else {
+            Self::Word(format!("a-droplet{one}"))
+        }
+    }
+}
+
+impl From<&RecordedReason> for Motive {
+    fn from(reason: &RecordedReason) -> Self {
+        match *reason {
+            RecordedReason::Target(metric, value, target) => Self::Target { metric, value, target },
+            RecordedReason::Threshold(metric, value, limit) => {
+                Self::Threshold { metric, value, limit }
+            }
+            RecordedReason::Word(ref word) => {
+                match WORDS.iter().find(|(_, known, _)| known == word) {
+                    Some((motive, ..)) => motive.clone(),
+                    None => Self::Word(word.clone()),
+                }
+            }
+        }
+    }
+}
+
+impl From<Motive> for RecordedReason {
+    fn from(motive: Motive) -> Self {
+        match motive {
+            Motive::Target { metric, value, target } => Self::Target(metric, value, target),
+            Motive::Threshold { metric, value, limit } => Self::Threshold(metric, value, limit),
+            Motive::Word(word) => Self::Word(word),
+            fixed => {
+                let entry = WORDS.iter().find(|(motive, ..)| *motive == fixed);
+                Self::word(entry.map_or("other", |(_, word, _)| word))
+            }
+        }
+    }
+}
+
+pub(super) fn describe_word(word: &str) -> String {
+    if let Some((_, _, text)) = WORDS.iter().find(|(_, known, _)| *known == word) {
+        return (*text).to_owned();
+    }
+
+    // The word may name a user's metric, which this machine's configuration need not have.
+    let parts: Vec<&str> = word.split('-').collect();
+    if let [name, value, target] = parts[..]
+        && target.starts_with(|c: char| c.is_ascii_digit())
+    {
+        return format!("{name} {}, target {}", value.replace('_', "."), target.replace('_', "."));
+    }
+
+    describe_loss(word).unwrap_or_else(|| word.replace('-', " "))
+}
+
+/// Describes the loss of one droplet, whose name keeps its hyphens and dots.
+fn describe_loss(code: &str) -> Option<String> {
+    let mut endings = Loss::ALL.into_iter().map(|loss| loss.endings()[0]);
+    let (name, ending) = endings.find_map(|ending| Some((code.strip_suffix(ending)?, ending)))?;
+    let is_name = name != "a-droplet" && !name.ends_with("-droplets");
+    is_name.then(|| name.replace('_', ".") + &ending.replace('-', " "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_word_is_read_and_written_unchanged() {
+        for word in WORDS.iter().map(|(_, word, _)| *word).chain(["full-moon", "web001-is-off"]) {
+            let stored = RecordedReason::word(word);
+            assert_eq!(RecordedReason::from(Motive::from(&stored)), stored);
+        }
+    }
+}
