@@ -265,9 +265,10 @@ impl<'a> Operator<'a> {
             .with_observation(known.cloned());
         let ended = self.signals.guard(Box::pin(work(&mut driver)), &stop, console).await;
         self.observation = driver.observation.take();
-        self.was_denied = driver.denial.is_some();
-        self.has_kept_clone = driver.has_kept_clone;
-        self.last_result = driver.last_result.take();
+        let end = driver.last_end.take();
+        self.was_denied = end.as_ref().is_some_and(|end| end.denial.is_some());
+        self.has_kept_clone = end.as_ref().is_some_and(|end| end.has_kept_clone);
+        self.last_result = end.map(|end| end.message);
         drop(driver);
 
         session.flush_journal(console);

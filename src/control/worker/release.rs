@@ -122,7 +122,7 @@ impl Driver<'_> {
         if let Some(Outcome::Failed(text)) = outcome {
             // The caller reports what the failure has left behind.
             self.read_droplets().await?;
-            return Err(match self.denial.take() {
+            return Err(match self.denial() {
                 Some(error) => ReleaseError::Unauthorized(error),
                 None => ReleaseError::Blocked(text),
             });

@@ -25,7 +25,7 @@ impl Driver<'_> {
         let may_wait = is_beside_addition || change.is_rollback();
         if !may_wait || !self.ask(goal, |it| it.is_locked_for(goal)).await? {
             self.follow(goal).await?;
-            if !self.was_locked_out {
+            if !self.was_locked_out() {
                 return Ok(());
             }
             // Autoscaling may have started an addition after our last read.
@@ -109,7 +109,7 @@ impl Driver<'_> {
             self.report_once("lock", text);
             if !self.ask(goal, |it| it.is_locked_for(goal)).await? {
                 self.follow(goal).await?;
-                if !self.was_locked_out {
+                if !self.was_locked_out() {
                     return Ok(());
                 }
                 self.check_patience("other operations keep taking the lock".to_owned())?;

@@ -33,11 +33,10 @@ use crate::control::next::{
 };
 use crate::control::scaling::{OperationEnd, OperationKind, OperationState, Outcome, Reporter};
 use crate::io::cloud::CloudError;
-use crate::model::cluster::{Nonce, Observation, StuckDrain};
+use crate::model::cluster::{Observation, StuckDrain};
 use crate::model::findings::FindingKind;
 use crate::model::policy::Refusal;
 use crate::model::release::{StepAction, Waiting, describe_verdict};
-use crate::util::message;
 
 /// How long errors or obstacles may keep a goal from making progress.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -78,7 +77,6 @@ impl From<Refusal> for DriverError {
 }
 
 /// Pursues goals on one cluster, one after another.
-#[expect(clippy::struct_excessive_bools, reason = "independent states")]
 pub(crate) struct Driver<'a> {
     pub(super) controller: &'a mut ClusterController,
     pub(super) say: MessageSink<'a>,
@@ -88,21 +86,11 @@ pub(crate) struct Driver<'a> {
     unlocked: CancellationToken,
     /// The cluster as it was last known.
     pub observation: Option<Arc<Observation>>,
-    /// Set if the last operation has failed because of the token.
-    pub denial: Option<CloudError>,
-    /// See [`OperationEnd::has_kept_clone`].
-    pub has_kept_clone: bool,
-    /// See [`OperationEnd::message`].
-    pub last_result: Option<message::Message>,
-    /// See [`OperationEnd::was_locked_out`].
-    was_locked_out: bool,
-    /// See [`OperationEnd::has_stepped_aside`].
-    has_stepped_aside: bool,
+    /// How the last operation has ended. Lists may still show its lock.
+    pub last_end: Option<OperationEnd>,
     /// Whether nothing has happened since the cluster was read.
     is_current: bool,
     attempts: Attempts,
-    /// The lock of the last operation, which lists may still show.
-    own_lock: Option<Nonce>,
     last_message: Option<Message>,
     stalled_since: Option<Instant>,
     /// The start of the current outage.
@@ -152,14 +140,9 @@ impl<'a> Driver<'a> {
             stop,
             unlocked: CancellationToken::new(),
             observation: None,
-            denial: None,
-            has_kept_clone: false,
-            last_result: None,
-            was_locked_out: false,
-            has_stepped_aside: false,
+            last_end: None,
             is_current: false,
             attempts: Attempts::default(),
-            own_lock: None,
             last_message: None,
             stalled_since: None,
             unread_since: None,
@@ -190,7 +173,8 @@ impl<'a> Driver<'a> {
             }
             None => self.follow(goal).await,
         };
-        if matches!(goal, Goal::Autoscale(..)) && end.is_ok() && self.has_stepped_aside {
+        let has_stepped_aside = self.end_of_attempt().is_some_and(|it| it.has_stepped_aside);
+        if matches!(goal, Goal::Autoscale(..)) && end.is_ok() && has_stepped_aside {
             end = Box::pin(self.resume_after_stepping_aside()).await;
         }
         if end == Err(DriverError::Stopped) {
@@ -219,8 +203,6 @@ impl<'a> Driver<'a> {
     fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), DriverError>> {
         Box::pin(async move {
             let spec = Arc::clone(&self.controller.spec);
-            self.was_locked_out = false;
-            self.has_stepped_aside = false;
             let mut just_ran = None;
             loop {
                 let Some(observation) = self.read(goal).await? else { continue };
@@ -373,19 +355,29 @@ impl<'a> Driver<'a> {
 
     /// Keeps what later steps have to know about an operation that has ended.
     fn remember(&mut self, end: OperationEnd, observation: &Observation) {
-        self.was_locked_out = end.was_locked_out();
-        self.has_stepped_aside = end.has_stepped_aside;
-        let OperationEnd { state, message, denial, has_judged, has_kept_clone, .. } = end;
-        self.has_kept_clone = has_kept_clone;
-        self.denial = denial;
-        self.last_result = Some(message);
-        if has_judged && let Some(record) = observation.release_record() {
+        if end.has_judged
+            && let Some(record) = observation.release_record()
+        {
             // The outcome of the operation reports the verdict, so the next read must not.
-            let has_failed = !state.outcome.as_ref().is_some_and(Outcome::is_done);
+            let has_failed = !end.state.outcome.as_ref().is_some_and(Outcome::is_done);
             self.known_verdict = Some(KnownVerdict { release: record.id, has_failed });
         }
-        self.own_lock = Some(state.nonce.clone());
-        self.attempts.operations.push(state);
+        self.attempts.operations.push(end.state.clone());
+        self.last_end = Some(end);
+    }
+
+    /// Returns the end of the last operation, unless that was for an earlier goal or turn.
+    fn end_of_attempt(&self) -> Option<&OperationEnd> {
+        if self.attempts.operations.is_empty() { None } else { self.last_end.as_ref() }
+    }
+
+    /// Returns the error if the last operation has failed because of the token.
+    pub(super) fn denial(&self) -> Option<CloudError> {
+        self.last_end.as_ref()?.denial.clone()
+    }
+
+    fn was_locked_out(&self) -> bool {
+        self.end_of_attempt().is_some_and(OperationEnd::was_locked_out)
     }
 
     /// Runs an operation. Returns true if that ends the goal.
@@ -421,7 +413,7 @@ impl<'a> Driver<'a> {
 
         // A release would repeat the step in vain.
         if matches!(goal, Goal::Release(_))
-            && let Some(error) = self.denial.clone()
+            && let Some(error) = self.denial()
         {
             return Err(DriverError::Unauthorized(error));
         }
@@ -484,8 +476,9 @@ impl<'a> Driver<'a> {
         let timing = &situation.spec.timing;
 
         // Lists may still show the lock of our last operation, which is not worth a message.
-        let shows_own_lock =
-            observation.lock().is_some_and(|lock| Some(&lock.nonce) == self.own_lock.as_ref());
+        let shows_own_lock = observation.lock().is_some_and(|lock| {
+            Some(&lock.nonce) == self.last_end.as_ref().map(|end| &end.state.nonce)
+        });
         let has_just_reported =
             self.last_message.as_ref().is_some_and(|message| message.at.elapsed() < timing.poll);
         if shows_own_lock && has_just_reported {
