@@ -407,6 +407,6 @@ async fn a_replaced_worker_finishes_its_jobs_while_the_new_one_works() {
 
     let mut controller = bench.controller();
     let end = controller.replace_clone(&mut replacement, std::sync::Arc::new(|_| {})).await;
-    assert_eq!((end, replacement.is_removed), (Ok(()), true));
+    assert_eq!((end, replacement.is_removed()), (Ok(()), true));
     assert_eq!((bench.names(), bench.queue().killed.len()), (vec!["web002".to_owned()], 0));
 }

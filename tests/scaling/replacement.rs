@@ -57,7 +57,7 @@ async fn the_new_clone_comes_first_and_the_service_removes_neither() {
         bench.configure().targets = [(Metric::Cpu, 60.0)].into();
         bench.configure().min = 3;
         let (replacement, end) = bench.beside_service(bench.replace("web001")).await;
-        assert_eq!((end, replacement.is_removed), (Ok(()), true), "{settings}");
+        assert_eq!((end, replacement.is_removed()), (Ok(()), true), "{settings}");
         assert_eq!(bench.comings_and_goings(), ["add", "remove"], "{settings}");
         assert_eq!((bench.names(), bench.holds()), (vec!["web002".into(), "web003".into()], 0));
     }

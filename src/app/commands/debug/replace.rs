@@ -121,7 +121,7 @@ fn report(
     }
 
     let identify = |droplet: &Droplet| json!({ "id": droplet.id, "name": droplet.name });
-    let removed = if replacement.is_removed { Some(&replacement.droplet) } else { None };
+    let removed = if replacement.is_removed() { Some(&replacement.droplet) } else { None };
     let document = || {
         json!({
             "success": exit == Exit::Done,

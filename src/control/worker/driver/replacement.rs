@@ -39,13 +39,21 @@ pub struct Replacement {
     has_ended_protection: bool,
     /// The new clone, once it has proved that it works.
     pub added: Option<Droplet>,
-    pub is_removed: bool,
+    fate: Fate,
     pub operations: Vec<OperationState>,
     /// Whether an operation was left unfinished, which recovery will continue.
     is_step_unfinished: bool,
-    /// Whether another replacement of the same clone has removed it.
-    was_left_to_rival: bool,
-    was_put_back: bool,
+}
+
+/// What has become of the clone that is replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Present,
+    /// The clone was out when its deletion was confirmed, and somebody has put it back since.
+    PutBack,
+    Removed,
+    /// Another replacement of the same clone has removed it.
+    RemovedByRival,
 }
 
 impl Replacement {
@@ -57,12 +65,14 @@ impl Replacement {
             only_deletes: false,
             has_ended_protection: false,
             added: None,
-            is_removed: false,
+            fate: Fate::Present,
             operations: Vec::new(),
             is_step_unfinished: false,
-            was_left_to_rival: false,
-            was_put_back: false,
         }
+    }
+
+    pub fn is_removed(&self) -> bool {
+        self.fate == Fate::Removed
     }
 
     /// Refuses if the person has confirmed the deletion of a clone that was out, and it no longer is.
@@ -70,7 +80,7 @@ impl Replacement {
         if !self.may_end_protection || clone.has_tag(DETACHED_TAG) {
             return Ok(());
         }
-        self.was_put_back = true;
+        self.fate = Fate::PutBack;
         Err(refused(format!("{} was put back meanwhile", clone.name)))
     }
 
@@ -93,13 +103,13 @@ impl Replacement {
     /// Says what has become of both clones, and how to do the rest.
     pub(crate) fn describe(&self, observation: Option<&Observation>) -> Message {
         let old = &self.droplet.name;
-        if self.was_left_to_rival {
+        if self.fate == Fate::RemovedByRival {
             return format!(
                 "{old} was removed by another replacement, so this one changed nothing"
             )
             .into();
         }
-        let (state, remedy) = match (&self.added, self.is_removed) {
+        let (state, remedy) = match (&self.added, self.is_removed()) {
             (Some(new), true) if new.name == *old => {
                 return format!("{old} was replaced by a new clone with the same name").into();
             }
@@ -110,7 +120,7 @@ impl Replacement {
             }
             (None, false) => return format!("{old} was not removed").into(),
             // Advice to remove it would undo what somebody else has just decided.
-            (Some(new), false) if self.was_put_back => {
+            (Some(new), false) if self.fate == Fate::PutBack => {
                 return format!("{} was added, and {old} stays", new.name).into();
             }
             (Some(new), false) => {
@@ -166,7 +176,7 @@ impl Driver<'_> {
                 precedence = self.wait_for_rivals(clone, None).await?;
             }
             if precedence == Precedence::Done {
-                replacement.was_left_to_rival = true;
+                replacement.fate = Fate::RemovedByRival;
                 return Ok(());
             }
         }
@@ -201,7 +211,7 @@ impl Driver<'_> {
         // A clone that was still on its way may have failed during that wait.
         let is_gone = evaluation.observation.member(replacement.droplet.id).is_none();
         if is_gone && replacement.droplet.pending().is_some() {
-            replacement.is_removed = true;
+            replacement.fate = Fate::Removed;
             let addition = Operation::requested(Change::Up(1));
             if let Ok(plan) = evaluation.situation(&self.controller.spec).plan(&addition) {
                 begin(&plan);
@@ -281,7 +291,9 @@ impl Driver<'_> {
 
             if let Some(state) = self.try_step(&operation, &observation, &mut attempts).await? {
                 let result = require_done(&state);
-                replacement.is_removed = result.is_ok() && state.left_finishing().next().is_none();
+                if result.is_ok() && state.left_finishing().next().is_none() {
+                    replacement.fate = Fate::Removed;
+                }
                 replacement.operations.push(state);
                 return result;
             }
@@ -308,17 +320,16 @@ impl Driver<'_> {
     }
 
     async fn finish_removal(&mut self, replacement: &mut Replacement) -> Result<(), DriverError> {
-        if replacement.is_removed {
+        if replacement.is_removed() {
             return Ok(());
         }
         let id = replacement.droplet.id;
         self.finish_step(vec![id], &mut replacement.operations).await?;
 
-        replacement.is_removed =
-            self.observation.as_ref().is_some_and(|observation| observation.member(id).is_none());
-        if !replacement.is_removed {
+        if self.observation.as_ref().is_none_or(|observation| observation.member(id).is_some()) {
             return Err(refused("the removal was called off".to_owned()));
         }
+        replacement.fate = Fate::Removed;
         Ok(())
     }
 
