@@ -19,7 +19,7 @@ use std::time::Duration;
 use arrivals::PendingAddition;
 use fast_path::FastPath;
 use futures::future::OptionFuture;
-use operations::mark_crashed;
+use operations::{OperationControls, mark_crashed};
 use replacement::RunningReplacement;
 pub(super) use resize::ResizeQueue;
 use tokio::sync::mpsc;
@@ -38,8 +38,7 @@ use super::{
     Evaluation, EventKind, Outage, PastMetrics, detail, event,
 };
 use crate::control::scaling::{
-    ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter, ReversibleRemovals,
-    UrgentChange,
+    ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter, UrgentChange,
 };
 use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;
@@ -48,7 +47,6 @@ use crate::model::cluster::{
 };
 use crate::model::findings::Level;
 use crate::model::policy::{Assessment, Policy, ScalingMode};
-use crate::model::release::Deployment;
 
 /// What survives a crash of the task: pending commands, the view state that they set, and the
 /// configured policy.
@@ -79,7 +77,6 @@ enum ClusterJob {
     TookSnapshot(String, Result<Image, String>),
 }
 
-#[expect(clippy::struct_excessive_bools, reason = "independent states")]
 pub(super) struct ClusterTask<'a> {
     shared: Arc<Shared>,
     index: usize,
@@ -106,17 +103,10 @@ pub(super) struct ClusterTask<'a> {
     history_range: Duration,
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationEnd>>,
-    /// The removals of that operation, or of the last one.
-    reversible: ReversibleRemovals,
-    /// Asks that operation to step aside.
+    controls: OperationControls,
+    /// Asks the running operation to step aside.
     urgent: UrgentChange,
-    /// Cancelled if that operation releases the lock before its end.
-    unlocked: CancellationToken,
-    /// Ends the reports of that operation when the next one starts, which may be before its end.
-    progress_guard: DropGuard,
-    /// Whether that operation sets limits.
-    is_setting_limits: bool,
-    /// Lets a stop interrupt that operation, once this task has handled its last command or is gone.
+    /// Lets a stop interrupt the running operation, once this task has handled its last command or is gone.
     may_interrupt: DropGuard,
     operation_ended_at: Instant,
     /// The start of the last refresh that has succeeded.
@@ -126,8 +116,6 @@ pub(super) struct ClusterTask<'a> {
     beside: JoinSet<Result<OperationState, JoinError>>,
     /// A confirmed release whose snapshot is being taken.
     awaiting_snapshot: Option<ConfirmedRelease>,
-    /// The release that the running operation starts, if a snapshot was taken for it.
-    unreleased: Option<Deployment>,
     /// A changed configuration, which waits for the end of all operations.
     new_setup: Option<ClusterSetup>,
     reporter: Reporter,
@@ -187,17 +175,13 @@ impl<'a> ClusterTask<'a> {
             history_range: range,
             samples_revision: None,
             operation: None,
-            reversible: ReversibleRemovals::default(),
+            controls: OperationControls::new(None),
             urgent: UrgentChange::default(),
-            unlocked: CancellationToken::new(),
-            progress_guard: CancellationToken::new().drop_guard(),
-            is_setting_limits: false,
             may_interrupt: CancellationToken::new().drop_guard(),
             operation_ended_at: start,
             observed_at: start,
             beside: JoinSet::new(),
             awaiting_snapshot: None,
-            unreleased: None,
             new_setup: None,
             reporter,
             progress,
@@ -243,7 +227,7 @@ impl<'a> ClusterTask<'a> {
                 }
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = operation_end => self.handle_operation_end(result),
-                () = self.unlocked.cancelled(), if is_operating => self.continue_beside(),
+                () = self.controls.unlocked.cancelled(), if is_operating => self.continue_beside(),
                 Some(news) = OptionFuture::from(replacement_news) => {
                     self.handle_replacement_news(news);
                 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next, may_follow};
@@ -18,10 +18,39 @@ use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{ClusterState, Evaluation, EventKind, WaitingChange, cancelled_by};
 use crate::model::cluster::{DropletId, Observation, Work};
 use crate::model::policy::Refusal;
+use crate::model::release::Deployment;
 
 /// How long a pause, limits or the return of a clone may continue after a stop, since no other
 /// machine would finish them. The terminal interface waits only a little longer for the result.
 const STOP_GRACE: Duration = Duration::from_millis(1200);
+
+/// What the control loop shares with the running operation, or with the last one.
+pub(super) struct OperationControls {
+    pub reversible: ReversibleRemovals,
+    /// Cancelled if the operation releases the lock before its end.
+    pub unlocked: CancellationToken,
+    /// Ends the operation's reports when the next one starts, which may be before its end.
+    progress_guard: DropGuard,
+    is_setting_limits: bool,
+    /// The release that the operation starts, if a snapshot was taken for it.
+    pub unreleased: Option<Deployment>,
+}
+
+impl OperationControls {
+    pub fn new(change: Option<&Change>) -> Self {
+        let unreleased = match change {
+            Some(Change::Deploy(deployment)) if deployment.is_fresh => Some(deployment.clone()),
+            _ => None,
+        };
+        Self {
+            reversible: ReversibleRemovals::default(),
+            unlocked: CancellationToken::new(),
+            progress_guard: CancellationToken::new().drop_guard(),
+            is_setting_limits: change.is_some_and(|it| it.kind().id() == Kind::Limit),
+            unreleased,
+        }
+    }
+}
 
 impl ClusterTask<'_> {
     /// Runs an operation that the user has confirmed, as soon as its turn has come.
@@ -116,7 +145,7 @@ impl ClusterTask<'_> {
 
     /// Waits for what may continue after a stop and publishes it, because the control loop ends.
     pub(super) async fn finish_brief_work(&mut self) {
-        let is_brief = self.is_setting_limits || self.reversible.has_request();
+        let is_brief = self.controls.is_setting_limits || self.controls.reversible.has_request();
         if is_brief && let Some(mut operation) = self.operation.take() {
             let in_time = timeout(STOP_GRACE, &mut operation).await;
             self.may_interrupt.token().cancel();
@@ -154,9 +183,9 @@ impl ClusterTask<'_> {
     ) -> impl Future<Output = OperationEnd> + use<> {
         let mut runner = self.runner.fork();
         runner.waiting = self.inbox.resize.waiting.clone();
-        runner.reversible = self.reversible.clone();
+        runner.reversible = self.controls.reversible.clone();
         runner.urgent = self.urgent.clone();
-        runner.unlocked = self.unlocked.clone();
+        runner.unlocked = self.controls.unlocked.clone();
         let shared = Arc::clone(&self.shared);
         let may_interrupt = self.may_interrupt.token().clone();
         async move {
@@ -314,10 +343,6 @@ impl ClusterTask<'_> {
         if kind.id() == Kind::Deploy {
             self.changes.is_release_own = true;
         }
-        self.unreleased = match &operation.change {
-            Change::Deploy(deployment) if deployment.is_fresh => Some(deployment.clone()),
-            _ => None,
-        };
         // A release only logs the results of its steps.
         if !kind.id().is_of_release() {
             self.log(EventKind::OperationStarted {
@@ -327,11 +352,8 @@ impl ClusterTask<'_> {
             });
         }
 
-        self.unlocked = CancellationToken::new();
-        self.progress_guard = CancellationToken::new().drop_guard();
+        self.controls = OperationControls::new(Some(&operation.change));
         let reporter = self.reporter_with_cause(operation.cause());
-        self.reversible = ReversibleRemovals::default();
-        self.is_setting_limits = kind.id() == Kind::Limit;
         let running = self.run_operation(operation, reporter);
         // The operation is not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
@@ -342,7 +364,7 @@ impl ClusterTask<'_> {
     /// the droplets itself, because those of the decision get outdated.
     fn reporter_with_cause(&self, cause: String) -> Reporter {
         let report = Arc::clone(&self.reporter);
-        let superseded = self.progress_guard.token().clone();
+        let superseded = self.controls.progress_guard.token().clone();
         Arc::new(move |state: &OperationState| {
             // The screen may be showing the next operation by now.
             if superseded.is_cancelled() {

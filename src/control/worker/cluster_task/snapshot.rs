@@ -106,7 +106,7 @@ impl ClusterTask<'_> {
 
     /// Adds to the failed start of a release how to go on with the snapshot that was taken for it.
     pub(super) fn advise_on_snapshot(&mut self, end: &mut OperationEnd) {
-        let Some(deployment) = self.unreleased.take() else { return };
+        let Some(deployment) = self.controls.unreleased.take() else { return };
         let Some(Outcome::Refused(text) | Outcome::Failed(text)) = &mut end.state.outcome else {
             return;
         };
