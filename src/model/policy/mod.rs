@@ -24,8 +24,8 @@ mod words;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use evidence::assessment::{
     Assessment, CapacityEstimate, CapacitySource, CpuLine, CpuPoint, ErrorLevel, ErrorReport, Fit,
-    Harm, Hold, HoldEnd, LASTING_SAMPLES, NEWS_INTERVAL, Ruler, Side, format_estimate, format_rate,
-    format_requests, recurring_error_percent,
+    Harm, Hold, HoldCause, HoldEnd, LASTING_SAMPLES, NEWS_INTERVAL, Ruler, Side,
+    recurring_error_percent,
 };
 pub(crate) use evidence::diagnosis::{
     CLEARLY_MORE, Evidence, LoadDiagnosis, LoadSource, LostTraffic, Past, RESPONSE_STEPS,
@@ -43,6 +43,7 @@ pub use rule::surge::Surge;
 pub use rule::target;
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
+pub(crate) use words::capacity::{format_estimate, format_rate, format_requests};
 pub(crate) use words::explain::{Explanation, NAME_WIDTH, first_fitting};
 pub(crate) use words::explain_need::explain_wait;
 pub(crate) use words::unused_forecast::UnusedForecast;

@@ -8,7 +8,6 @@ use crate::model::policy::target::{
     PEAK_ALLOWANCE, droplets_at_target, hidden_load, is_saturated, round_up,
 };
 use crate::model::policy::{Decision, ForecastMode, Policy, RemainingLoad};
-use crate::util::amount::plural;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LoadLevel {
@@ -136,23 +135,6 @@ impl LoadEstimate {
 
     pub fn is_overloaded(&self) -> bool {
         self.level == LoadLevel::Overloaded
-    }
-
-    /// Returns the warning for a plan that overloads the cluster.
-    pub fn overload_warning(&self) -> Option<String> {
-        if !self.is_overloaded() {
-            return None;
-        }
-
-        let title = self.metric.title();
-        let now = self.metric.format(self.now);
-        let warning = format!("the cluster would be overloaded: {title} is {now} now");
-        match self.needed {
-            Some(needed) => {
-                Some(format!("{warning}, and this load needs {}", plural(needed, "droplet")))
-            }
-            None => Some(warning),
-        }
     }
 }
 

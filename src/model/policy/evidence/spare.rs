@@ -3,8 +3,6 @@
 //! Releases, series and the plans for single droplets all ask this, and differ in what they do with
 //! the answer. Being above a target, or slow, is no overload.
 
-use std::fmt;
-
 use super::diagnosis::fails_more_than_on_good_days;
 use super::estimate::SharedLoad;
 use super::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
@@ -12,7 +10,6 @@ use super::uneven::{DropletWithJob, UnevenLoad, size_factor};
 use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed};
 use crate::model::policy::Policy;
 use crate::model::policy::target::is_saturated;
-use crate::util::amount::plural;
 
 const FULL_CPU_PERCENT: f64 = 100.0;
 
@@ -26,7 +23,7 @@ pub(crate) struct RemainingLoad {
     /// The usage if all work were shared alike, which can be compared with an earlier mean.
     pub shared_percent: f64,
     /// The part of `after_percent` that is a job of that droplet, so no other one can take it.
-    job_percent: f64,
+    pub job_percent: f64,
     /// How many droplets would still serve.
     pub remaining: usize,
 }
@@ -125,34 +122,6 @@ impl RemainingLoad {
         let shared_work = (self.after_percent - self.job_percent) * self.remaining as f64;
         let full_droplets = shared_work / (FULL_CPU_PERCENT - self.job_percent);
         (full_droplets as usize + 1).saturating_sub(self.remaining)
-    }
-
-    /// Returns the warning for a plan, if the remaining droplets would be too busy.
-    pub fn warning(&self) -> Option<String> {
-        if self.is_overloaded() {
-            return Some(format!("requests may fail: {self}"));
-        }
-        self.is_tight().then(|| format!("responses may get slow: {self}"))
-    }
-
-    /// Describes it in a clause without a capital letter or full stop.
-    pub fn describe(&self) -> String {
-        self.to_string()
-    }
-}
-
-impl fmt::Display for RemainingLoad {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let now = Metric::Cpu.format(self.now_percent);
-        let rest = plural(self.remaining, "droplet");
-        let after = Metric::Cpu.format(self.after_percent);
-        let has_job = self.job_percent > 0.0 && self.remaining > 1;
-        let droplets = if has_job { format!("the busiest of {rest}") } else { rest };
-        if self.is_overloaded() {
-            write!(f, "CPU is {now} now, and {droplets} would be overloaded")
-        } else {
-            write!(f, "CPU is {now} now, and would be {after} on {droplets}")
-        }
     }
 }
 

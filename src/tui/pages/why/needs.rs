@@ -168,8 +168,9 @@ fn rows<'a>(context: &Context, decision: &'a Decision) -> Vec<Row<'a>> {
     rows.extend(unused_forecast_row(context, decision));
     if let Some(floor) =
         context.cluster.evaluation.as_ref().and_then(|it| it.diagnosis.floor(decision))
+        && let Some(why) = floor.describe()
     {
-        rows.push(Row::new("For safety", floor.why.to_owned(), floor.droplets));
+        rows.push(Row::new("For safety", why.to_owned(), floor.droplets));
     }
     if let Reason::Surge { surge } = decision.reason {
         rows.push(Row::new("Fast path", format!("live CPU {:.0}%", surge.cpu), surge.droplets));

@@ -194,14 +194,14 @@ fn remarks(context: &Context, ruler: &Ruler) -> Vec<Line<'static>> {
     lines
 }
 
-fn describe_hold(Hold { why, end }: &Hold, context: &Context) -> String {
+fn describe_hold(Hold { cause: why, end }: &Hold, context: &Context) -> String {
     match *end {
         HoldEnd::At(at) if elapsed(context.now, at) < SOON => {
             format!("{why} until {}", clock(at, &context.options.zone))
         }
         HoldEnd::At(at) => format!("{why} until {}", format_end(at, context)),
         HoldEnd::Latest(at) => format!("{why}, until {} at the latest", format_end(at, context)),
-        HoldEnd::Open => why.clone(),
+        HoldEnd::Open => why.to_string(),
     }
 }
 

@@ -8,11 +8,9 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::processors::Processors;
-use super::traffic::{Traffic, format_estimate, format_rate};
+use super::traffic::Traffic;
 use crate::model::cluster::DropletId;
 use crate::model::policy::diagnosis::{CLEARLY_MORE, Evidence, LoadDiagnosis};
-use crate::util::amount::plural;
-use crate::util::text::capitalize;
 
 /// From this share of the capacity on, a small rise makes requests fail.
 const TIGHT_SHARE: f64 = 0.92;
@@ -154,77 +152,5 @@ impl CapacityEstimate {
         } else {
             Fit::Untested
         }
-    }
-
-    /// Returns `470/s of about 630/s`.
-    pub fn compare(&self, rate: f64, droplets: usize) -> String {
-        format!(
-            "{} of about {}",
-            format_rate(rate),
-            format_estimate(self.total_of(droplets as f64))
-        )
-    }
-
-    pub fn describe_source(&self, droplets: usize) -> &'static str {
-        match self.source(droplets) {
-            CapacitySource::Cpu => "estimated from the CPU",
-            CapacitySource::LearnedLimit => "by the learned limit",
-            CapacitySource::SharedBottleneck => "since more droplets did not help",
-        }
-    }
-
-    /// Says how much more traffic fits, and how much of that the site has shown.
-    pub fn describe_room(&self) -> String {
-        let room = capitalize(&self.describe_spare_room());
-        let has_room =
-            matches!(self.fit(self.traffic.rate, self.serving), Fit::Proven | Fit::Untested);
-        if !has_room || self.is_tested(self.total(), self.serving) {
-            return room;
-        }
-        match self.tested_with(self.serving) {
-            Some(tested) => format!("{room} (an estimate above {})", format_rate(tested)),
-            None => format!("{room} (an estimate)"),
-        }
-    }
-
-    /// Returns `room for about 65% more traffic`.
-    pub fn describe_spare_room(&self) -> String {
-        let rate = self.traffic.rate;
-        if self.do_visitors_suffer {
-            return "no room while visitors suffer".to_owned();
-        }
-
-        let factor = self.total() / rate;
-        match self.fit(rate, self.serving) {
-            Fit::Overloaded => "no room for more traffic".to_owned(),
-            Fit::Tight => "hardly any room for more traffic".to_owned(),
-            _ if factor >= 10.0 => "room for over 10 times the traffic".to_owned(),
-            _ if factor >= 3.0 => format!("room for about {} times the traffic", factor.floor()),
-            _ => {
-                let percent = ((factor - 1.0) * 20.0).round() * 5.0;
-                format!("room for about {percent}% more traffic")
-            }
-        }
-    }
-
-    /// Returns the warning for a plan that leaves this many droplets, if they can hardly cope.
-    pub fn warning(&self, droplets: usize) -> Option<String> {
-        let risk = match self.fit(self.traffic.rate, droplets) {
-            Fit::Proven | Fit::Untested => return None,
-            Fit::Doubtful => {
-                return Some(
-                    "visitors suffer already, and fewer droplets may make that worse".to_owned(),
-                );
-            }
-            Fit::Tight => "responses may get slow",
-            Fit::Overloaded => "the cluster would be overloaded",
-        };
-        Some(format!(
-            "{risk}: requests are at {}, and {} can take about {} ({})",
-            format_rate(self.traffic.rate),
-            plural(droplets, "droplet"),
-            format_estimate(self.total_of(droplets as f64)),
-            self.describe_source(droplets)
-        ))
     }
 }

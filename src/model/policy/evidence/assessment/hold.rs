@@ -1,7 +1,5 @@
 //! What keeps autoscaling from adding or removing a droplet, whatever the traffic.
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 
 use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
@@ -11,8 +9,31 @@ use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Hold {
-    pub why: String,
+    pub cause: HoldCause,
     pub end: HoldEnd,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum HoldCause {
+    Refused(Refusal),
+    /// A full forecast keeps new clones for a while.
+    NewClones,
+    ErroredBalancer,
+    /// A series, a replacement, `attach` or `power-on` has left its tag.
+    Command,
+    Trouble,
+    RecentTrouble,
+    Outage,
+    /// Not all droplets serve, so there is no mark for a removal.
+    Changing,
+    /// Not all droplets serve, so there is no mark for an addition.
+    Growing,
+    /// Errors or slow responses decide on additions, and the load does not.
+    Visitors,
+    /// No load would lead to the change.
+    NotOfLoad,
+    /// Only a confirmed limit adds droplets.
+    UnconfirmedLimit,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -25,8 +46,8 @@ pub(crate) enum HoldEnd {
 }
 
 impl Hold {
-    pub fn new(why: impl Into<String>, end: HoldEnd) -> Self {
-        Self { why: why.into(), end }
+    pub fn new(cause: HoldCause, end: HoldEnd) -> Self {
+        Self { cause, end }
     }
 
     pub fn only_delays(&self) -> bool {
@@ -65,30 +86,24 @@ impl Hold {
         if decision.has_full_forecast()
             && let Some(until) = new_clones_stay_until(observation)
         {
-            holds.push(Self::new("new clones stay", HoldEnd::At(until)));
+            holds.push(Self::new(HoldCause::NewClones, HoldEnd::At(until)));
         }
         longest(holds.into_iter())
     }
 
     fn of_refusal(refusal: &Refusal, now: Timestamp) -> Option<Self> {
-        let wait =
-            |why, time: Duration| Some(Self::new(why, HoldEnd::At(now.checked_add(time).ok()?)));
-        let open = |why| Some(Self::new(why, HoldEnd::Open));
-        match *refusal {
-            Refusal::Cooldown { remaining } => wait("cooldown", remaining),
-            Refusal::BackingOff { remaining, .. } => wait("waiting after a failure", remaining),
-            Refusal::Paused { remaining } => wait("paused", remaining),
-            Refusal::AtMinimum { .. } => open("the minimum is reached"),
-            Refusal::AtMaximum { .. } => open("the maximum is reached"),
-            Refusal::UpOnly => open("scaling down is off"),
-            Refusal::Unfinished { .. } => open("an operation is unfinished"),
+        let end = match *refusal {
+            Refusal::Cooldown { remaining }
+            | Refusal::BackingOff { remaining, .. }
+            | Refusal::Paused { remaining } => HoldEnd::At(now.checked_add(remaining).ok()?),
             // These pass in a moment, or leave the marks true.
             Refusal::InFlight { .. }
             | Refusal::BeingCreated { .. }
             | Refusal::WouldOverload { .. }
-            | Refusal::AdviseOnly => None,
-            _ => Some(Self::new(refusal.to_string(), HoldEnd::Open)),
-        }
+            | Refusal::AdviseOnly => return None,
+            _ => HoldEnd::Open,
+        };
+        Some(Self::new(HoldCause::Refused(refusal.clone()), end))
     }
 }
 

@@ -25,9 +25,8 @@ pub(crate) use errors::{
     ErrorLevel, ErrorReport, LASTING_SAMPLES, NEWS_INTERVAL, recurring_error_percent,
 };
 pub(crate) use harm::Harm;
-pub(crate) use hold::{Hold, HoldEnd};
+pub(crate) use hold::{Hold, HoldCause, HoldEnd};
 pub(crate) use ruler::{Ruler, Side};
-pub(crate) use traffic::{format_estimate, format_rate, format_requests};
 
 use super::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::cluster::{DropletId, Metric, Outliers};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::what_if::{WhatIf, follows_requests};
-use super::{CapacityEstimate, CapacitySource, Hold, HoldEnd, format_rate};
+use super::{CapacityEstimate, CapacitySource, Hold, HoldCause, HoldEnd};
 use crate::model::cluster::{Busy, Metric};
 use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::rule::evaluate::PROJECTION_MARGIN;
@@ -64,9 +64,9 @@ impl Side {
         self.hold.as_ref().is_none_or(Hold::only_delays)
     }
 
-    fn close(&mut self, why: &str) {
+    fn close(&mut self, cause: HoldCause) {
         if self.is_open() {
-            self.hold = Some(Hold::new(why, HoldEnd::Open));
+            self.hold = Some(Hold::new(cause, HoldEnd::Open));
         }
     }
 }
@@ -97,11 +97,11 @@ impl Ruler {
         };
 
         if decision.current != decision.serving {
-            ruler.removal.close("not while droplets come or go");
-            ruler.addition.close("the next mark follows once all droplets serve");
+            ruler.removal.close(HoldCause::Changing);
+            ruler.addition.close(HoldCause::Growing);
         }
         if diagnosis.has_harm() && !policy.targets.is_empty() && !evidence.ignores_errors {
-            ruler.addition.close("errors and response times decide for now");
+            ruler.addition.close(HoldCause::Visitors);
         }
 
         match capacity {
@@ -112,17 +112,10 @@ impl Ruler {
         }
         for side in [&mut ruler.removal, &mut ruler.addition] {
             if side.mark.is_none() {
-                side.close("not for the load alone");
+                side.close(HoldCause::NotOfLoad);
             }
         }
         Some(ruler)
-    }
-
-    pub fn format(&self, value: f64) -> String {
-        match self.metric {
-            Some(metric) => metric.format(value),
-            None => format_rate(value),
-        }
     }
 
     fn mark_metric(&mut self, rule: &Rule, decision: &Decision) {
@@ -156,7 +149,7 @@ impl Ruler {
             let is_learned = capacity.source(capacity.serving) == CapacitySource::LearnedLimit;
             if is_learned && self.addition.mark.is_some_and(|mark| mark > capacity.total()) {
                 self.addition.mark = None;
-                self.addition.close("once visitors suffer, which would confirm the limit");
+                self.addition.close(HoldCause::UnconfirmedLimit);
             }
         }
 

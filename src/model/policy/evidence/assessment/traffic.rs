@@ -51,23 +51,3 @@ pub(super) fn rate_at(at: Timestamp, evidence: Evidence<'_>) -> Option<f64> {
 fn to_rate(step: &Responses, evidence: Evidence<'_>) -> Sample {
     Sample { at: step.at, value: step.all / evidence.spec.timing.metrics_step.as_secs_f64() }
 }
-
-/// Formats requests per second, with a decimal only if they are few.
-pub(crate) fn format_rate(rate: f64) -> String {
-    format!("{}/s", format_number(rate))
-}
-
-/// Like [`format_rate`], where nothing else says that these are requests.
-pub(crate) fn format_requests(rate: f64) -> String {
-    format!("{} requests/s", format_number(rate))
-}
-
-fn format_number(rate: f64) -> String {
-    if rate < 9.95 { format!("{rate:.1}") } else { format!("{rate:.0}") }
-}
-
-/// Like [`format_rate`], in two significant digits.
-pub(crate) fn format_estimate(rate: f64) -> String {
-    let unit = 10_f64.powf(rate.max(1.0).log10().floor() - 1.0);
-    format_rate((rate / unit).round() * unit)
-}

@@ -7,7 +7,9 @@ use super::visitors::{Limit, VisitorTrial};
 use super::{LoadDiagnosis, LoadSource, TrialStep};
 use crate::model::cluster::{DropletId, Metric, SeriesHold};
 use crate::model::policy::rule::forecast::planned_limit;
-use crate::model::policy::{Decision, ForecastMode, Hold, HoldEnd, Policy, Reason, ScalingAction};
+use crate::model::policy::{
+    Decision, ForecastMode, Hold, HoldCause, HoldEnd, Policy, Reason, ScalingAction,
+};
 
 /// One result of the diagnosis that is worth telling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,8 +36,8 @@ pub(crate) enum Topic {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Floor {
     pub droplets: usize,
-    /// In a few words.
-    pub why: &'static str,
+    /// `None` if the tag of a command keeps them.
+    pub basis: Option<Basis>,
 }
 
 impl LoadDiagnosis {
@@ -140,50 +142,33 @@ impl LoadDiagnosis {
     pub fn floor(&self, decision: &Decision) -> Option<Floor> {
         if self.deciding_hold(decision).is_some() {
             let droplets = decision.current;
-            return Some(Floor { droplets, why: "kept for a series" });
+            return Some(Floor { droplets, basis: None });
         }
 
         let Adjustment { droplets, basis } = self.adjustment(&decision.rules, decision.current)?;
         if droplets <= needed_now(&decision.rules, decision.current)? {
             return None;
         }
-        let why = match basis {
-            Basis::Harm => "kept during trouble",
-            Basis::Overload => "a load that was fine",
-            Basis::VisitorTrial => "tried for visitors",
-            Basis::Limit => "the learned limit",
-            Basis::SmallSteps => "one step at a time",
-            Basis::ErroredBalancer => "load balancer error",
-            Basis::Outage => "may be an outage",
-            Basis::Spread => "the busiest droplet",
-            Basis::Noise => "room for noise",
-            Basis::OnlyDroplet | Basis::Trial(_) | Basis::HealthTrial | Basis::Bottleneck => {
-                return None;
-            }
-        };
-        Some(Floor { droplets, why })
+        Some(Floor { droplets, basis: Some(basis) })
     }
 
     /// Returns what keeps all droplets, however low the load gets.
     pub fn hold(&self) -> Option<Hold> {
         if self.errored_balancer.is_some() {
-            return Some(Hold::new("not while the load balancer has an error", HoldEnd::Open));
+            return Some(Hold::new(HoldCause::ErroredBalancer, HoldEnd::Open));
         }
         if self.series_hold.is_some() {
-            return Some(Hold::new("not while a command works on droplets", HoldEnd::Open));
+            return Some(Hold::new(HoldCause::Command, HoldEnd::Open));
         }
         if let Some(harm) = &self.visitors.harm
             && let Some(end) = harm.hold_ends_at
         {
             if harm.has_ended {
-                return Some(Hold::new(
-                    "not until visitors have stayed fine for a few samples",
-                    HoldEnd::Open,
-                ));
+                return Some(Hold::new(HoldCause::RecentTrouble, HoldEnd::Open));
             }
-            return Some(Hold::new("not while visitors suffer", HoldEnd::Latest(end)));
+            return Some(Hold::new(HoldCause::Trouble, HoldEnd::Latest(end)));
         }
-        Some(Hold::new("not during a possible outage", HoldEnd::Latest(self.outage?.hold_ends_at)))
+        Some(Hold::new(HoldCause::Outage, HoldEnd::Latest(self.outage?.hold_ends_at)))
     }
 
     /// Returns the hold of a series if it keeps droplets that the load does not need.

@@ -42,7 +42,7 @@ mod visitors;
 use std::collections::BTreeMap;
 
 pub(crate) use adjust::{Adjustment, Basis};
-pub(crate) use concern::{Concern, Topic};
+pub(crate) use concern::{Concern, Floor, Topic};
 pub(crate) use health_trial::HealthTrial;
 use jiff::Timestamp;
 pub(crate) use metric_trial::MetricTrial;
