@@ -102,7 +102,7 @@ impl CommandOutputs {
         let mut warnings_of_down = BTreeMap::new();
         for droplet in observation.members.iter().map(|member| &member.droplet) {
             if let Some(warning) = assessment.removal_warning(&[droplet.id], observation, policy) {
-                warnings_of_down.insert(droplet.name.clone(), warning);
+                warnings_of_down.insert(droplet.name.clone(), warning.to_string());
             }
         }
         Self {

@@ -188,7 +188,15 @@ impl Plan {
     pub(crate) fn describing(plan: program::Plan, requested: &Change) -> Self {
         let program::Plan { change, text, droplets, count_after, warnings, requests, limit } = plan;
         let change = Change::describing(change).unwrap_or_else(|| requested.clone());
-        Self { change, text: text.to_string(), droplets, count_after, warnings, requests, limit }
+        Self {
+            change,
+            text: text.to_string(),
+            droplets,
+            count_after,
+            warnings: warnings.texts(),
+            requests,
+            limit,
+        }
     }
 
     pub fn existing(&self) -> &[PlannedDroplet] {

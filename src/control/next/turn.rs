@@ -195,7 +195,7 @@ fn turn_with_room(
     }
 
     match load.warning() {
-        Some(warning) => Turn::Tight(warning),
+        Some(warning) => Turn::Tight(warning.to_string()),
         None if is_complete => Turn::Go,
         None => Turn::Unmeasured,
     }

@@ -23,9 +23,9 @@ impl Situation<'_> {
             return Err(refusal);
         };
 
-        // The figures after the colon are not those of the cluster as it is now.
-        for warning in &mut plan.warnings {
-            warning.truncate(warning.find(':').unwrap_or(warning.len()));
+        // The figures are not those of the cluster as it is now.
+        for warning in &mut plan.warnings.0 {
+            warning.figures = None;
         }
         let clones = droplet_names(&clones, self.observation);
         plan.text

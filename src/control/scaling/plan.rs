@@ -7,7 +7,7 @@ use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, short_list,
 };
-use crate::model::policy::{NotChanged, Policy, Refusal};
+use crate::model::policy::{NotChanged, Policy, Refusal, Warning, WarningKind, Warnings};
 use crate::util::amount::plural;
 
 /// The effect of an operation.
@@ -25,7 +25,7 @@ pub struct Plan {
     /// How many droplets the cluster will have.
     pub count_after: usize,
     /// Reasons to reconsider, such as a pause.
-    pub warnings: Vec<String>,
+    pub warnings: Warnings,
     /// The API requests that change something, in order.
     pub requests: Vec<ApiRequest>,
     /// The reason why there are fewer droplets than requested.
@@ -76,8 +76,12 @@ impl Plan {
         self.text.lines.extend(next.text.lines);
         self.requests.extend(next.requests);
 
-        let further_warnings: Vec<String> =
-            next.warnings.into_iter().filter(|warning| !self.warnings.contains(warning)).collect();
+        let further_warnings: Vec<Warning> = next
+            .warnings
+            .0
+            .into_iter()
+            .filter(|warning| !self.warnings.contains(warning))
+            .collect();
         self.warnings.extend(further_warnings);
         self
     }
@@ -146,20 +150,22 @@ impl<'a> PlanContext<'a> {
     }
 
     /// Checks what scaling up and down have in common. Returns warnings.
-    pub fn check_scaling(&self, removed: &[DropletId]) -> Result<Vec<String>, Refusal> {
+    pub fn check_scaling(&self, removed: &[DropletId]) -> Result<Warnings, Refusal> {
         let Self { observation, spec, policy, options } = self;
         self.check_unlocked()?;
-        let mut warnings = Vec::new();
+        let mut warnings = Warnings::default();
 
         let unfinished: Vec<&Member> =
             observation.unfinished().filter(|member| !observation.is_set_aside(member)).collect();
         if !unfinished.is_empty() && !observation.replaces_recovery(removed) {
-            warnings.push(format!(
-                "an earlier operation is unfinished ({}) and will be finished first",
-                short_list(&unfinished, |member| member.droplet.name.clone())
-            ));
+            let names = short_list(&unfinished, |member| member.droplet.name.clone());
+            let claim =
+                format!("an earlier operation is unfinished ({names}) and will be finished first");
+            warnings.push(Warning::new(WarningKind::Unfinished, claim));
         }
-        warnings.extend(observation.describe_set_aside());
+        if let Some(claim) = observation.describe_set_aside() {
+            warnings.push(Warning::new(WarningKind::SetAside, claim));
+        }
 
         if !options.force
             && let Some(remaining) = observation.cooldown(policy.scaling_interval)
@@ -172,7 +178,7 @@ impl<'a> PlanContext<'a> {
             if !options.force {
                 return Err(refusal);
             }
-            warnings.push(refusal.to_string());
+            warnings.push(Warning::new(WarningKind::Paused, refusal.to_string()));
         }
 
         if let Some((backoff, _)) = observation.backoff(&spec.timing) {
@@ -180,7 +186,8 @@ impl<'a> PlanContext<'a> {
                 1 => "operation".to_owned(),
                 several => format!("{several} operations"),
             };
-            warnings.push(format!("the last {which} failed: {}", backoff.class.describe()));
+            let claim = format!("the last {which} failed: {}", backoff.class.describe());
+            warnings.push(Warning::new(WarningKind::EarlierFailure, claim));
         }
         Ok(warnings)
     }
@@ -232,7 +239,7 @@ impl<'a> PlanContext<'a> {
             text: text.into(),
             droplets: PlannedDroplets::Existing { clones: vec![PlannedDroplet::new(member)] },
             count_after: self.count_staying(),
-            warnings: Vec::new(),
+            warnings: Warnings::default(),
             requests: with_lock(requests),
             limit: None,
         }

@@ -211,7 +211,7 @@ impl ReplacementPlan {
         plan.add_hold();
         plan.count_after = second.count_after;
         if let ReplacementOrder::RemoveFirst(no_room) = &self.order {
-            plan.warnings.insert(0, format!("no clone can be added first: {no_room}"));
+            plan.warnings.0.insert(0, format!("no clone can be added first: {no_room}").into());
         }
         plan
     }

@@ -10,8 +10,8 @@
 //!
 //! If the diagnosis has corrected the number, `findings::load::reason` replaces the sentence.
 //!
-//! The files beside them have the inputs (`thresholds` and `schedule`) and the results (`decision` and
-//! `refusal`).
+//! The files beside them have the inputs (`thresholds` and `schedule`) and the results (`decision`,
+//! `refusal` and `warning`).
 
 mod decision;
 mod evidence;
@@ -19,6 +19,7 @@ mod refusal;
 mod rule;
 mod schedule;
 mod thresholds;
+mod warning;
 mod words;
 
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
@@ -43,6 +44,7 @@ pub use rule::surge::Surge;
 pub use rule::target;
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
+pub(crate) use warning::{Strain, Warning, WarningKind, Warnings};
 pub(crate) use words::capacity::{format_estimate, format_rate, format_requests};
 pub(crate) use words::explain::{Explanation, NAME_WIDTH, first_fitting};
 pub(crate) use words::explain_need::explain_wait;

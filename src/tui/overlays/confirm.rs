@@ -21,7 +21,7 @@ use crate::control::worker::{
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, Urgency};
 use crate::model::findings::{Level, Place};
-use crate::model::policy::{Refusal, ScalingAction};
+use crate::model::policy::{Refusal, ScalingAction, Warning};
 use crate::model::release::{UnneededSnapshot, droplet_names};
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_wait, name_change};
@@ -546,7 +546,7 @@ fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
         title: format!("{}?", capitalize(verb)),
         text: with_wait(&summary.text.effect(), Urgency::Next, context),
         remarks: String::new(),
-        warnings: warnings(context, summary.warnings),
+        warnings: warnings(context, summary.warnings.texts()),
         requests: summary.requests.iter().map(describe_request).collect(),
         button: Some(verb),
         effect: ConfirmedEffect {
@@ -658,7 +658,7 @@ pub(super) fn warnings(context: &Context, mut warnings: Vec<String>) -> Vec<Stri
     warnings.iter().map(|warning| context.complete(&context.sentence(warning))).collect()
 }
 
-fn limit_warning(context: &Context, absent: DropletId) -> Option<String> {
+fn limit_warning(context: &Context, absent: DropletId) -> Option<Warning> {
     context.cluster.assessment()?.limit_warning(&[absent], context.cluster.observation.as_ref()?)
 }
 
@@ -719,7 +719,7 @@ fn explain_operation(context: &Context, change: &Change) -> Dialog {
         remarks: context.advise(&remarks),
         warnings: warnings(
             context,
-            [Vec::from_iter(opposite_advice(context, kind)), plan.warnings].concat(),
+            [Vec::from_iter(opposite_advice(context, kind)), plan.warnings.texts()].concat(),
         ),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),

@@ -458,6 +458,31 @@ async fn a_rollback_does_not_step_aside_for_another_one() {
     assert_eq!(tokio::join!(bench.roll_back(), colleague).0, Ok(()));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a_harder_time() {
+    let cases = [(45.0, 80.0, true), (45.0, 48.0, false), (80.0, 45.0, false)];
+    for (percent, later_percent, asks_again) in sample(1, cases) {
+        let bench = rush(BY_ID).await;
+        bench.set_cpu(3, percent);
+        sleep(MINUTE * 10).await;
+        let lock = || bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        lock();
+        let laptop = bench.control_loop(PERSON, false);
+        sleep(SECOND * 20).await;
+        send(&laptop, Change::Detach(bench.suspect())).await;
+        sleep(SECOND).await;
+
+        bench.set_cpu(3, later_percent);
+        sleep(MINUTE * 4).await;
+        lock();
+        sleep(MINUTE * 7).await;
+
+        let events = state(&laptop).events;
+        let has_asked = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        assert_eq!((has_asked, bench.is_suspect_out()), (asks_again, !asks_again), "{events:#?}");
+    }
+}
+
 /// Returns the kind, the droplet and the text of the only record that ends an operation.
 fn only_end(writer: &JournalWriter) -> [Option<String>; 3] {
     for _ in 0..600 {

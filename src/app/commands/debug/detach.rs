@@ -78,7 +78,7 @@ fn offer(
     member: &Member,
     console: Console,
 ) -> Result<bool, Failure> {
-    let reason = safe(&capitalize(&shortage.reason), console.style);
+    let reason = safe(&capitalize(&shortage.reason.to_string()), console.style);
     console.print(&console.style.wrap(&format!("{reason}.\n")))?;
     console.print(&text::plan(addition, console.style))?;
 

@@ -38,7 +38,10 @@ pub fn find_overload(
 /// Warns if the learned limit hardly allows for one of the batches to be out of service.
 pub fn limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
     let assessment = &evaluation.assessment;
-    batches.iter().find_map(|batch| assessment.limit_warning(batch, &evaluation.observation))
+    let warning = batches
+        .iter()
+        .find_map(|batch| assessment.limit_warning(batch, &evaluation.observation))?;
+    Some(warning.to_string())
 }
 
 /// The clones that a series needs before it starts.

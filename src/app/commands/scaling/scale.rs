@@ -22,7 +22,7 @@ use crate::control::scaling::{
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, Observation, Role, format_duration, start_sentence};
-use crate::model::policy::{Assessment, Policy, Refusal};
+use crate::model::policy::{Assessment, Policy, Refusal, Warning};
 use crate::util::amount::plural;
 
 /// `scale` waits for a clone that is on its way, and for the substitute that autoscaling adds for it.
@@ -426,7 +426,7 @@ pub(crate) fn add_time(
 }
 
 /// Warns if the droplets that remain in service can hardly handle the current load.
-fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
+fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<Warning> {
     let Evaluation { observation, policy, .. } = evaluation;
     if let Change::Down(Selection::Droplets(removed)) = &plan.change {
         return evaluation.assessment.removal_warning(removed, observation, policy);
@@ -437,7 +437,8 @@ fn overload_warning(plan: &Plan, evaluation: &Evaluation) -> Option<String> {
 
 /// Makes the commands that a plan suggests reach the session's cluster.
 pub(crate) fn add_command_flags(plan: &mut Plan, session: &Session) {
-    for text in plan.text.texts_mut().chain(&mut plan.warnings) {
+    let claims = plan.warnings.0.iter_mut().map(|warning| &mut warning.claim);
+    for text in plan.text.texts_mut().chain(claims) {
         *text = session.command_flags.complete(text);
     }
 }
@@ -523,7 +524,7 @@ impl Preview {
             text: text::plan(plan, style),
             document: json::planned(plan),
             requests: plan.requests.clone(),
-            warnings: plan.warnings.clone(),
+            warnings: plan.warnings.texts(),
         }
     }
 

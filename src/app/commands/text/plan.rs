@@ -19,7 +19,7 @@ pub fn plan(plan: &Plan, style: Style) -> String {
         text.extend(plan.text.to_string().lines().map(|line| safe(line, style) + "\n"));
     }
 
-    for warning in &plan.warnings {
+    for warning in &plan.warnings.texts() {
         text += &finding_line(Level::Warning, warning, style);
     }
     text

@@ -15,7 +15,7 @@ use crate::model::cluster::{
     Membership, PROTECT_TAG, Problem, RETIRED_TAG, Role, UNPREPARED_TAG, short_list,
 };
 use crate::model::findings::attach_command;
-use crate::model::policy::{NotChanged, Refusal};
+use crate::model::policy::{NotChanged, Refusal, Warnings};
 use crate::model::release::WaitingBase;
 use crate::util::amount::plural;
 
@@ -75,7 +75,7 @@ pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let first = clones.first().ok_or(Refusal::NothingToAttach)?;
     let first_plan = plan(first.droplet.id, context)?;
 
-    let mut warnings = Vec::new();
+    let mut warnings = Warnings::default();
     let outdated: Vec<&Member> =
         clones.iter().copied().filter(|clone| observation.is_outdated(clone, spec)).collect();
     if !outdated.is_empty() {

@@ -12,7 +12,7 @@ use crate::model::cluster::{
     Absence, Advice, DETACHED_TAG, Droplet, DropletId, LoadBalancer, Member, Membership, Milestone,
     Observation, PROTECT_TAG, Remedy, Role, Stage, TakeOut, elapsed,
 };
-use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal};
+use crate::model::policy::{LoadEstimate, LoadLevel, NotChanged, Policy, Refusal, Strain, Warning};
 use crate::model::release::Rollout;
 use crate::util::amount::plural;
 
@@ -61,7 +61,13 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         // `up` would be refused while clones are being added.
         let has_new_clones = observation.members.iter().any(|clone| observation.is_expected(clone));
         if has_new_clones && observation.is_attended() {
-            plan.warnings.push(format!("{}. New droplets are on their way", shortage.reason));
+            let mut warning = shortage.reason;
+            warning
+                .figures
+                .as_mut()
+                .unwrap_or(&mut warning.claim)
+                .push_str(". New droplets are on their way");
+            plan.warnings.push(warning);
         } else {
             plan.text.remarks = Some(shortage.advice().then("."));
             plan.warnings.push(shortage.reason);
@@ -73,7 +79,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 /// What a cluster would lack without one of its droplets.
 pub struct Shortage {
     /// A sentence without its capital letter and full stop.
-    pub reason: String,
+    pub reason: Warning,
     /// How many clones make up for the droplet.
     pub clones: usize,
 }
@@ -87,23 +93,23 @@ impl Shortage {
         if check_minimum(*id, observation, policy.min).is_err() {
             let min = policy.min.max(1);
             let reason = format!("the minimum of {} needs {name}", plural(min, "healthy droplet"));
-            return Some(Self { reason, clones: min.saturating_sub(others).max(1) });
+            return Some(Self { reason: reason.into(), clones: min.saturating_sub(others).max(1) });
         }
         if !member.serves() {
             return None;
         }
 
         let load = LoadEstimate::without(&[*id], observation, policy)?;
-        let consequence = match load.level {
+        let (strain, consequence) = match load.level {
             LoadLevel::Fine => return None,
             LoadLevel::AboveTarget => {
-                format!("would be {}", load.metric.format(load.after))
+                (Strain::AboveTarget, format!("would be {}", load.metric.format(load.after)))
             }
-            LoadLevel::Overloaded => "they would be overloaded".to_owned(),
+            LoadLevel::Overloaded => (Strain::Overloaded, "they would be overloaded".to_owned()),
         };
         let now = format!("{} is {}", load.metric.title(), load.metric.format(load.now));
-        let reason =
-            format!("without {name}, the others have more to do: {now} now, and {consequence}");
+        let claim = format!("without {name}, the others have more to do");
+        let reason = Warning::of_load(strain, claim, format!("{now} now, and {consequence}"));
         Some(Self { reason, clones: 1 })
     }
 

@@ -29,7 +29,7 @@ use crate::model::cluster::{
     Cost, Droplet, DropletId, FailureClass, Health, Intake, Member, Observation, REBOOTING_TAG,
     Role,
 };
-use crate::model::policy::{NotRemovable, Refusal};
+use crate::model::policy::{NotRemovable, Refusal, Warning, WarningKind, Warnings};
 
 /// The operation ended before it worked on the clone.
 const UNCHANGED: ResultText = ResultText::unfinished(["was not changed", "were not changed"]);
@@ -53,7 +53,7 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     let ids: Vec<DropletId> = clones.iter().map(|clone| clone.droplet.id).collect();
 
     let mut warnings = context.check_scaling(&ids)?;
-    warnings.extend(removal_warnings(&clones, context));
+    warnings.extend(removal_warnings(&clones, context).0);
     if let Some(limit) = &limit {
         warnings.push(format!("only {} of {wanted} clones can be removed: {limit}", clones.len()));
     }
@@ -120,11 +120,11 @@ fn choose_all<'a>(selection: &Selection, context: &PlanContext<'a>) -> Result<Ch
     Ok(Choice { clones, wanted, limit: None })
 }
 
-fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Vec<String> {
+fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Warnings {
     let PlanContext { observation, spec, .. } = *context;
-    let mut warnings = Vec::new();
+    let mut warnings = Warnings::default();
     if let Some(failure) = observation.mass_failure() {
-        warnings.push(failure.to_string());
+        warnings.push(Warning::new(WarningKind::MassFailure, failure.to_string()));
     }
     if spec.lacks_drain() && clones.iter().any(|clone| !clone.is_off()) {
         let text = "running jobs will be interrupted, because `clone.drain` is not set";

@@ -28,7 +28,7 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
 
     if let Some(limits) = limits {
         plan.text = describe(limits, context)?.into();
-        plan.warnings = warnings(limits, context);
+        plan.warnings.extend(warnings(limits, context));
         plan.requests.extend(ApiRequest::add_tag(&limits.tag(&spec.clone_prefix), base.droplet.id));
     }
     for tag in limit_tags(observation, &spec.clone_prefix) {

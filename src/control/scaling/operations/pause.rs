@@ -6,7 +6,7 @@ use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, Phase, Plan, PlannedDroplet, PlannedDroplets};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{Observation, Pause};
-use crate::model::policy::Refusal;
+use crate::model::policy::{Refusal, Warnings};
 
 /// Returns the tags that this pause replaces, including expired and lost ones.
 fn replaced_pause_tags(
@@ -35,7 +35,7 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
         requests.push(ApiRequest::delete_tag(&tag));
     }
 
-    let mut warnings = Vec::new();
+    let mut warnings = Warnings::default();
     if pause.is_some() && observation.releasing.is_some() {
         warnings.push(
             "a pause also holds the running release and its rollback, so a failing \

@@ -20,7 +20,9 @@ use crate::io::cloud::{ApiRequest, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation,
 };
-use crate::model::policy::{NotChanged, NotReleased, Refusal, RemainingLoad};
+use crate::model::policy::{
+    NotChanged, NotReleased, Refusal, RemainingLoad, Warning, WarningKind, Warnings,
+};
 use crate::util::advice;
 
 const REBOOTED: ResultText = ResultText::new(["was rebooted and is back in service"; 2]);
@@ -91,8 +93,8 @@ fn describe(member: &Member, method: RebootMethod, observation: &Observation) ->
     PlanLine::Droplet { action: format!("{verb} {name} (id {id})"), course }
 }
 
-fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Vec<String> {
-    let mut warnings = Vec::new();
+fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Warnings {
+    let mut warnings = Warnings::default();
     if method == RebootMethod::PowerCycle {
         warnings.push("cutting the power loses data that is not on disk yet".to_owned());
     }
@@ -100,7 +102,7 @@ fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Vec<
         warnings.push("it is not drained first, so running jobs are interrupted".to_owned());
     }
     if let Some(failure) = observation.mass_failure() {
-        warnings.push(failure.to_string());
+        warnings.push(Warning::new(WarningKind::MassFailure, failure.to_string()));
     }
     warnings
 }

@@ -28,7 +28,7 @@ use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag,
     REBOOTING_TAG, Release, Stage, UNPREPARED_TAG, elapsed, legacy, parse_replaces,
 };
-use crate::model::policy::Refusal;
+use crate::model::policy::{Refusal, Warnings};
 use crate::model::release::Rollout;
 
 const LEFT_TO_ROLLBACK: ResultText = ResultText::new(["will be removed by the rollback"; 2]);
@@ -70,7 +70,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         change: Change::Recover,
         text: format!("Finish or undo the operations on {}.", names.join(", ")).into(),
         count_after: observation.count(),
-        warnings: Vec::new(),
+        warnings: Warnings::default(),
         // What an addition needs is only known step by step.
         requests: with_lock(removals),
         droplets: PlannedDroplets::Existing { clones },

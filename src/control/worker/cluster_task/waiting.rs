@@ -14,6 +14,7 @@ use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{EventKind, WaitingChange};
 use crate::model::cluster::{DropletId, Urgency};
 use crate::model::findings::Level;
+use crate::model::policy::{Warning, Warnings};
 
 /// A replacement runs beside this task, and needs a moment to take the lock.
 const HEAD_START: Duration = Duration::from_secs(20);
@@ -34,7 +35,7 @@ pub(in crate::control::worker) struct ChangeQueue {
 struct Confirmed {
     change: WaitingChange,
     /// The warnings of its plan.
-    warnings: Vec<String>,
+    warnings: Warnings,
 }
 
 impl ChangeQueue {
@@ -90,7 +91,7 @@ impl ClusterTask<'_> {
         let Some(confirmed) = self.inbox.changes.waiting.take() else { return };
 
         let mut warnings = self.warnings(&confirmed.change);
-        warnings.retain(|new| !confirmed.warnings.iter().any(|old| subject(old) == subject(new)));
+        warnings.0.retain(|new| !confirmed.warnings.iter().any(|old| old.covers(new)));
         if warnings.is_empty() {
             if matches!(confirmed.change, WaitingChange::Replacement(_)) {
                 self.inbox.changes.head_start_until = Some(Instant::now() + HEAD_START);
@@ -98,7 +99,7 @@ impl ClusterTask<'_> {
             self.start_change(confirmed);
         } else {
             let name = confirmed.change.name();
-            let text = format!("{name} has to be confirmed again: {}", warnings.join("; "));
+            let text = format!("{name} has to be confirmed again: {}", warnings.texts().join("; "));
             self.log(EventKind::Finding { level: Level::Warning, droplet: None, text });
             let change = confirmed.change;
             self.record_cancellation(change.kind(), change.droplet(), Cancellation::Unconfirmed);
@@ -149,23 +150,23 @@ impl ClusterTask<'_> {
     }
 
     /// Returns what the dialog would warn of now. A refusal is left to the operation.
-    fn warnings(&self, change: &WaitingChange) -> Vec<String> {
-        let Some(situation) = self.state.situation() else { return Vec::new() };
+    fn warnings(&self, change: &WaitingChange) -> Warnings {
+        let Some(situation) = self.state.situation() else { return Warnings::default() };
         match change {
             WaitingChange::Operation(operation) if operation.kind().id() == Kind::Deploy => {
                 // Each step of a release checks the cluster itself.
-                Vec::new()
+                Warnings::default()
             }
             WaitingChange::Operation(operation) => {
                 let Ok(mut plan) = situation.plan_in_turn(&operation.change) else {
-                    return Vec::new();
+                    return Warnings::default();
                 };
                 plan.warnings.extend(self.limit_warning(&operation.change));
                 plan.warnings
             }
             WaitingChange::Replacement(replacement) => {
                 let Ok(plan) = situation.plan_replacement_in_turn(replacement.droplet) else {
-                    return Vec::new();
+                    return Warnings::default();
                 };
                 let mut warnings = plan.summary().warnings;
                 warnings.extend(replacement.difference_to(&plan).map(str::to_owned));
@@ -174,7 +175,7 @@ impl ClusterTask<'_> {
         }
     }
 
-    fn limit_warning(&self, change: &Change) -> Option<String> {
+    fn limit_warning(&self, change: &Change) -> Option<Warning> {
         let absent = change.absent_droplet()?;
         self.state.assessment()?.limit_warning(&[absent], self.state.observation.as_ref()?)
     }
@@ -230,10 +231,4 @@ impl ClusterTask<'_> {
         });
         guard
     }
-}
-
-/// Returns how a warning begins. Its numbers and its advice change with every sample.
-fn subject(warning: &str) -> String {
-    let start = warning.split([':', '(', ',']).next().unwrap_or_default();
-    start.chars().filter(|c| c.is_alphabetic()).collect()
 }

@@ -5,14 +5,19 @@ use std::fmt;
 use super::capacity::{format_estimate, format_rate};
 use crate::model::cluster::{DropletId, Metric, Observation};
 use crate::model::policy::{
-    Assessment, CapacityEstimate, CapacitySource, Fit, LoadEstimate, Policy, RemainingLoad,
+    Assessment, CapacityEstimate, CapacitySource, Fit, LoadEstimate, Policy, RemainingLoad, Strain,
+    Warning,
 };
 use crate::util::amount::plural;
 
 impl Assessment {
     /// Warns if the learned limit hardly allows for these droplets to be out of service. Such plans
     /// judge the processors themselves, with [`RemainingLoad`].
-    pub fn limit_warning(&self, absent: &[DropletId], observation: &Observation) -> Option<String> {
+    pub fn limit_warning(
+        &self,
+        absent: &[DropletId],
+        observation: &Observation,
+    ) -> Option<Warning> {
         let capacity = self.capacity?;
         let staying = count_staying(absent, observation)?;
         if capacity.source(staying) != CapacitySource::LearnedLimit {
@@ -27,7 +32,7 @@ impl Assessment {
         leaving: &[DropletId],
         observation: &Observation,
         policy: &Policy,
-    ) -> Option<String> {
+    ) -> Option<Warning> {
         let staying = count_staying(leaving, observation)?;
 
         let capacity = self.capacity_without(leaving);
@@ -57,53 +62,61 @@ fn count_staying(leaving: &[DropletId], observation: &Observation) -> Option<usi
 
 impl CapacityEstimate {
     /// Returns the warning for a plan that leaves this many droplets, if they can hardly cope.
-    pub fn warning(&self, droplets: usize) -> Option<String> {
-        let risk = match self.fit(self.traffic.rate, droplets) {
+    pub fn warning(&self, droplets: usize) -> Option<Warning> {
+        let (strain, risk) = match self.fit(self.traffic.rate, droplets) {
             Fit::Proven | Fit::Untested => return None,
             Fit::Doubtful => {
-                return Some(
-                    "visitors suffer already, and fewer droplets may make that worse".to_owned(),
-                );
+                let claim = "visitors suffer already, and fewer droplets may make that worse";
+                return Some(claim.to_owned().into());
             }
-            Fit::Tight => "responses may get slow",
-            Fit::Overloaded => "the cluster would be overloaded",
+            Fit::Tight => (Strain::Tight, "responses may get slow"),
+            Fit::Overloaded => (Strain::Overloaded, "the cluster would be overloaded"),
         };
-        Some(format!(
-            "{risk}: requests are at {}, and {} can take about {} ({})",
+        let figures = format!(
+            "requests are at {}, and {} can take about {} ({})",
             format_rate(self.traffic.rate),
             plural(droplets, "droplet"),
             format_estimate(self.total_of(droplets as f64)),
             self.describe_source(droplets)
-        ))
+        );
+        Some(Warning::of_load(strain, risk, figures))
     }
 }
 
 impl LoadEstimate {
     /// Returns the warning for a plan that overloads the cluster.
-    pub fn overload_warning(&self) -> Option<String> {
+    pub fn overload_warning(&self) -> Option<Warning> {
         if !self.is_overloaded() {
             return None;
         }
 
-        let title = self.metric.title();
-        let now = self.metric.format(self.now);
-        let warning = format!("the cluster would be overloaded: {title} is {now} now");
-        match self.needed {
-            Some(needed) => {
-                Some(format!("{warning}, and this load needs {}", plural(needed, "droplet")))
-            }
-            None => Some(warning),
+        let mut figures =
+            format!("{} is {} now", self.metric.title(), self.metric.format(self.now));
+        if let Some(needed) = self.needed {
+            figures = format!("{figures}, and this load needs {}", plural(needed, "droplet"));
         }
+        Some(Warning::of_load(Strain::Overloaded, "the cluster would be overloaded", figures))
     }
 }
 
 impl RemainingLoad {
     /// Returns the warning for a plan, if the remaining droplets would be too busy.
-    pub fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<Warning> {
         if self.is_overloaded() {
-            return Some(format!("requests may fail: {self}"));
+            return Some(Warning::of_load(
+                Strain::Overloaded,
+                "requests may fail",
+                self.to_string(),
+            ));
         }
-        self.is_tight().then(|| format!("responses may get slow: {self}"))
+        if self.is_tight() {
+            return Some(Warning::of_load(
+                Strain::Tight,
+                "responses may get slow",
+                self.to_string(),
+            ));
+        }
+        None
     }
 
     /// Describes it in a clause without a capital letter or full stop.

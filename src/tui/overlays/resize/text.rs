@@ -361,7 +361,8 @@ impl<'a> Text<'a> {
         let cluster = self.context.cluster;
         let leaving = leaving_now(self.proposal)?;
         let assessment = self.context.cluster.assessment()?;
-        assessment.removal_warning(leaving, cluster.observation.as_ref()?, &cluster.policy)
+        let observation = cluster.observation.as_ref()?;
+        Some(assessment.removal_warning(leaving, observation, &cluster.policy)?.to_string())
     }
 
     fn advice(&self) -> Vec<Line<'static>> {
@@ -379,9 +380,9 @@ impl<'a> Text<'a> {
                 texts.extend(opposite_advice(self.context, plan.change.kind()));
             }
             texts.extend(self.tight_load());
-            texts.extend_from_slice(&plan.warnings);
+            texts.extend(plan.warnings.texts());
             if let Some(limits) = self.proposal.plan_of_limits() {
-                texts.extend(limits.warnings);
+                texts.extend(limits.warnings.texts());
             }
             let sentences = warnings(self.context, texts);
             lines.extend(sentences.into_iter().map(|text| warning(text, self.context)));

@@ -182,5 +182,6 @@ impl<'a> RollingCommand<'a> {
 fn load_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
     let Evaluation { observation, policy, .. } = evaluation;
     let loads = batches.iter().filter_map(|it| RemainingLoad::without(it, observation, policy));
-    loads.max_by(|left, right| left.after_percent.total_cmp(&right.after_percent))?.warning()
+    let highest = loads.max_by(|left, right| left.after_percent.total_cmp(&right.after_percent))?;
+    Some(highest.warning()?.to_string())
 }

@@ -11,7 +11,7 @@ use crate::app::program::screen::StepEnd;
 use crate::control::scaling::{Change, Plan, PlannedDroplets};
 use crate::control::worker::{ReleaseEnd, ReleaseError};
 use crate::model::cluster::{Observation, RETIRED_TAG, ReleaseKind, start_sentence};
-use crate::model::policy::NotReleased;
+use crate::model::policy::{NotReleased, Warnings};
 use crate::model::release::{
     Aftermath, Deployment, ReleaseProgress, Rollout, describe_end, describe_rejection,
     lasting_rollback_command,
@@ -169,7 +169,7 @@ impl DeployCommand<'_> {
             text: text.to_string().into(),
             droplets: PlannedDroplets::Existing { clones: Vec::new() },
             count_after: observation.count(),
-            warnings: Vec::new(),
+            warnings: Warnings::default(),
             requests: Vec::new(),
             limit: None,
         };

@@ -1,0 +1,101 @@
+//! A reason to reconsider a plan. A confirmed change that has waited is asked about again if it has gained
+//! one, so a warning has a kind that stays the same while its figures change.
+
+use std::fmt;
+use std::ops::Deref;
+
+use serde::{Serialize, Serializer};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Warning {
+    kind: WarningKind,
+    pub claim: String,
+    /// The measurements that follow the claim, after a colon.
+    pub figures: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WarningKind {
+    Load(Strain),
+    MassFailure,
+    Unfinished,
+    SetAside,
+    Paused,
+    EarlierFailure,
+    /// The claim has no figures, so another claim is another warning.
+    Fixed,
+}
+
+/// How hard the droplets that remain would have to work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Strain {
+    AboveTarget,
+    Tight,
+    Overloaded,
+}
+
+impl Warning {
+    pub(crate) fn new(kind: WarningKind, claim: impl Into<String>) -> Self {
+        Self { kind, claim: claim.into(), figures: None }
+    }
+
+    pub(crate) fn of_load(strain: Strain, claim: impl Into<String>, figures: String) -> Self {
+        Self { figures: Some(figures), ..Self::new(WarningKind::Load(strain), claim) }
+    }
+
+    /// Returns true if a person who has accepted this warning has accepted the later one, too.
+    pub(crate) fn covers(&self, later: &Self) -> bool {
+        match (self.kind, later.kind) {
+            (WarningKind::Load(accepted), WarningKind::Load(strain)) => strain <= accepted,
+            (WarningKind::Fixed, WarningKind::Fixed) => self.claim == later.claim,
+            (accepted, kind) => accepted == kind,
+        }
+    }
+}
+
+impl From<String> for Warning {
+    fn from(claim: String) -> Self {
+        Self::new(WarningKind::Fixed, claim)
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.figures {
+            Some(figures) => write!(f, "{}: {figures}", self.claim),
+            None => f.write_str(&self.claim),
+        }
+    }
+}
+
+impl Serialize for Warning {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// The warnings of a plan. A plain text is added as a warning without figures.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Warnings(pub Vec<Warning>);
+
+impl Warnings {
+    pub fn push(&mut self, warning: impl Into<Warning>) {
+        self.0.push(warning.into());
+    }
+
+    pub fn extend(&mut self, warnings: impl IntoIterator<Item = impl Into<Warning>>) {
+        self.0.extend(warnings.into_iter().map(Into::into));
+    }
+
+    pub fn texts(&self) -> Vec<String> {
+        self.iter().map(Warning::to_string).collect()
+    }
+}
+
+impl Deref for Warnings {
+    type Target = [Warning];
+
+    fn deref(&self) -> &[Warning] {
+        &self.0
+    }
+}
