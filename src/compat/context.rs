@@ -8,7 +8,9 @@ use ratatui::layout::Rect;
 use super::worker::{AppState, ClusterState};
 use crate::config::keymap::KeyContext;
 use crate::config::keymap::released::KeyAction;
+use crate::control::scaling::Change;
 use crate::model::cluster::{Advice, DropletId, Member, Remedy};
+use crate::tui::Request;
 use crate::tui::{self, App, Live, Options, RecordedPast, Settings, Target, Targets, Theme};
 
 /// The state on the screen in its released form, once [`App::context`] has needed it.
@@ -85,12 +87,35 @@ impl<'a> Context<'a> {
             && let Some((command, following)) = after.split_once('`')
         {
             advice = match before.strip_suffix("run ") {
-                Some(words) => advice.then(words).run(Remedy::command(command)),
-                None => advice.then(before).name(Remedy::command(command)),
+                Some(words) => advice.then(words).run(self.remedy_of(command)),
+                None => advice.then(before).name(self.remedy_of(command)),
             };
             rest = following;
         }
         self.original.advise(&advice.then(rest))
+    }
+
+    /// Finds out which key a command has. Only other programs give advice as text.
+    fn remedy_of(&self, command: &str) -> Remedy {
+        use crate::config::keymap::{KeyAction, KeyOperation};
+
+        let line = command.to_owned();
+        let Some(arguments) = command.strip_prefix("dropscale ") else {
+            return Remedy::Command(line);
+        };
+        match (self.original.parse_command)(arguments, &self.original) {
+            Ok(Request::Press(KeyAction::RollBack)) => Remedy::RollBack { line },
+            Ok(Request::Press(KeyAction::NewRelease)) => Remedy::Release,
+            Ok(Request::Press(KeyAction::Limits)) => Remedy::ChangeLimits,
+            Ok(Request::Press(KeyAction::Ssh)) => Remedy::LogInAnywhere,
+            Ok(Request::Press(KeyAction::Operate(KeyOperation::Up))) => Remedy::AddDroplet,
+            Ok(Request::Operate(Change::PowerOn(droplet))) => Remedy::PowerOn { droplet, line },
+            Ok(Request::Operate(Change::Attach(droplet))) => Remedy::Attach { droplet, line },
+            Ok(Request::Operate(Change::Detach(droplet))) => Remedy::Detach(droplet),
+            Ok(Request::Replace(droplet)) => Remedy::Replace(droplet),
+            Ok(Request::Ssh(droplet)) => Remedy::LogIn { droplet, line },
+            _ => Remedy::Command(line),
+        }
     }
 
     pub fn sentence(&self, text: &str) -> String {

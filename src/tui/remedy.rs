@@ -1,14 +1,15 @@
 //! Carries out a remedy in the interface: with a key, or else with a line for the palette.
 
-use super::command::{CommandError, Request};
+use super::command::CommandError;
 use super::status::removal::OwnRemoval;
 use super::tab::Tab;
 use super::view::Context;
 use super::widgets::RunningOperation;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::{Change, is_spare};
+use crate::control::scaling::is_spare;
 use crate::control::worker::WaitingChange;
 use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy, Role, SeriesHold};
+use crate::model::release::lasting_rollback_command;
 
 /// A key that does the same as a remedy.
 pub struct RemedyKey<'a> {
@@ -100,22 +101,36 @@ impl<'a> Context<'a> {
             Remedy::ChangeLimits | Remedy::RaiseMaximum => (KeyAction::Limits, None),
             Remedy::Detach(id) => (KeyAction::Operate(KeyOperation::Detach), Some(*id)),
             Remedy::Replace(id) => (KeyAction::Replace, Some(*id)),
-            Remedy::Command(line) => match (self.parse_command)(own_command(line)?, self).ok()? {
-                Request::Press(action) => (action, None),
-                Request::Operate(Change::PowerOn(id)) => {
-                    (KeyAction::Operate(KeyOperation::PowerOn), Some(id))
-                }
-                Request::Ssh(id) => (KeyAction::Ssh, Some(id)),
-                Request::Replace(id) => (KeyAction::Replace, Some(id)),
-                Request::Operate(Change::Detach(id)) => {
-                    (KeyAction::Operate(KeyOperation::Detach), Some(id))
-                }
-                Request::Operate(Change::Attach(id)) => {
-                    (KeyAction::Operate(KeyOperation::Attach), Some(id))
-                }
-                _ => return None,
-            },
+            Remedy::PowerOn { droplet, .. } if self.manages(*droplet) => {
+                (KeyAction::Operate(KeyOperation::PowerOn), Some(*droplet))
+            }
+            Remedy::Attach { droplet, .. }
+                if self.manages(*droplet) && self.cluster.spec.has_load_balancer() =>
+            {
+                (KeyAction::Operate(KeyOperation::Attach), Some(*droplet))
+            }
+            Remedy::LogIn { droplet, .. } => (KeyAction::Ssh, Some(*droplet)),
+            Remedy::LogInAnywhere => (KeyAction::Ssh, None),
+            Remedy::Release => (KeyAction::NewRelease, None),
+            Remedy::RollBack { .. } => (KeyAction::RollBack, None),
+            Remedy::RollBackFrom { line } if self.is_rollback_of_key(line) => {
+                (KeyAction::RollBack, None)
+            }
+            Remedy::PowerOn { .. }
+            | Remedy::Attach { .. }
+            | Remedy::RollBackFrom { .. }
+            | Remedy::Command(_) => return None,
         })
+    }
+
+    fn manages(&self, id: DropletId) -> bool {
+        self.member(id).is_some_and(|member| member.role != Role::Guest)
+    }
+
+    /// Returns true while the key would roll back the same version as this command.
+    fn is_rollback_of_key(&self, line: &str) -> bool {
+        let of_key = self.cluster.observation.as_deref().and_then(lasting_rollback_command);
+        self.cluster.release_after_snapshot().is_none() && of_key.as_deref() == Some(line)
     }
 
     fn palette_line(&self, remedy: &Remedy) -> Option<String> {

@@ -205,7 +205,7 @@ impl Problem {
                 .to_owned(),
             Self::SnapshotDeleted { earlier, .. } => {
                 return Advice::new("until you release another one with ")
-                    .name(Remedy::command("dropscale deploy"))
+                    .name(Remedy::Release)
                     .then(format!(", {earlier} is used"));
             }
             Self::NotReleased { newest, .. } => {

@@ -16,13 +16,45 @@ pub enum Remedy {
     /// These name a clone by its ID, because a later clone can get its name.
     Detach(DropletId),
     Replace(DropletId),
-    /// Any other command line, such as one that a released type carries as text.
+    /// `line` names the droplet as a shell needs it, and uses `doctl` for one that dropscale does not manage.
+    PowerOn {
+        droplet: DropletId,
+        line: String,
+    },
+    Attach {
+        droplet: DropletId,
+        line: String,
+    },
+    LogIn {
+        droplet: DropletId,
+        line: String,
+    },
+    /// Logs in to the droplet that looks worst.
+    LogInAnywhere,
+    Release,
+    /// Rolls back whatever was released last.
+    RollBack {
+        line: String,
+    },
+    /// Only rolls back the version that `line` names.
+    RollBackFrom {
+        line: String,
+    },
+    /// A command line for which the interface has no key.
     Command(String),
 }
 
 impl Remedy {
     pub fn command(line: impl Into<String>) -> Self {
         Self::Command(line.into())
+    }
+
+    /// Returns the rollback of one version if there is a command for that, and else a plain one.
+    pub(crate) fn rollback(lasting_line: Option<&str>) -> Self {
+        match lasting_line {
+            Some(line) => Self::RollBackFrom { line: line.to_owned() },
+            None => Self::RollBack { line: "dropscale rollback".to_owned() },
+        }
     }
 }
 
@@ -38,7 +70,14 @@ impl fmt::Display for Remedy {
             Self::RaiseMaximum => f.write_str("dropscale limits --max NUMBER --until 4h"),
             Self::Detach(id) => write!(f, "dropscale detach {id}"),
             Self::Replace(id) => write!(f, "dropscale replace {id}"),
-            Self::Command(line) => f.write_str(line),
+            Self::LogInAnywhere => f.write_str("dropscale ssh"),
+            Self::Release => f.write_str("dropscale deploy"),
+            Self::PowerOn { line, .. }
+            | Self::Attach { line, .. }
+            | Self::LogIn { line, .. }
+            | Self::RollBack { line }
+            | Self::RollBackFrom { line }
+            | Self::Command(line) => f.write_str(line),
         }
     }
 }

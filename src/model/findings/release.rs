@@ -16,6 +16,8 @@ use crate::model::release::{
 /// After this many unhealthy clones in a row, their version is the suspect.
 const SUSPICIOUS_FAILURES: u32 = 3;
 
+const UNDO: &str = "dropscale deploy --undo";
+
 /// A problem with a release, or with state that the base droplet has lost.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(missing_docs, reason = "`what` says what each variant means")]
@@ -122,8 +124,7 @@ fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<Rel
         return None;
     }
 
-    let command =
-        if can_roll_back(observation) { "dropscale deploy --undo" } else { "dropscale deploy" };
+    let command = if can_roll_back(observation) { UNDO } else { "dropscale deploy" };
     Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
 }
 
@@ -248,14 +249,19 @@ impl ReleaseFinding {
         match self {
             Self::Blocked(blockage) => blockage.way_out(),
             Self::BaseServesRejected { command: None, .. } => {
-                Advice::new("correct it and ").run(Remedy::command("dropscale deploy"))
+                Advice::new("correct it and ").run(Remedy::Release)
             }
             Self::BaseServesRejected { command: Some(command), .. } => {
                 with("let a clone take its place with ", &format!("{command} --retire-base"))
             }
             Self::NotServed { command, .. } => with("add a clone with ", command),
             Self::ClonesFail { command, .. } => {
-                with("if the snapshot is the cause, replace it with ", lasting.unwrap_or(command))
+                let remedy = match (lasting, *command) {
+                    (Some(_), _) => Remedy::rollback(lasting),
+                    (None, UNDO) => Remedy::RollBack { line: UNDO.to_owned() },
+                    (None, _) => Remedy::Release,
+                };
+                Advice::new("if the snapshot is the cause, replace it with ").name(remedy)
             }
             Self::TagsLost => {
                 with("the next operation puts them back, and so does ", "dropscale doctor --fix")

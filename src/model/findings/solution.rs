@@ -1,8 +1,24 @@
 //! What to do about each kind of finding.
 
-use super::{FindingGroup, FindingKind};
+use super::{Finding, FindingGroup, FindingKind};
 use crate::model::cluster::{Advice, DropletId, LoadBalancer, Remedy, StuckDrain};
 use crate::util::advice;
+
+impl Finding {
+    /// Returns what its command does. `Finding` is released, so it only holds the line.
+    pub(crate) fn remedy(&self) -> Option<Remedy> {
+        let line = self.command.clone()?;
+        Some(match (&self.kind, self.droplet) {
+            (FindingKind::Off, Some(droplet)) => Remedy::PowerOn { droplet, line },
+            (
+                FindingKind::Detached | FindingKind::TakenOut | FindingKind::Untagged { .. },
+                Some(droplet),
+            ) => Remedy::Attach { droplet, line },
+            (FindingKind::DiskFull { .. }, Some(droplet)) => Remedy::LogIn { droplet, line },
+            _ => Remedy::Command(line),
+        })
+    }
+}
 
 impl FindingGroup<'_> {
     /// Describes what to do, with all commands. Empty if there is nothing to do.
@@ -64,8 +80,9 @@ impl FindingGroup<'_> {
             FindingKind::NobodyScales { host, .. } => {
                 format!("check `dropscale auto --watch` on {host}").into()
             }
-            FindingKind::ServerErrors { released: Some(_), .. } => Advice::new("to roll back, ")
-                .run(Remedy::command(command.unwrap_or("dropscale rollback"))),
+            FindingKind::ServerErrors { released: Some(_), .. } => {
+                Advice::new("to roll back, ").run(Remedy::rollback(command))
+            }
             FindingKind::ServerErrors { .. } => {
                 Advice::new("find the cause with ").name(Remedy::SummarizeLogs)
             }
@@ -125,14 +142,14 @@ impl FindingGroup<'_> {
                 self.or_remove(self.with_command(format!("put {them} back")))
             }
             FindingKind::Outdated => {
-                run(command.unwrap_or("dropscale deploy")).then(format!(" to replace {them}"))
+                let release = command.map_or(Remedy::Release, Remedy::command);
+                Advice::default().run(release).then(format!(" to replace {them}"))
             }
             FindingKind::BaseNotReplaced if command.is_none() => "update it by hand".into(),
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
-            FindingKind::FailsCheck => self.or_replace(
-                Advice::new(format!("check {them} with ")).name(Remedy::command("dropscale ssh")),
-            ),
+            FindingKind::FailsCheck => self
+                .or_replace(Advice::new(format!("check {them} with ")).name(Remedy::LogInAnywhere)),
             FindingKind::Unhealthy => {
                 self.or_replace(self.number("check its server", "check their servers"))
             }
@@ -150,8 +167,8 @@ impl FindingGroup<'_> {
     /// Adds the command for the first droplet.
     fn with_command(&self, solution: impl Into<Advice>) -> Advice {
         let solution = solution.into();
-        let Some(command) = &self.first().command else { return solution };
-        solution.then(self.number(" with ", ", starting with ")).name(Remedy::command(command))
+        let Some(remedy) = self.first().remedy() else { return solution };
+        solution.then(self.number(" with ", ", starting with ")).name(remedy)
     }
 
     fn or_remove(&self, solution: impl Into<Advice>) -> Advice {

@@ -30,7 +30,7 @@ pub fn describe(viewpoint: Viewpoint<'_>) -> Option<Row> {
     }
 
     // A clone that may run a rejected version has no command that puts it back.
-    let mut remedies = Vec::from_iter(clone.command.as_ref().map(Remedy::command));
+    let mut remedies = Vec::from_iter(clone.remedy());
     if clone.is_removable {
         remedies.extend(clone.droplet.map(Remedy::Replace));
     }

@@ -289,8 +289,7 @@ fn deploy(args: &DeployArgs, context: &Context, observation: &Observation) -> Pa
     Ok(Request::Operate(Change::Deploy(deployment.ok_or("There is no release to roll back")?)))
 }
 
-/// Returns the key for a rollback while that does the same. Advice on the screen is parsed for each
-/// frame, so it stops naming the key as soon as that would roll back another version.
+/// Returns the key for a rollback while that does the same.
 fn request_rollback(rollback: Deployment, context: &Context, observation: &Observation) -> Request {
     let is_same_as_key = context.cluster.release_after_snapshot().is_none()
         && Deployment::undo(observation).as_ref() == Some(&rollback);

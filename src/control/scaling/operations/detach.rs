@@ -143,7 +143,8 @@ fn describe(member: &Member, balancer: &LoadBalancer, observation: &Observation)
             .then(" releases it and puts it back.");
     }
     if !observation.may_run_rejected(member) {
-        let attach = Remedy::Command(observation.command_for("attach", droplet));
+        let line = observation.command_for("attach", droplet);
+        let attach = Remedy::Attach { droplet: droplet.id, line };
         let how = if member.role == Role::Base { " unchanged" } else { "" };
         text = text.then(format!(" To put it back{how}, ")).run(attach).then(".");
     }

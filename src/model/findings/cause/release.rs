@@ -42,7 +42,7 @@ pub(super) fn find(
 
     // Notifications quote the step, so its command has to be harmless an hour later.
     let step = match lasting_rollback_command(observation) {
-        Some(command) => Advice::new("to roll back, ").run(Remedy::Command(command)),
+        Some(line) => Advice::new("to roll back, ").run(Remedy::RollBackFrom { line }),
         None => Advice::default(),
     };
     Some(LikelyCause::of_cluster(CauseKind::Release, summary, String::new(), step))

@@ -142,10 +142,11 @@ fn blame_disks(signs: &Signs<'_>, suspects: &Suspects<'_>) -> LikelyCause {
             suspects.number("is", "are")
         )
     };
-    let login = signs.evidence.observation.command_for("ssh", &suspects.0[0].droplet);
+    let first = &suspects.0[0].droplet;
+    let line = signs.evidence.observation.command_for("ssh", first);
     let step = Advice::new("free some space")
         .then(suspects.number(" with ", ", starting with "))
-        .name(Remedy::Command(login));
+        .name(Remedy::LogIn { droplet: first.id, line });
     let cause =
         suspects.accuse(CauseKind::FullDisk, &describe(suspects.names()), String::new(), step);
     cause.with_brief(describe(suspects.counted()))

@@ -9,7 +9,7 @@ mod unreleased;
 use jiff::civil::DateTime;
 
 use super::{Deployment, Rollout};
-use crate::model::cluster::{ClusterSpec, Observation, ReleaseState};
+use crate::model::cluster::{ClusterSpec, Observation, ReleaseState, Remedy};
 use crate::util::advice;
 
 /// A suggested command, and for how long it is harmless.
@@ -18,19 +18,30 @@ pub(crate) struct AdvisedCommand {
     pub line: String,
     /// Whether it is still harmless after other releases and rollbacks.
     pub is_lasting: bool,
+    /// Whether it does nothing but roll the release back.
+    pub is_rollback: bool,
 }
 
 impl AdvisedCommand {
     pub fn lasting(line: impl Into<String>) -> Self {
-        Self { line: line.into(), is_lasting: true }
+        Self { line: line.into(), is_lasting: true, is_rollback: false }
     }
 
     pub fn for_now(line: impl Into<String>) -> Self {
-        Self { line: line.into(), is_lasting: false }
+        Self { line: line.into(), is_lasting: false, is_rollback: false }
     }
 
     pub fn with_option(self, option: &str) -> Self {
-        Self { line: format!("{} {option}", self.line), ..self }
+        Self { line: format!("{} {option}", self.line), is_rollback: false, ..self }
+    }
+
+    pub fn remedy(&self) -> Remedy {
+        let line = self.line.clone();
+        match (self.is_rollback, self.is_lasting) {
+            (true, true) => Remedy::RollBackFrom { line },
+            (true, false) => Remedy::RollBack { line },
+            (false, _) => Remedy::Command(line),
+        }
     }
 
     /// Returns the words that follow "run" in a message that may be read later.
@@ -132,10 +143,11 @@ impl Rollout<'_> {
 
     /// Returns the command that rolls the release back, or continues its rollback.
     pub(crate) fn command_to_roll_back(&self) -> AdvisedCommand {
-        match lasting_rollback_command(self.observation) {
-            Some(command) => AdvisedCommand::lasting(command),
+        let command = match lasting_rollback_command(self.observation) {
+            Some(line) => AdvisedCommand::lasting(line),
             None => AdvisedCommand::for_now("dropscale rollback"),
-        }
+        };
+        AdvisedCommand { is_rollback: true, ..command }
     }
 
     /// Says who continues the release if this program stops.

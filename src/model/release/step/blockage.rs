@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::cluster::{Advice, Member, Problem, Remedy};
+use crate::model::cluster::{Advice, Member, Problem};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::Rollout;
 use crate::model::release::advice::AdvisedCommand;
@@ -15,23 +15,22 @@ pub struct Blockage {
     advice: &'static str,
     /// The command that lets it go on or end, if dropscale has one.
     pub command: Option<String>,
-    /// Whether that command is still harmless after other releases and rollbacks.
-    is_lasting: bool,
+    /// The same command, with what is known about it.
+    advised: Option<AdvisedCommand>,
 }
 
 impl Blockage {
     /// Says what to do at this moment. Empty if the reason says it.
     pub(crate) fn way_out(&self) -> Advice {
-        match &self.command {
-            Some(command) => Advice::new(self.advice).then(" ").name(Remedy::command(command)),
+        match &self.advised {
+            Some(command) => Advice::new(self.advice).then(" ").name(command.remedy()),
             None => self.advice.into(),
         }
     }
 
     /// Like [`Self::way_out`], for a message that may be read later.
     pub(crate) fn lasting_way_out(&self) -> String {
-        let Some(line) = self.command.clone() else { return self.advice.to_owned() };
-        let command = AdvisedCommand { line, is_lasting: self.is_lasting };
+        let Some(command) = &self.advised else { return self.advice.to_owned() };
         format!("{} {}", self.advice, command.for_later())
     }
 }
@@ -53,9 +52,8 @@ impl WayOut {
     }
 
     fn into_blockage(self, refusal: Refusal) -> Blockage {
-        let is_lasting = self.command.as_ref().is_none_or(|command| command.is_lasting);
-        let command = self.command.map(|command| command.line);
-        Blockage { refusal, advice: self.advice, command, is_lasting }
+        let command = self.command.as_ref().map(|command| command.line.clone());
+        Blockage { refusal, advice: self.advice, command, advised: self.command }
     }
 }
 
