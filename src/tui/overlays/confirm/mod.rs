@@ -2,6 +2,8 @@
 //! were typed before it was drawn do not confirm it, and neither do keys that follow a change of
 //! the plan too quickly. "Cancel" is preselected.
 
+mod text;
+
 use std::time::{Duration, Instant};
 
 use ratatui::Frame;
@@ -10,26 +12,24 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
 
+use text::{
+    advise_protection, end_protection, explain_operation, explain_put_back, explain_replacement,
+    explain_waiting, interrupt_jobs, quit,
+};
+pub(super) use text::{describe_request, opposite_advice, warnings};
+
 use super::ResizeDialog;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::scaling::{
-    Change, Kind, Operation, OperationKind, Plan, PlannedDroplets, ReplacementPlan, Selection,
-};
-use crate::control::worker::{
-    ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
-};
-use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, Urgency};
-use crate::model::findings::{Level, Place};
-use crate::model::policy::{Refusal, ScalingAction, Warning};
-use crate::model::release::{UnneededSnapshot, droplet_names};
-use crate::tui::status::removal::{OwnRemoval, RemovalStage};
-use crate::tui::status::waiting::{describe_wait, name_change};
+use crate::control::scaling::{Change, Kind, PlannedDroplets};
+use crate::control::worker::{Command, WaitingChange};
+use crate::model::cluster::DropletId;
+use crate::model::findings::Level;
+use crate::model::policy::Refusal;
+use crate::tui::status::removal::OwnRemoval;
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{
     PAGE_ROWS, boxed_panel, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
 };
-use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
 /// After the plan has changed, it cannot be confirmed for this long.
@@ -43,8 +43,6 @@ pub(super) const FRAME_COLUMNS: u16 = 4;
 
 /// The rows of the border, the padding and the buttons.
 pub(super) const FRAME_ROWS: usize = 5;
-
-const STILL_READING: &str = "The cluster is still being read. Try again in a moment";
 
 /// Why a confirmation does not count.
 #[derive(Clone, Copy)]
@@ -461,340 +459,4 @@ pub(super) fn draw_buttons(
         context.target(place, Target::Press(action));
         right = place.x.saturating_sub(1);
     }
-}
-
-/// Plans an operation, or explains why that is impossible at the moment.
-fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
-    let situation = context.cluster.situation().ok_or(STILL_READING)?;
-    // Pauses and limits do not have to wait.
-    let plan = if change.kind().id().needs_no_lock() {
-        context.cluster.plan_change(change).ok_or(STILL_READING)?
-    } else {
-        situation.plan_in_turn(change)
-    };
-    plan.map_err(|refusal| context.advise(&context.cluster.explain(&refusal)))
-}
-
-fn plan_replacement(context: &Context, id: DropletId) -> Result<ReplacementPlan, String> {
-    let situation = context.cluster.situation().ok_or(STILL_READING)?;
-    let plan = situation.plan_replacement_in_turn(id);
-    plan.map_err(|why| context.advise(&why.explanation(situation.observation)))
-}
-
-/// Adds to the effect of a change what it would wait for.
-fn with_wait(effect: &Advice, urgency: Urgency, context: &Context) -> String {
-    let effect = context.advise(effect);
-    match describe_wait(urgency, context) {
-        Some(wait) => format!("{effect}\n\n{wait}"),
-        None => effect,
-    }
-}
-
-/// Names the new clones without which the minimum refuses a change. Such a change never goes first.
-fn name_needed_clones(change: &Change, context: &Context) -> Option<String> {
-    let situation = context.cluster.situation()?;
-    let clones = situation.needed_clones(change);
-    if clones.is_empty() { None } else { Some(droplet_names(&clones, situation.observation)) }
-}
-
-/// Shows the change that is waiting, because there is only room for one.
-fn explain_waiting(context: &Context) -> Option<Dialog> {
-    let change = context.cluster.waiting.as_ref()?;
-    let mut lines =
-        vec![format!("You have confirmed this already: {}.", name_change(change, context))];
-    if let WaitingChange::Operation(operation) = change
-        && let Some(clones) = name_needed_clones(&operation.change, context)
-    {
-        lines.push(format!("It waits for {clones}, because the minimum needs the droplet."));
-    } else {
-        lines.extend(describe_wait(change.urgency(), context));
-    }
-
-    let key = context.first_key(KeyContext::Number, KeyAction::Withdraw);
-    if !key.is_empty() {
-        lines.push(format!("Press `{key}` to withdraw it."));
-    }
-    Some(Dialog {
-        title: "A change is waiting".to_owned(),
-        text: lines.join("\n\n"),
-        ..Dialog::default()
-    })
-}
-
-fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
-    let plan = match plan_replacement(context, id) {
-        Ok(plan) => plan,
-        Err(why) => {
-            let text = context.sentence(&why);
-            return Dialog { title: "Replace".to_owned(), text, ..Dialog::default() };
-        }
-    };
-
-    let mut summary = plan.summary();
-    if plan.removes_first() {
-        summary.warnings.extend(limit_warning(context, id));
-    }
-    let confirmed = ConfirmedReplacement {
-        droplet: id,
-        may_remove_first: plan.removes_first(),
-        may_end_protection: plan.ends_protection,
-        only_deletes: plan.only_deletes(),
-    };
-    let replace = Command::Replace { cluster: context.settings.cluster, confirmed };
-    let verb = if plan.only_deletes() { "delete" } else { "replace" };
-    Dialog {
-        title: format!("{}?", capitalize(verb)),
-        text: with_wait(&summary.text.effect(), Urgency::Next, context),
-        remarks: String::new(),
-        warnings: warnings(context, summary.warnings.texts()),
-        requests: summary.requests.iter().map(describe_request).collect(),
-        button: Some(verb),
-        effect: ConfirmedEffect {
-            tasks: vec![Task::Send(replace)],
-            next: plan.ends_protection.then_some(Question::EndProtection(id)),
-            droplets: plan.addition.map(|addition| addition.droplets),
-        },
-    }
-}
-
-fn end_protection(context: &Context, id: DropletId) -> Dialog {
-    let dialog = explain_replacement(context, id);
-    let Some(plan) = plan_replacement(context, id).ok().filter(|plan| plan.ends_protection) else {
-        return dialog;
-    };
-    Dialog {
-        title: "Delete the clone that is out?".to_owned(),
-        text: plan.describe_protection(),
-        button: Some("delete it"),
-        effect: ConfirmedEffect { next: None, ..dialog.effect },
-        ..dialog
-    }
-}
-
-/// Says how to keep a clone that autoscaling or another terminal removes. Waiting would lose it.
-fn advise_protection(id: DropletId, context: &Context) -> Option<String> {
-    let is_own = OwnRemoval::find(context).is_some_and(|own| own.droplets().contains(&id));
-    let observation = context.cluster.observation.as_ref()?;
-    let member = observation.member(id)?;
-    let is_leaving = match context.cluster.running() {
-        Some(operation) => {
-            operation.kind.direction == ScalingAction::Down
-                && operation.droplets().any(|it| it == id)
-        }
-        None => member.is_draining() && observation.lock().is_some(),
-    };
-    if is_own || !is_leaving || !context.cluster.spec.has_load_balancer() {
-        return None;
-    }
-    Some(format!(
-        "{} is about to be deleted, and only a removal that you have started here can be \
-         taken back.\nTo keep it, run `doctl compute droplet tag {id} --tag-name {PROTECT_TAG}` \
-         now, and attach it afterwards.",
-        member.droplet.name
-    ))
-}
-
-fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
-    let refuse = |text| Dialog { title: "Put back".to_owned(), text, ..Dialog::default() };
-    if let [id] = ids
-        && let Some(advice) = advise_protection(*id, context)
-    {
-        return refuse(advice);
-    }
-    let Some(removal) = OwnRemoval::find(context) else {
-        return refuse("The scale-down has ended.".to_owned());
-    };
-
-    let mut droplets = Vec::new();
-    let mut names = Vec::new();
-    let mut obstacles = Vec::new();
-    for clone in removal.clones().filter(|clone| ids.contains(&clone.id)) {
-        let name = clone.name;
-        match clone.stage {
-            RemovalStage::Waiting | RemovalStage::Reversible => {
-                droplets.push(clone.id);
-                names.push(name);
-            }
-            RemovalStage::TooLate => {
-                obstacles.push(format!("It is too late for {name}: its shutdown has begun."));
-            }
-            RemovalStage::Stopped => obstacles.push(format!("The removal of {name} has stopped.")),
-        }
-    }
-    if droplets.is_empty() {
-        return refuse(obstacles.join("\n"));
-    }
-
-    let place = if names.len() == 1 { "it back where it was" } else { "them back where they were" };
-    let put_back = Command::PutBack { cluster: context.settings.cluster, droplets };
-    Dialog {
-        title: "Put back?".to_owned(),
-        text: format!("Stop the removal of {}, and put {place}.", names.join(", ")),
-        warnings: obstacles,
-        button: Some("put back"),
-        effect: ConfirmedEffect { tasks: vec![Task::Send(put_back)], ..ConfirmedEffect::default() },
-        ..Dialog::default()
-    }
-}
-
-/// Returns the warning for a change that the metrics speak against.
-pub(super) fn opposite_advice(context: &Context, kind: &OperationKind) -> Option<String> {
-    let decision = context.cluster.decision.as_ref()?;
-    // A failing droplet makes autoscaling try more, but taking it out is the cure.
-    let has_suspect = context.cause().is_some_and(|it| it.kind.place() == Some(Place::Application));
-    if has_suspect || !are_opposite(decision.wanted, kind.direction) {
-        return None;
-    }
-    Some(format!("the metrics recommend the opposite: {}", context.cluster.why(decision)))
-}
-
-/// Returns the warnings of a plan as sentences, and one more if the API is failing.
-pub(super) fn warnings(context: &Context, mut warnings: Vec<String>) -> Vec<String> {
-    let cluster = context.cluster;
-    if matches!(cluster.connection, ConnectionState::Failing { .. }) {
-        warnings.push("the API is failing, so this may be outdated and may not work".to_owned());
-    }
-
-    warnings.iter().map(|warning| context.complete(&context.sentence(warning))).collect()
-}
-
-fn limit_warning(context: &Context, absent: DropletId) -> Option<Warning> {
-    context.cluster.assessment()?.limit_warning(&[absent], context.cluster.observation.as_ref()?)
-}
-
-fn are_opposite(wanted: ScalingAction, planned: ScalingAction) -> bool {
-    wanted != planned && wanted != ScalingAction::NoChange && planned != ScalingAction::NoChange
-}
-
-pub(super) fn describe_request(request: &ApiRequest) -> String {
-    let body = request.body.as_ref().map_or_else(String::new, |body| format!("\n{body:#}"));
-    format!("{request}{body}")
-}
-
-/// Adds the snapshots that a release would delete to its plan, and returns them.
-fn add_deleted_snapshots(plan: &mut Plan, context: &Context) -> Vec<UnneededSnapshot> {
-    let cluster = context.cluster;
-    let snapshots = context.review().and_then(|review| review.snapshots.as_ref());
-    let (Some(seen), Some((retention, uses))) = (&cluster.observation, snapshots) else {
-        return Vec::new();
-    };
-    plan.add_deleted_snapshots(uses, retention, seen, (&cluster.spec, &cluster.policy))
-}
-
-fn explain_operation(context: &Context, change: &Change) -> Dialog {
-    let kind = change.kind();
-    let mut plan = match plan(context, change) {
-        Ok(plan) => plan,
-        Err(why) => {
-            return Dialog {
-                title: change.title(),
-                text: context.sentence(&why),
-                ..Dialog::default()
-            };
-        }
-    };
-
-    if let Some(id) = change.absent_droplet() {
-        plan.warnings.extend(limit_warning(context, id));
-    }
-    if context.review().is_some_and(|review| review.has_sticky_sessions) {
-        plan.warn_of_sticky_sessions();
-    }
-    let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
-    let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
-
-    let remarks = plan.text.remarks.clone().unwrap_or_default();
-    let run = Command::Run { cluster: context.settings.cluster, operation };
-    let interrupts_jobs = change.question_about_jobs(&context.cluster.spec).is_some();
-    let next = interrupts_jobs.then(|| Question::InterruptJobs(change.clone()));
-
-    Dialog {
-        title: format!("{}?", change.title()),
-        // A plan that needs new clones says itself that it waits for them.
-        text: if kind.id().needs_no_lock() || name_needed_clones(change, context).is_some() {
-            context.advise(&plan.text.effect())
-        } else {
-            with_wait(&plan.text.effect(), change.urgency(), context)
-        },
-        remarks: context.advise(&remarks),
-        warnings: warnings(
-            context,
-            [Vec::from_iter(opposite_advice(context, kind)), plan.warnings.texts()].concat(),
-        ),
-        requests: plan.requests.iter().map(describe_request).collect(),
-        button: Some(kind.button),
-        effect: ConfirmedEffect {
-            tasks: vec![Task::Send(run)],
-            next,
-            droplets: Some(plan.droplets),
-        },
-    }
-}
-
-fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
-    let dialog = explain_operation(context, change);
-    if dialog.button.is_none() {
-        return dialog;
-    }
-    let Some(title) = change.question_about_jobs(&context.cluster.spec) else { return dialog };
-
-    let effect = ConfirmedEffect { next: None, ..dialog.effect };
-    Dialog { title: title.to_owned(), button: Some("interrupt jobs"), effect, ..dialog }
-}
-
-/// Says which confirmed change quitting would drop.
-fn describe_waiting(cluster: &ClusterState) -> Option<String> {
-    let name = &cluster.spec.name;
-    if let Some(WaitingChange::Replacement(confirmed)) = cluster.waiting {
-        let what = if confirmed.only_deletes { "deletion" } else { "replacement" };
-        return Some(format!("A {what} in {name} has not started, and is cancelled."));
-    }
-    let what = match Change::from(cluster.queued.as_ref()?.change.clone()) {
-        Change::Up(clones) => format!("Adding {} to {name}", plural(clones, "droplet")),
-        Change::Down(Selection::Droplets(ids)) => {
-            format!("Removing {} from {name}", plural(ids.len(), "droplet"))
-        }
-        _ if cluster.awaited_snapshot().is_some() => return None,
-        other => format!("{} of {name}", other.kind().name),
-    };
-    Some(format!("{what} has not started, and is cancelled."))
-}
-
-fn quit(context: &Context) -> Dialog {
-    let mut lines = Vec::new();
-    for cluster in &context.state.clusters {
-        if let Some(name) = cluster.awaited_snapshot() {
-            lines.push(format!("Snapshot {name} is still taken, but not released."));
-        }
-        lines.extend(describe_waiting(cluster));
-        let Some(operation) = cluster.running() else { continue };
-        let names = if operation.names().is_empty() {
-            cluster.spec.name.clone()
-        } else {
-            operation.names().join(", ")
-        };
-        let next = if context.state.demo {
-            ""
-        } else {
-            " The next scaling operation, on any machine, finishes it."
-        };
-        lines.push(format!("{} of {names} stops halfway.{next}", operation.kind.activity));
-    }
-
-    if context.state.clusters.iter().any(|cluster| cluster.auto) {
-        let elsewhere = if context.state.demo {
-            ""
-        } else {
-            ", unless `dropscale auto --watch` runs elsewhere"
-        };
-        lines.push(format!("Autoscaling stops{elsewhere}."));
-    }
-    if lines.is_empty() {
-        lines.push("Nothing is running any more.".to_owned());
-    }
-
-    let effect = ConfirmedEffect { tasks: vec![Task::Quit], ..ConfirmedEffect::default() };
-    let title = "Quit?".to_owned();
-    let text = lines.join("\n\n");
-    Dialog { title, text, button: Some("quit"), effect, ..Dialog::default() }
 }
