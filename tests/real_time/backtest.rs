@@ -215,6 +215,11 @@ fn traffic_that_is_too_short_is_not_called_missing() {
     for (text, expected) in [
         (k6.as_str(), "the traffic is too short to replay, because it covers at most 1m"),
         ("time,rps\n0,5\n60,5\n120,5\n180,5\n9000000,5\n", "the last 7 days is too short"),
+        (
+            "time,rps\n2026-01-01,5\n2026-02-01,5\n2026-03-01,5\n2026-04-01,5\n",
+            "rows are 31d apart",
+        ),
+        ("time,rps\n2026-01-01,5\n2026-01-08,5\n2026-01-15,5\n", "rows are 7d apart"),
         ("time,rps\n0,0\n60,0\n", "there are no requests in the last 7 days"),
     ] {
         let (code, err) = replay(text, &[]);

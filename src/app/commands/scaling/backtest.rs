@@ -213,11 +213,16 @@ async fn replay_file(
 
 /// Returns the traffic of a file's last days, or why it cannot be replayed.
 fn require_requests(traffic: Option<Traffic>, trace: &Trace, days: u32) -> Result<Traffic, String> {
+    let has_sparse_rows = trace.samples.len() > 1 && trace.step >= DAY * days;
     let days = plural(days as usize, "day");
     let step = format_duration(trace.step);
     match traffic {
         Some(traffic) if traffic.peak() > 0.0 => Ok(traffic),
         Some(_) => Err(format!("there are no requests in the last {days}")),
+        None if has_sparse_rows => Err(format!(
+            "the rows are {step} apart, which is too far to replay the last {days}. Export the \
+             traffic with a row for each minute or hour"
+        )),
         None if trace.samples.len() > 1 => Err(format!(
             "the traffic of the last {days} is too short to replay, because it only covers {step}. \
              Pass more --days, or check the last date in the file"
