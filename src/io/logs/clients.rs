@@ -106,7 +106,7 @@ impl BalancerTraits {
 
     fn public_hops(&self, request: &Request) -> impl Iterator<Item = IpAddr> {
         let forwarded = request.forwarded_for.as_deref().unwrap_or_default().rsplit(',');
-        let hops = request.address.as_deref().into_iter().chain(forwarded);
+        let hops = request.address.as_deref().unwrap_or_default().rsplit(',').chain(forwarded);
         hops.filter_map(fold::public_address).filter(|address| Some(*address) != self.address)
     }
 }

@@ -170,6 +170,7 @@ fn message_of_text(line: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
+    use proptest::prelude::*;
 
     use super::*;
     use crate::io::logs::LogOrigin;
@@ -215,6 +216,25 @@ mod tests {
         for cloudflare in ["172.70.34.9", "2606:4700::1"] {
             let end = format!(r#""-" "a" "192.0.2.1, 192.0.2.2, {cloudflare}""#);
             assert_eq!(facts(&access("/a", &end), "/").address.as_deref(), Some("192.0.2.2"));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn the_client_can_be_a_list_in_which_the_visitor_precedes_the_proxies(
+            host in "(shop:80 )?",
+            forged in r"((203\.0\.113\.[1-9]|unknown|é), ?){0,2}",
+            visitor in r"198\.51\.100\.[1-9]|2001:db8::[1-9]",
+            proxies in r"(, ?172\.70\.35\.[1-9])?(, ?10\.0\.0\.2)?",
+        ) {
+            let client = format!("{forged}{visitor}{proxies}");
+            let text = access("/a", "").replace("192.0.2.9", &format!("{host}{client}"));
+            let record = serde_json::json!({
+                "ClientHost": client, "DownstreamStatus": 200, "RequestPath": "/a",
+            });
+            for line in [text, record.to_string()] {
+                prop_assert_eq!(facts(&line, "/").address, Some(visitor.clone()), "{}", line);
+            }
         }
     }
 

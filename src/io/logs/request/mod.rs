@@ -43,6 +43,7 @@ pub(crate) struct Request<'a> {
     pub duration_ms: Option<f64>,
     /// `None` if the format has no agent, and `-` or empty if the client sent none.
     pub agent: Option<Cow<'a, str>>,
+    /// The client. Traefik logs the whole list of `X-Forwarded-For` here, with its commas.
     pub address: Option<Cow<'a, str>>,
     pub forwarded_for: Option<Cow<'a, str>>,
     /// Whether the format is that of a web server or proxy, and not of an application.

@@ -38,8 +38,7 @@ pub(super) fn read(line: &str) -> Option<Request<'_>> {
     let mut request = Request { has_server_format: true, stamp: Some(stamp), ..Request::default() };
 
     if read_common(after, &mut request).is_some() {
-        // Two fields for the user follow the address.
-        request.address = before.split_ascii_whitespace().nth_back(2).map(Cow::from);
+        request.address = find_client(before).map(Cow::from);
         return Some(request);
     }
     if read_haproxy(before, after, &mut request).is_some() {
@@ -61,6 +60,24 @@ pub(super) fn read(line: &str) -> Option<Request<'_>> {
         request.status = find_status(line);
     }
     Some(request)
+}
+
+/// Returns the client in the text before the time. It is an address, or a list such as `a, b`.
+fn find_client(before: &str) -> Option<&str> {
+    // Two fields for the user follow the client.
+    let up_to_client = without_last_word(without_last_word(before));
+    let mut prefix = without_last_word(up_to_client);
+    while prefix.ends_with(',') {
+        prefix = without_last_word(prefix);
+    }
+    let client = up_to_client[prefix.len()..].trim_ascii_start();
+    if client.is_empty() { None } else { Some(client) }
+}
+
+fn without_last_word(text: &str) -> &str {
+    let text = text.trim_ascii_end();
+    let end = text.bytes().rposition(|byte| byte.is_ascii_whitespace()).unwrap_or(0);
+    text[..end].trim_ascii_end()
 }
 
 /// Returns the time and the status of a line that starts exactly as in the stock format.
