@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::author::{layer, split_log};
 use super::clients::{BalancerTraits, Sender};
-use super::formats::{MESSAGE_FIELDS, MESSAGE_STARTS};
+use super::formats::{LEVEL_NAMES, MESSAGE_FIELDS, MESSAGE_STARTS};
 use super::request::{Request, find_target, read_request};
 use super::severity::{is_inside_trace, wrapped_line};
 use super::{LogLine, Severity};
@@ -108,11 +108,34 @@ fn error_facts(line: &str) -> LineFacts {
 
     let of_record = message_of_record(line);
     let message = without_record(of_record.as_deref().unwrap_or_else(|| message_of_text(line)));
+    if lacks_message(&message) {
+        return LineFacts::default();
+    }
     LineFacts {
         path: find_target(line).map(|(method, target)| fold::path(Some(method), target)),
         error: Some(fold::message(&message)),
         ..LineFacts::default()
     }
+}
+
+/// Returns true if a text only has a level, such as the `FATAL -- :` that Rails logs in the line
+/// before an exception.
+fn lacks_message(text: &str) -> bool {
+    // Ruby's logger adds the program, and Rails adds tags such as the ID of the request.
+    if let Some((level, rest)) = text.split_once(" -- ")
+        && let Some((program, tags)) = rest.split_once(':')
+        && !program.contains(' ')
+    {
+        let is_tag = |word: &str| word.starts_with('[') && word.ends_with(']');
+        return is_bare_level(level) && tags.split_whitespace().all(is_tag);
+    }
+    is_bare_level(text)
+}
+
+fn is_bare_level(text: &str) -> bool {
+    let word = text.trim_matches(|c: char| !c.is_alphanumeric());
+    let mut names = LEVEL_NAMES.iter().flat_map(|names| names.split('|'));
+    word.is_empty() || names.any(|name| name.eq_ignore_ascii_case(word))
 }
 
 /// Python quotes each line of code with four spaces before it, and that code often names errors.
@@ -277,6 +300,19 @@ mod tests {
             assert!(facts(line, "/").error.is_some(), "{line}");
         }
         assert_eq!(facts("KeyError: 7", "/").error.unwrap().pattern, "KeyError: *");
+    }
+
+    proptest! {
+        #[test]
+        fn only_a_line_with_a_message_is_an_error(
+            start in r"(F, \[2026-12-05T04:12:45\.123456 #7\] )?FATAL -- (shop)?: (\[[a-f0-9-]{1,36}\] ){0,2}|ERROR: |\[error\] ",
+            spaces in " {0,3}",
+            message in "PG::Error|no stock|42",
+        ) {
+            prop_assert_eq!(facts(&format!("{start}{spaces}"), "/").error, None);
+            let with_message = format!("{start}{spaces}{message}");
+            prop_assert!(facts(&with_message, "/").error.is_some());
+        }
     }
 
     #[test]

@@ -230,3 +230,19 @@ fn a_log_of_only_the_failures_never_replaces_the_complete_one() {
     }
     assert_eq!(summarise(&LogSource::Files(Vec::new()), [output]).total.requests, 900);
 }
+
+#[test]
+fn an_exception_of_rails_is_the_only_row_of_its_entry() {
+    for tag in ["", "[5b1c0e7a-41f2-4c3d-9a55-0d6f1e2b7c90] "] {
+        let output = format!(
+            "==> /srv/production.log <==\n\
+             F, [1970-01-01T00:01:00.000000 #7] FATAL -- : {tag}  \n\
+             {tag}NoMethodError (undefined method 'total' for nil):\n\
+             {tag}  \n\
+             {tag}app/controllers/carts_controller.rb:7:in 'show'\n"
+        );
+        let errors = summarise(&LogSource::Files(Vec::new()), [output]).errors;
+        let patterns: Vec<_> = errors.iter().map(|error| &error.pattern).collect();
+        assert!(matches!(patterns[..], [only] if only.contains("NoMethodError")), "{patterns:?}");
+    }
+}
