@@ -32,6 +32,11 @@ impl Caveat {
         Some(Self::new(Level::Warning, text))
     }
 
+    pub fn of_other_sites(summary: &Summary, zone: &TimeZone) -> Vec<Self> {
+        let notes = summary.notes_of_other_sites(zone);
+        notes.into_iter().map(|text| Self::new(Level::Warning, text)).collect()
+    }
+
     pub fn of_slowness(summary: &Summary) -> Option<Self> {
         summary.slowness_note().map(|text| Self::new(Level::Warning, text))
     }

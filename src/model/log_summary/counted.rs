@@ -72,11 +72,11 @@ impl<'a> Counted<'a> {
         Self { paths: fold_paths(self.tally, &self.droplets, Detail::Families), ..self.clone() }
     }
 
-    /// Returns the requests of one log.
-    pub fn of_log(&self, log: NameId) -> Self {
+    /// Returns the requests of some of the logs.
+    pub fn of_logs(&self, is_kept: impl Fn(NameId) -> bool) -> Self {
         let mut narrowed = self.clone();
         for droplet in &mut narrowed.droplets {
-            droplet.retain_requests(|record| record.name(Field::Log) == log);
+            droplet.retain_requests(|record| is_kept(record.name(Field::Log)));
         }
         narrowed
     }

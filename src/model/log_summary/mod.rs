@@ -9,7 +9,7 @@
 //! 2. `counted` chooses the requests that count, without their `copies`, and `paths` finds their rows.
 //! 3. `gaps` says what the logs lack, such as a droplet's `silence`.
 //! 4. `suspect` explains the failures, with `outliers` to compare droplets and `outage` to date them.
-//!    `traffic` finds a busy client, and `slowness` a slow droplet.
+//!    `sites` tells the busiest site from the others. `traffic` finds a busy client, and `slowness` a slow droplet.
 //! 5. `rows` counts the tables, and `text` has the words.
 
 mod copies;
@@ -22,6 +22,7 @@ mod outliers;
 mod paths;
 mod rows;
 mod silence;
+mod sites;
 mod slowness;
 mod suspect;
 mod tally;
@@ -38,6 +39,7 @@ use jiff::Timestamp;
 pub use paths::is_in_row;
 pub use rows::{ErrorRow, Row};
 use slowness::SlowDroplets;
+use suspect::OtherSite;
 pub use suspect::Suspect;
 use tally::Record;
 pub use tally::Tally;
@@ -290,8 +292,9 @@ pub struct Place {
 pub struct Summary {
     pub period: Period,
     pub total: Counts,
-    /// What explains the failures, or else a busy client.
+    /// What explains the failures of the busiest site, or else a busy client.
     pub suspect: Option<Suspect>,
+    other_sites: Vec<OtherSite>,
     busy_client: Option<BusyClient>,
     slow: Option<SlowDroplets>,
     pub gaps: Gaps,
@@ -320,7 +323,9 @@ impl Summary {
         if !summary.gaps.lacks_requests() {
             summary.busy_client = traffic::find_busy_client(counted);
         }
-        if let Some(failures) = suspect::find_failures(counted, summary.total, &expected.unread) {
+        let explanation = suspect::explain_failures(counted, summary.total, &expected.unread);
+        summary.other_sites = explanation.other_sites;
+        if let Some(failures) = explanation.main {
             summary.suspect = Some(failures.suspect);
             summary.failed_until = failures.ended_at;
         } else if let Some(client) = &summary.busy_client

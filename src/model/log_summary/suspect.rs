@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::counted::{Counted, DropletLog};
 use super::outage::{Attempt, Outage};
 use super::outliers::find_outliers;
+use super::sites::find_other_failing_sites;
 use super::tally::{Field, Record};
 use super::traffic::{BusyClient, is_one_client};
 use super::{Counts, MIN_FAILURES, MIN_RATIO, Outcome, Place, RequestFacts, RowKey, fold};
@@ -19,6 +20,9 @@ const MIN_PATH_SHARE_OF_FAILURES: f64 = 0.8;
 
 /// The most logs that are searched for a failing droplet on their own.
 const MAX_SINGLE_LOGS: usize = 3;
+
+/// The most sites that get a note.
+const MAX_OTHER_SITES: usize = 10;
 
 /// The failures in one log are only news if they are this share of all requests. A default server can
 /// fail the few requests of scanners all day.
@@ -75,43 +79,67 @@ impl Suspect {
 }
 
 /// A suspect, and the time of its last failure if the next one is long overdue.
+#[derive(Debug, Clone, PartialEq)]
 pub(super) struct Failures {
     pub suspect: Suspect,
     pub ended_at: Option<Timestamp>,
 }
 
+/// The failures of a site that is not the busiest.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct OtherSite {
+    pub log: String,
+    pub failures: Failures,
+}
+
+/// What explains the failures in all logs.
+#[derive(Default)]
+pub(super) struct Explanation {
+    pub main: Option<Failures>,
+    pub other_sites: Vec<OtherSite>,
+}
+
 /// The requests that a rule is about.
 type Requests<'a> = Vec<(&'a Record, RequestFacts)>;
 
-/// Returns the suspect of the first rule that applies. Nothing is known about the `unread` droplets.
-pub(super) fn find_failures(
+/// Judges the busiest site, and then each other one that fails. Nothing is known about the `unread`
+/// droplets.
+pub(super) fn explain_failures(
     counted: &Counted,
     total: Counts,
     unread: &BTreeSet<DropletId>,
-) -> Option<Failures> {
+) -> Explanation {
     if total.failed + total.unanswered < MIN_FAILURES {
-        return None;
-    }
-    let rules = Rules { counted, total, unread, log: None };
-    if let Some(failures) = find_droplets(counted, None) {
-        return Some(failures);
-    }
-    if rules.is_hanging() {
-        return Some(rules.widespread(Outcome::Unanswered));
-    }
-    if let Some(failures) = rules.find_path() {
-        return Some(failures);
+        return Explanation::default();
     }
 
-    // The most popular products have rows of their own, and still fail with all the others.
-    let families = counted.with_families_of_paths();
-    if let Some(failures) = (Rules { counted: &families, ..rules }).find_path() {
-        return Some(failures);
+    let other_logs = find_other_failing_sites(counted);
+    let of_main = counted.of_logs(|log| !other_logs.contains(&log));
+    let rules = Rules::new(&of_main, unread);
+    let mut main = rules.find_suspect().or_else(|| rules.find_in_single_logs());
+    if main.is_none() && !other_logs.is_empty() {
+        // A droplet that fails where the others work is at fault, whichever site shows that.
+        main = find_droplets(counted, None);
     }
-    if total.is_notable(total.failed) {
-        return Some(rules.widespread(Outcome::Failed));
+
+    let mut other_sites = Vec::new();
+    for id in other_logs.into_iter().take(MAX_OTHER_SITES) {
+        let of_site = counted.of_logs(|log| log == id);
+        let rules = Rules { is_other_site: true, ..Rules::new(&of_site, unread) };
+        if rules.has_only_polls() {
+            continue;
+        }
+
+        let log = counted.names(Field::Log).name(id.into());
+        if main.is_none()
+            && let Some(droplets) = find_droplets(&of_site, Some(log))
+        {
+            main = Some(droplets);
+        } else if let Some(failures) = rules.find_suspect() {
+            other_sites.push(OtherSite { log: log.to_owned(), failures });
+        }
     }
-    rules.find_in_single_logs()
+    Explanation { main, other_sites }
 }
 
 fn find_droplets(counted: &Counted, log: Option<&str>) -> Option<Failures> {
@@ -160,10 +188,47 @@ struct Rules<'a> {
     unread: &'a BTreeSet<DropletId>,
     /// The name of the log, if only one is counted.
     log: Option<&'a str>,
+    /// Whether it is not the busiest site, so that some droplets may not serve it at all.
+    is_other_site: bool,
 }
 
-impl Rules<'_> {
-    /// The requests of a busier site can hide that another one is down.
+impl<'a> Rules<'a> {
+    fn new(counted: &'a Counted<'a>, unread: &'a BTreeSet<DropletId>) -> Self {
+        let total = Counts::of(counted.requests());
+        Self { counted, total, unread, log: None, is_other_site: false }
+    }
+
+    /// Returns the suspect of the first rule that applies.
+    fn find_suspect(self) -> Option<Failures> {
+        if let Some(failures) = find_droplets(self.counted, None) {
+            return Some(failures);
+        }
+        if self.is_hanging() {
+            return Some(self.widespread(Outcome::Unanswered));
+        }
+        if let Some(failures) = self.find_path() {
+            return Some(failures);
+        }
+
+        // The most popular products have rows of their own, and still fail with all the others.
+        let families = self.counted.with_families_of_paths();
+        if let Some(failures) = (Rules { counted: &families, ..self }).find_path() {
+            return Some(failures);
+        }
+        if self.total.is_notable(self.total.failed) {
+            return Some(self.widespread(Outcome::Failed));
+        }
+        None
+    }
+
+    /// A small log can consist of one person's long polls.
+    fn has_only_polls(self) -> bool {
+        let paths = self.counted.count_by(Field::Path, self.counted.requests());
+        let unanswered_paths = paths.iter().filter(|path| path.unanswered > 0).count();
+        self.total.unanswered > self.total.failed && unanswered_paths < 2
+    }
+
+    /// Logs without failures, such as one of static files, can hide that a site is down.
     fn find_in_single_logs(self) -> Option<Failures> {
         let counts = self.counted.count_by(Field::Log, self.counted.requests());
         let mut logs: Vec<_> = (0..).zip(counts).filter(|(_, it)| it.requests > 0).collect();
@@ -174,7 +239,7 @@ impl Rules<'_> {
         logs.retain(|(_, counts)| counts.failed + counts.unanswered >= MIN_FAILURES);
         logs.stable_sort_by_key(|(_, counts)| Reverse(counts.failed + counts.unanswered));
         logs.into_iter().take(MAX_SINGLE_LOGS).find_map(|(log, total)| {
-            let counted = &self.counted.of_log(log);
+            let counted = &self.counted.of_logs(|other| other == log);
             let log = Some(self.counted.names(Field::Log).name(log.into()));
             Rules { counted, total, log, ..self }.find_in_single_log(self.total)
         })
@@ -185,13 +250,9 @@ impl Rules<'_> {
         let is_substantial =
             |count| count as f64 >= MIN_SHARE_OF_ALL_LOGS * of_all_logs.requests as f64;
 
-        // A small log can consist of one person's long polls.
-        let paths = self.counted.count_by(Field::Path, self.counted.requests());
-        let has_only_polls = paths.iter().filter(|path| path.unanswered > 0).count() < 2;
-        if unanswered > failed && has_only_polls {
+        if self.has_only_polls() {
             return None;
         }
-
         if let Some(failures) = find_droplets(self.counted, self.log) {
             return Some(failures);
         }
@@ -287,7 +348,7 @@ impl Rules<'_> {
             let share = |counts: Counts| counts.share(counts.with(outcome)).unwrap_or(0.0);
             if own.with(outcome) > 0 && share(own) * MIN_RATIO >= share(overall) {
                 place.names.push(droplet.name.to_owned());
-            } else if self.lacks_log(droplet, outage.as_ref()) {
+            } else if !self.is_other_site && self.lacks_log(droplet, outage.as_ref()) {
                 place.without_logs += 1;
             }
         }

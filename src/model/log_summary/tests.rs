@@ -312,7 +312,7 @@ fn a_droplet_is_not_accused_of_a_time_that_the_others_have_not_logged() {
 }
 
 #[test]
-fn a_droplet_is_not_accused_of_its_scanner_or_its_further_site() {
+fn a_droplet_is_not_accused_of_its_scanner() {
     let mut scanned = site(&[]);
     add(
         &mut scanned,
@@ -320,13 +320,52 @@ fn a_droplet_is_not_accused_of_its_scanner_or_its_further_site() {
         50,
         &LineFacts { agent: Some("zgrab".to_owned()), ..request("/", 500) },
     );
-    let mut with_staging = site(&[]);
-    for second in 0..50 {
-        with_staging.add(DropletId(3), at(second * 2), "staging.log", &request("/", 500));
+    assert!(matches!(summarise(&mut scanned).suspect, Some(Suspect::Widespread { .. })));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
+
+    #[test]
+    fn a_smaller_site_that_is_down_gets_a_note_and_never_changes_the_suspect(
+        fault in 0..5_usize,
+        requests in 10..140_i64,
+        (droplets, place) in proptest::sample::select(vec![(&[1_u64][..], "web1"), (&[1, 2][..], "web1, web2")]),
+    ) {
+        let mut tally = match fault {
+            0 => site(&[]),
+            1 => site(&[(ALL, 10, "/pay", 500)]),
+            2 => site(&[(&[3], 50, "/", 500)]),
+            3 => site(&[(ALL, 50, "/", 500)]),
+            _ => site(&[(ALL, 200, "/", 499), (ALL, 200, "/cart", 499)]),
+        };
+        let alone = summarise(&mut tally);
+        for id in droplets {
+            for index in 0..requests {
+                let second = at(index * END_S / requests);
+                tally.add(DropletId(*id), second, "staging.log", &request("/", 502));
+            }
+        }
+
+        let summary = summarise(&mut tally);
+        let note = format!("staging.log: 100% of the requests fail, on {place}");
+        prop_assert_eq!(summary.notes_of_other_sites(&TimeZone::UTC), [note]);
+        prop_assert_eq!(summary.suspect, alone.suspect);
     }
-    for mut tally in [scanned, with_staging] {
-        assert!(matches!(summarise(&mut tally).suspect, Some(Suspect::Widespread { .. })));
+}
+
+#[test]
+fn a_rotated_file_and_a_log_with_another_name_are_no_other_sites() {
+    let mut tally = Tally::default();
+    for second in 0..END_S {
+        let (log, status) =
+            if second < 30 { ("old/access.log.1", 500) } else { ("access.log", 200) };
+        for (id, log) in [(1, log), (2, log), (3, "apache2/access.log")] {
+            tally.add(DropletId(id), at(second), log, &request("/", status));
+        }
     }
+    assert_eq!(summarise(&mut tally).notes_of_other_sites(&TimeZone::UTC), [""; 0]);
+    expect(tally, "30% of the requests failed, on all droplets, until 00:00:29");
 }
 
 #[test]
@@ -358,7 +397,7 @@ fn a_single_log_only_speaks_if_all_logs_together_do_not() {
     };
 
     let outage = site(&[(ALL, 100, "/", 500)]);
-    expect(with_log(outage, &[3], 15, "/", 500), "49% of the requests fail, on all droplets");
+    expect(with_log(outage, &[3], 15, "/", 500), "50% of the requests fail, on all droplets");
     expect(
         with_log(only_files(), ALL, 50, "/", 500),
         "100% of the requests fail in b.log, on all droplets",

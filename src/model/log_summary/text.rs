@@ -7,6 +7,7 @@ use jiff::tz::TimeZone;
 
 use super::gaps::{Shortfall, Silence};
 use super::slowness::{Percentile, SlowDroplets};
+use super::suspect::{Failures, OtherSite};
 use super::traffic::BusyClient;
 use super::{Counts, Outcome, Period, Place, Row, RowKey, Summary, Suspect};
 use crate::model::cluster::short_list;
@@ -62,33 +63,14 @@ impl Summary {
     }
 
     fn failure_sentence(&self, zone: &TimeZone) -> Option<Sentence> {
-        let (claim, mut detail) = match self.suspect.as_ref()? {
-            Suspect::Droplets { names, own, others, log, .. } => {
-                let (claim, detail) = self.describe_droplets(names, *own, *others);
-                (claim, in_log(log.as_deref()) + &detail)
-            }
-            Suspect::Path { name, own, place } => (
-                format!("{name} {} on {place}", self.tense("fails", "failed")),
-                format!(", in {} of its requests", share(*own, own.failed)),
-            ),
-            Suspect::Widespread { outcome, own, place, log } => {
-                let share = share(*own, own.with(*outcome));
-                let verb = if *outcome == Outcome::Unanswered {
-                    self.tense("are unanswered", "were unanswered")
-                } else {
-                    self.tense("fail", "failed")
-                };
-                (
-                    format!("{share} of the requests {verb}"),
-                    format!("{}, on {place}", in_log(log.as_deref())),
-                )
-            }
-            Suspect::Client(_) => return None,
-        };
-        if let Some(at) = self.failed_until {
-            detail = format!("{detail}, until {}", clock(at, zone));
-        }
-        Some(Sentence { topic: Topic::Failures, claim, detail })
+        Failures { suspect: self.suspect.clone()?, ended_at: self.failed_until }.sentence(zone)
+    }
+
+    /// Returns a note for each failing site besides the busiest one.
+    pub fn notes_of_other_sites(&self, zone: &TimeZone) -> Vec<String> {
+        let note =
+            |site: &OtherSite| Some(format!("{}: {}", site.log, site.failures.sentence(zone)?));
+        self.other_sites.iter().filter_map(note).collect()
     }
 
     /// Returns the number of requests, unless a busy client says more. Without the logs of some
@@ -113,6 +95,50 @@ impl Summary {
         Some(Sentence { topic: Topic::Gap, claim, detail: format!(". The logs have {total}") })
     }
 
+    /// Returns a note about the droplets that are several times slower than the others.
+    pub fn slowness_note(&self) -> Option<String> {
+        let SlowDroplets { names, percentile, own_ms, usual_ms } = self.slow.as_ref()?;
+        let figure = if *percentile == Percentile::P95 { "p95" } else { "median" };
+        Some(format!(
+            "{}: slow, with a {figure} of {} where the others have {}",
+            short_list(names, String::clone),
+            format_ms(*own_ms),
+            format_ms(*usual_ms),
+        ))
+    }
+}
+
+impl Failures {
+    fn sentence(&self, zone: &TimeZone) -> Option<Sentence> {
+        let (claim, mut detail) = match &self.suspect {
+            Suspect::Droplets { names, own, others, log, .. } => {
+                let (claim, detail) = self.describe_droplets(names, *own, *others);
+                (claim, in_log(log.as_deref()) + &detail)
+            }
+            Suspect::Path { name, own, place } => (
+                format!("{name} {} on {place}", self.tense("fails", "failed")),
+                format!(", in {} of its requests", share(*own, own.failed)),
+            ),
+            Suspect::Widespread { outcome, own, place, log } => {
+                let share = share(*own, own.with(*outcome));
+                let verb = if *outcome == Outcome::Unanswered {
+                    self.tense("are unanswered", "were unanswered")
+                } else {
+                    self.tense("fail", "failed")
+                };
+                (
+                    format!("{share} of the requests {verb}"),
+                    format!("{}, on {place}", in_log(log.as_deref())),
+                )
+            }
+            Suspect::Client(_) => return None,
+        };
+        if let Some(at) = self.ended_at {
+            detail = format!("{detail}, until {}", clock(at, zone));
+        }
+        Some(Sentence { topic: Topic::Failures, claim, detail })
+    }
+
     /// Returns a claim and its detail.
     fn describe_droplets(&self, names: &[String], own: Counts, others: Counts) -> (String, String) {
         let subject = short_list(names, String::clone);
@@ -133,19 +159,7 @@ impl Summary {
     }
 
     fn tense(&self, present: &'static str, past: &'static str) -> &'static str {
-        if self.failed_until.is_some() { past } else { present }
-    }
-
-    /// Returns a note about the droplets that are several times slower than the others.
-    pub fn slowness_note(&self) -> Option<String> {
-        let SlowDroplets { names, percentile, own_ms, usual_ms } = self.slow.as_ref()?;
-        let figure = if *percentile == Percentile::P95 { "p95" } else { "median" };
-        Some(format!(
-            "{}: slow, with a {figure} of {} where the others have {}",
-            short_list(names, String::clone),
-            format_ms(*own_ms),
-            format_ms(*usual_ms),
-        ))
+        if self.ended_at.is_some() { past } else { present }
     }
 }
 

@@ -74,7 +74,7 @@ pub async fn run(
     }
     let summary = digest.summarise(query.since, until, &[], &expected);
 
-    let mut caveats = Vec::new();
+    let mut caveats = Caveat::of_other_sites(&summary, &TimeZone::UTC);
     if is_sticky {
         caveats.extend(Caveat::of_sticky_sessions(&summary));
     }
