@@ -433,6 +433,7 @@ impl LogsPage {
             let zone = &context.options.zone;
             caveats.extend(Caveat::of_gaps(summary, &self.digest.notices, observation, zone));
         }
+        caveats.extend(Caveat::of_other_sites(summary, &context.options.zone));
         caveats.extend(Caveat::of_slowness(summary));
         caveats
     }
