@@ -13,7 +13,8 @@ followed=
 
 # Prints the first time after byte $2 of file $1. Fails for an unknown format.
 time_at() {
-  stamp=$(tail -c "+$2" "$1" 2>/dev/null | head -n 20 | sed -nE '1d
+  # The first line is skipped, because it may be incomplete. At the first byte, an empty one is added.
+  stamp=$({ [ "$2" -gt 1 ] || echo; tail -c "+$2" "$1"; } 2>/dev/null | head -n 20 | sed -nE '1d
     s|^[^[]*\[([0-9]{2})/([A-Za-z]{3})/([0-9]{4}):([0-9:]{8} [-+][0-9]{4})\].*|\1 \2 \3 \4|p; t
     s|^([0-9/]{10} [0-9:]{8}) .*|\1|p; t
     s|^\{.*"ts":([0-9]{10})[.,].*|@\1|p; t
@@ -42,13 +43,28 @@ reaches_into_period() {
   [ -s "$1" ] && [ "$(date -r "$1" +%s)" -ge "$since" ]
 }
 
-# Lists the rotated files of log $1 that reach into the period, the oldest first. Caddy puts the date
-# before the extension.
+# Lists the rotated files of log $1, the newest first. Caddy puts the date before the extension.
 # shellcheck disable=SC2012
-list_rotated() {
+list_all_rotated() {
   ls -dt -- "$1"[.-][0-9]* "${1%.*}"[.-][0-9]*."${1##*.}".gz 2>/dev/null | while IFS= read -r rotated; do
     case $rotated in *[0-9]) ;; *) is_compressed "$rotated" || continue ;; esac
-    [ -s "$rotated" ] || continue
+    [ ! -s "$rotated" ] || printf '%s\n' "$rotated"
+  done
+}
+
+# Says when log $1 begins, if that is inside the period. A rotation may have moved its older lines to a
+# folder or a name that this script does not know.
+report_beginning() {
+  oldest=$(list_all_rotated "$1" | tail -n 1)
+  oldest=${oldest:-$1}
+  if ! is_compressed "$oldest" && first=$(time_at "$oldest" 1) && [ "$first" -gt "$since" ]; then
+    printf '%s\n' "${mark}begins $first ${1#"$root"/}"
+  fi
+}
+
+# Lists the rotated files of log $1 that reach into the period, the oldest first.
+list_rotated() {
+  list_all_rotated "$1" | while IFS= read -r rotated; do
     reaches_into_period "$rotated" || break
     printf '%s\n' "$rotated"
   done | tac
@@ -80,6 +96,7 @@ choose_rotated() {
 print_rotated() {
   for log; do
     [ -f "$log" ] || continue
+    report_beginning "$log"
     all_rotated=$(choose_rotated "$log")
     [ -n "$all_rotated" ] || continue
 
@@ -256,6 +273,7 @@ print_web_logs() {
     parts=$(find_parts "$log" "$log_size")
     count=0
     [ -z "$parts" ] || count=$(($(count_lines "$parts")))
+    [ -z "$parts" ] || is_error_log "$log" || report_beginning "$log"
     is_error_log "$log" || total=$((total + (count < lines ? count : lines)))
     followed="$followed$((log_size + 1)) $log$newline"
     shift

@@ -20,6 +20,8 @@ const CHECK_THE_SERVER: &str = "Check the health and the web server";
 /// The first requests of a clone that has just joined are counted within this time.
 const FIRST_LINES_DELAY: Duration = Duration::from_secs(10);
 
+const DAY: Duration = Duration::from_secs(86_400);
+
 impl Caveat {
     fn new(level: Level, text: impl Into<String>) -> Self {
         Self { level, text: text.into() }
@@ -60,7 +62,38 @@ impl Caveat {
         }
         caveats.extend(Self::of_empty_logs(summary, notices, observation));
         caveats.extend(Self::of_silences(summary, zone));
+        caveats.extend(Self::of_late_logs(summary, notices, observation, zone));
         caveats
+    }
+
+    /// Names the droplets whose logs begin inside the period, although the droplets are older.
+    fn of_late_logs(
+        summary: &Summary,
+        notices: &Notices,
+        observation: &Observation,
+        zone: &TimeZone,
+    ) -> Option<Self> {
+        let period = summary.period;
+        let mut names = Vec::new();
+        let mut known_since = None;
+        for member in &observation.members {
+            if let Some(&begins_at) = notices.beginnings.get(&member.droplet.id)
+                && begins_at > period.since
+                && member.droplet.created_at < period.since
+            {
+                names.push(LogOrigin::new(&member.droplet).name.clone());
+                known_since = known_since.max(Some(begins_at));
+            }
+        }
+
+        let time_format = if period.length() < DAY { "%T" } else { "%F %T" };
+        let time = zone.to_datetime(known_since?).strftime(time_format);
+        let names = short_list(&names, String::clone);
+        let text = format!(
+            "{names}: requests are only known since {time}. The log begins then, and no older file \
+             was found"
+        );
+        Some(Self::new(Level::Warning, text))
     }
 
     /// Names the droplets that have logged no request in the whole period.

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use jiff::Timestamp;
+
 use super::MAX_LINES_PER_SECOND;
 use crate::io::ssh::SshError;
 use crate::util::amount::plural;
@@ -27,9 +29,10 @@ pub enum LogNotice {
     Removed,
 }
 
-/// Starts a message that is meant for the summary, and is not shown. A variant of its own would
-/// change the public type.
+/// These start the messages that are meant for the summary, and are not shown. Variants of their own
+/// would change the public type.
 const COMPLETE_SINCE: &str = "the log is complete since second ";
+const BEGINS_AT: &str = "the log begins at second ";
 
 impl LogNotice {
     /// Tells the summary that lines are missing before this second since 1970.
@@ -41,6 +44,17 @@ impl LogNotice {
     pub(super) fn complete_since_s(&self) -> Option<i64> {
         let Self::Message(text) = self else { return None };
         text.strip_prefix(COMPLETE_SINCE)?.parse().ok()
+    }
+
+    /// Tells the summary that a log begins at this second since 1970, and has no older file.
+    pub(super) fn begins_at(second: i64) -> Self {
+        Self::Message(format!("{BEGINS_AT}{second}"))
+    }
+
+    /// Returns the time of a notice from [`Self::begins_at`].
+    pub(super) fn beginning(&self) -> Option<Timestamp> {
+        let Self::Message(text) = self else { return None };
+        Timestamp::from_second(text.strip_prefix(BEGINS_AT)?.parse().ok()?).ok()
     }
 
     /// Returns true if the log could not be read.

@@ -1,8 +1,11 @@
 //! What is missing in the logs that are shown, and why.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::sync::Arc;
+
+use jiff::Timestamp;
 
 use super::{LogNotice, LogOrigin, MAX_DROPLETS};
 use crate::model::cluster::{DropletId, short_list};
@@ -27,10 +30,17 @@ pub struct Notices {
     all: Vec<(Arc<LogOrigin>, LogNotice)>,
     /// The number of droplets that are not read, because there are too many.
     pub left_out: usize,
+    /// When the main log of a droplet begins, if no older file was found.
+    pub(super) beginnings: BTreeMap<DropletId, Timestamp>,
 }
 
 impl Notices {
     pub fn add(&mut self, origin: Arc<LogOrigin>, mut notice: LogNotice) {
+        if let Some(at) = notice.beginning() {
+            self.beginnings.insert(origin.id, at);
+            return;
+        }
+
         let replaces_all = matches!(notice, LogNotice::Connected | LogNotice::Removed);
         let replaced = self.all.extract_if(.., |(other, old)| {
             *other == origin && (replaces_all || is_replaced(old, &notice))

@@ -186,11 +186,12 @@ impl LineParser {
             }
             "note" if is_for_summary => return Err(message(value)),
             "cut" if is_for_summary => self.cut_log = Some(value.to_owned()),
-            "complete" if is_for_summary => {
+            "complete" | "begins" if is_for_summary => {
                 if let Some((second, log)) = value.split_once(' ')
                     && let Ok(complete_since_s) = second.parse()
                 {
-                    self.cuts.push(Cut { log: log.to_owned(), complete_since_s });
+                    let is_beginning = word == "begins";
+                    self.cuts.push(Cut { log: log.to_owned(), complete_since_s, is_beginning });
                 }
             }
             "web" => return Ok(Vec::from_iter(self.parse_web_line(value))),
@@ -220,7 +221,8 @@ impl LineParser {
         if self.cut_log.as_deref() == Some(path) && !has_no_time {
             self.cut_log = None;
             // The cut can be in the middle of a second.
-            self.cuts.push(Cut { log: path.to_owned(), complete_since_s: line.at.as_second() + 1 });
+            let complete_since_s = line.at.as_second() + 1;
+            self.cuts.push(Cut { log: path.to_owned(), complete_since_s, is_beginning: false });
         }
         Some(line)
     }

@@ -1,5 +1,6 @@
 //! Keeps the newest lines of a droplet's past, and says from when on they are complete.
 
+use std::collections::BTreeMap;
 use std::vec::Drain;
 
 use super::parse::message;
@@ -16,18 +17,42 @@ pub struct Cut {
     /// The end of its path.
     pub log: String,
     pub complete_since_s: i64,
+    /// Whether no older file was found, so that the log may also be new. That only earns a note,
+    /// because a new clone would otherwise shorten the period of all droplets.
+    pub is_beginning: bool,
 }
 
 impl Cut {
     /// Returns true if the log has a good part of the droplet's requests. The cut of a small site's log
     /// must not shorten the period, in which an outage of the main site could then be missing.
-    fn shortens_period(&self, lines: &[LogLine]) -> bool {
+    fn is_of_main_log(&self, lines: &[LogLine]) -> bool {
         let later = lines.iter().filter(|line| line.at.as_second() >= self.complete_since_s);
         let of_files =
             later.filter(|line| line.source.contains('/') && !is_error_log(&line.source));
         let own = of_files.clone().filter(|line| line.source.ends_with(&self.log)).count();
         !is_error_log(&self.log) && own * 3 >= of_files.count()
     }
+
+    /// Returns true if the older lines were read as a log of their own, such as `access.1.log` or
+    /// `old/access.log.1`. Such a log starts with the same word, and ends where this one begins.
+    fn has_predecessor(&self, lines: &[LogLine]) -> bool {
+        /// A server writes to a rotated file for a moment after it has opened the new one.
+        const OVERLAP_S: i64 = 5;
+
+        let mut last_seconds = BTreeMap::new();
+        for line in lines {
+            last_seconds.insert(line.source.as_str(), line.at.as_second());
+        }
+        last_seconds.into_iter().any(|(log, last_s)| {
+            !log.ends_with(&self.log)
+                && first_word_of_name(log) == first_word_of_name(&self.log)
+                && last_s <= self.complete_since_s + OVERLAP_S
+        })
+    }
+}
+
+fn first_word_of_name(path: &str) -> Option<&str> {
+    path.rsplit('/').next()?.split(['.', '-', '_']).next()
 }
 
 fn is_error_log(path: &str) -> bool {
@@ -118,8 +143,12 @@ impl PastLines {
             sink.notify(LogNotice::complete_since(first.at.as_second() + 1)).await;
             self.lines.append(&mut self.spared);
         }
-        for cut in cuts.iter().filter(|cut| cut.shortens_period(&self.lines)) {
-            sink.notify(LogNotice::complete_since(cut.complete_since_s)).await;
+        for cut in cuts.iter().filter(|cut| cut.is_of_main_log(&self.lines)) {
+            if !cut.is_beginning {
+                sink.notify(LogNotice::complete_since(cut.complete_since_s)).await;
+            } else if !cut.has_predecessor(&self.lines) {
+                sink.notify(LogNotice::begins_at(cut.complete_since_s)).await;
+            }
         }
 
         self.keep_newest_errors(query);
@@ -214,11 +243,22 @@ mod tests {
         let mut sources = ["nginx/shop.log"; 9];
         sources[8] = "nginx/blog.log";
         for (log, count) in [("nginx/shop.log", 1), ("nginx/blog.log", 0), ("nginx/error.log", 0)] {
-            let cut = Cut { log: log.to_owned(), complete_since_s: 3 };
+            let cut = Cut { log: log.to_owned(), complete_since_s: 3, is_beginning: false };
             assert_eq!(
                 read(&sources, &[cut], 100).await.0,
                 vec![LogNotice::complete_since(3); count]
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_log_only_begins_late_if_no_other_file_has_its_older_lines() {
+        for (earlier, count) in
+            [("nginx/blog.log", 1), ("nginx/access.1.log", 0), ("nginx/old/access.log.1", 0)]
+        {
+            let sources = [earlier, "nginx/access.log", "nginx/access.log"];
+            let cut = Cut { log: sources[1].to_owned(), complete_since_s: 2, is_beginning: true };
+            assert_eq!(read(&sources, &[cut], 100).await.0, vec![LogNotice::begins_at(2); count]);
         }
     }
 }

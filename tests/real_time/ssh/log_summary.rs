@@ -67,7 +67,10 @@ fn the_logs_of_real_servers_show_who_is_behind_a_problem() {
         }
         servers.wait_for_logs();
         let (code, document) = summary(&fleet, &["--since", "5m"]);
-        assert_eq!((code, &document["notes"]), (0, &json!([])), "{document:#}");
+        // Emptying the logs has the effect of a rotation to another folder.
+        let mut notes = document["notes"].as_array().unwrap().iter();
+        let has_other_notes = notes.any(|note| !note.to_string().contains("only known since"));
+        assert!(code == 0 && !has_other_notes, "{document:#}");
         document
     };
 
@@ -220,6 +223,29 @@ fn a_rotated_log_that_is_not_read_shortens_the_period() {
 
     let (_, short) = summary(&fleet, &["--since", "5m"]);
     assert_eq!((&short["shortened"], &short["notes"]), (&json!(false), &json!([])));
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+#[cfg_attr(has_sshd, ignore = "slow: .ci/run runs it")]
+fn a_log_that_begins_inside_the_period_says_from_when_it_is_known() {
+    let fleet = stock_fleet(0);
+    let is_noted = |flags: &[&str]| {
+        let (_, document) = summary(&fleet, &[flags, &["--since", "1h"]].concat());
+        document["notes"].to_string().contains("base: requests are only known since ")
+    };
+    let (old, new) = (requests(1, 7200, "/a", 200), requests(3, 60, "/a", 200));
+
+    for flags in [&[][..], &["--file", "~/log/nginx/access.log"]] {
+        fleet.write("base/log/nginx/access.log", &new);
+        assert!(is_noted(flags));
+        fleet.write("base/log/nginx/access.log", &format!("{old}{new}"));
+        assert!(!is_noted(flags));
+    }
+
+    fleet.write("base/log/nginx/access.log.1", &old);
+    fleet.write("base/log/nginx/access.log", &new);
+    assert!(!is_noted(&[]));
 }
 
 #[test]
