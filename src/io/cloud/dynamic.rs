@@ -15,11 +15,13 @@ use futures::future::BoxFuture;
 
 use super::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
-    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
+    PoolListing, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary,
+    Usage, Window,
 };
 use crate::model::cluster::{
     BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
-    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent,
+    Size,
 };
 
 /// Declares [`DynCloud`] with these requests, and forwards each to [`Cloud`].
@@ -97,8 +99,10 @@ requests! {
     detach(id: &'a LoadBalancerId, droplets: &'a [DropletId]) -> ();
     pool_members() -> Vec<DropletId>;
     pools() -> Vec<Pool>;
+    pool_listing() -> PoolListing;
     pool_images() -> Vec<String>;
     pool_history(pool: &'a str) -> Vec<PoolEvent>;
+    pool_changes(pool: &'a str) -> Vec<PoolChange>;
     firewalls() -> Vec<Firewall>;
     assign_to_project(project: &'a str, id: DropletId) -> ();
     tags() -> Vec<TagSummary>;

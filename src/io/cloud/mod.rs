@@ -33,12 +33,13 @@ pub use types::{
     TagSummary, Usage, Window,
 };
 #[doc(hidden)]
-pub use types::{DropletListing, RebootMethod, SnapshotListing};
+pub use types::{DropletListing, PoolListing, RebootMethod, SnapshotListing};
 
 use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
     BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
-    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent,
+    Size,
 };
 
 /// The environment variables that may contain the API token, in order of precedence. Other programs
@@ -234,6 +235,12 @@ pub trait Cloud: Send + Sync + 'static {
         async { Ok(Vec::new()) }
     }
 
+    /// Like [`Self::pools`], with their statuses and the reasons why members are unhealthy.
+    #[doc(hidden)]
+    fn pool_listing(&self) -> impl Future<Output = Result<PoolListing>> + Send {
+        async { Ok(PoolListing { pools: self.pools().await?, ..PoolListing::default() }) }
+    }
+
     /// Returns the image in the template of each Autoscale Pool, by ID or by name.
     #[doc(hidden)]
     fn pool_images(&self) -> impl Future<Output = Result<Vec<String>>> + Send {
@@ -243,6 +250,15 @@ pub trait Cloud: Send + Sync + 'static {
     /// Returns the last changes of a pool's size, in any order.
     fn pool_history(&self, _pool: &str) -> impl Future<Output = Result<Vec<PoolEvent>>> + Send {
         async { Ok(Vec::new()) }
+    }
+
+    /// Like [`Self::pool_history`], with the reasons of failures.
+    #[doc(hidden)]
+    fn pool_changes(&self, pool: &str) -> impl Future<Output = Result<Vec<PoolChange>>> + Send {
+        async move {
+            let events = self.pool_history(pool).await?.into_iter();
+            Ok(events.map(|event| PoolChange { event, error_reason: String::new() }).collect())
+        }
     }
 
     fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;

@@ -1,11 +1,13 @@
 //! Arguments and results of calls to a cloud, besides droplets and load balancers.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::CloudError;
-use crate::model::cluster::{Droplet, DropletId};
+use crate::model::cluster::{Droplet, DropletId, Pool, PoolCondition};
 
 /// The droplets of an account, as far as they can be read.
 #[doc(hidden)]
@@ -18,6 +20,15 @@ pub struct DropletListing {
     pub(crate) hidden_tags: Option<CloudError>,
     /// Why a droplet was left out.
     pub(crate) invalid: Option<CloudError>,
+}
+
+/// The Autoscale Pools of an account, with how each of them is.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+pub struct PoolListing {
+    pub(crate) pools: Vec<Pool>,
+    /// By the ID of the pool, and without the histories.
+    pub(crate) conditions: BTreeMap<String, PoolCondition>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -208,7 +219,7 @@ pub struct Window {
 pub struct SnapshotListing {
     pub images: Vec<crate::model::cluster::Image>,
     /// By the ID of the image, as far as they are known.
-    pub sizes_gb: std::collections::BTreeMap<u64, f64>,
+    pub sizes_gb: BTreeMap<u64, f64>,
     /// The IDs of those that have the protection tag.
     pub protected: std::collections::BTreeSet<u64>,
 }

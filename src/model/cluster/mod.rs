@@ -27,7 +27,10 @@ mod time;
 
 #[doc(hidden)]
 pub use account::group::{Group, GroupId, Manager, Resources};
+#[doc(hidden)]
+pub use account::pool::PoolChange;
 pub use account::pool::{Pool, PoolEvent};
+pub(crate) use account::pool::{PoolCondition, PoolStatus, quote_reason, quote_untrusted};
 pub(crate) use activity::{Activity, Addition};
 pub(crate) use arrival::{Arrival, Handover};
 pub(crate) use billing::bill::BalancerBilling;

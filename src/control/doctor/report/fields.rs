@@ -93,17 +93,22 @@ const ACCOUNT: FieldTypes =
 const POOL: FieldTypes = &[
     ("id", "string"),
     ("name", "string"),
+    ("status", "active deleting error ?"),
     ("config.min_instances", "integer ?"),
     ("config.max_instances", "integer ?"),
     ("config.target_number_instances", "integer ?"),
     ("config.target_cpu_utilization", "number ?"),
 ];
-const POOL_MEMBER: FieldTypes =
-    &[("droplet_id", "integer"), ("health_status", "healthy unhealthy empty ?")];
+const POOL_MEMBER: FieldTypes = &[
+    ("droplet_id", "integer"),
+    ("health_status", "healthy unhealthy empty ?"),
+    ("unhealthy_reason", "string ?"),
+];
 const POOL_EVENT: FieldTypes = &[
     ("created_at", "time"),
     ("current_instance_count", "integer"),
     ("desired_instance_count", "integer"),
+    ("error_reason", "string ?"),
 ];
 
 /// The lists: name, path and query, scope, key and fields. In a path, `<name>` is the ID of the

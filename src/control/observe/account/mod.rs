@@ -12,8 +12,8 @@ use std::time::Duration;
 use futures::future;
 use tokio::time::timeout;
 
-use crate::io::cloud::{CloudError, CloudErrorKind, DropletListing, DynCloud};
-use crate::model::cluster::{Observation, Resources};
+use crate::io::cloud::{CloudError, CloudErrorKind, DropletListing, DynCloud, PoolListing};
+use crate::model::cluster::{Observation, PoolStatus, Resources};
 
 /// The droplets do not wait longer for the other lists.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,6 +22,7 @@ const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
 const OTHER_LISTS: usize = 3;
 
 const BALANCERS_PER_REQUEST: usize = 50;
+const POOL_CHANGES_PER_REQUEST: usize = 200;
 
 /// A part of the account that could not be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +70,7 @@ pub async fn read_account(
     let (listing, balancers, pools) = future::join3(
         cloud.readable_droplets(),
         optional("Load balancers", cloud.load_balancers()),
-        optional("Autoscale Pools", cloud.pools()),
+        optional("Autoscale Pools", cloud.pool_listing()),
     )
     .await;
     let DropletListing { droplets: listed, gpu_error, hidden_tags, invalid } = listing?;
@@ -96,13 +97,32 @@ pub async fn read_account(
         gaps.push(gap.clone());
     }
 
+    let mut pools = pools.unwrap_or_else(|_| PoolListing {
+        pools: previous.pools.clone(),
+        conditions: previous.pool_conditions.clone(),
+    });
+    if let Err(gap) = optional("Histories of pools", read_failures(cloud, &mut pools)).await {
+        gaps.push(gap);
+    }
+
     let resources = Resources {
         at: cloud.clock().now(),
         droplets: droplets.into_iter().map(|droplet| (droplet.id, droplet)).collect(),
         balancers: balancers.unwrap_or_else(|_| previous.balancers.clone()),
-        pools: pools.unwrap_or_else(|_| previous.pools.clone()),
+        pools: pools.pools,
+        pool_conditions: pools.conditions,
     };
     Ok((resources, gaps))
+}
+
+/// Adds the history of each pool that reports an error, because only that has the reason.
+async fn read_failures(cloud: &dyn DynCloud, pools: &mut PoolListing) -> Result<(), CloudError> {
+    for (id, condition) in &mut pools.conditions {
+        if condition.status == PoolStatus::Error {
+            condition.history = cloud.pool_changes(id).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn optional<T>(
@@ -117,6 +137,11 @@ async fn optional<T>(
 pub fn listing_requests(resources: &Resources) -> u32 {
     let pages = resources.droplets.len().div_ceil(Observation::DROPLETS_PER_REQUEST).max(1);
     let more_balancer_pages = resources.balancers.len() / BALANCERS_PER_REQUEST;
-    u32::try_from(pages + OTHER_LISTS + more_balancer_pages + resources.pools.len())
-        .unwrap_or(u32::MAX)
+    let mut requests = pages + OTHER_LISTS + more_balancer_pages + resources.pools.len();
+    for condition in resources.pool_conditions.values() {
+        if condition.status == PoolStatus::Error {
+            requests += condition.history.len().div_ceil(POOL_CHANGES_PER_REQUEST).max(1);
+        }
+    }
+    u32::try_from(requests).unwrap_or(u32::MAX)
 }

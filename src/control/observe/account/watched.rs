@@ -16,7 +16,7 @@ use crate::control::observe::{Allowance, Gap, Samples};
 use crate::io::cloud::{CloudError, DynCloud, Usage, Window};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Group, Health, LoadBalancerId, Member, Metric, Observation,
-    PoolEvent, Resources, Responses, Role, Scope, Source, Timing, elapsed,
+    PoolChange, Resources, Responses, Role, Scope, Source, Timing, elapsed,
 };
 use crate::util::sort::Sort;
 
@@ -385,7 +385,7 @@ impl WatchedMetrics {
     }
 
     /// Returns the history of a group's metrics, and of its number of droplets.
-    pub fn samples(&self, observation: &Observation, pool_history: &[PoolEvent]) -> Samples {
+    pub fn samples(&self, observation: &Observation, pool_history: &[PoolChange]) -> Samples {
         let balancer_samples = self.balancer_samples(observation);
         let mut samples = balancer_samples.cloned().unwrap_or_default();
         let ids = observation.members.iter().map(|member| member.droplet.id);
@@ -394,8 +394,8 @@ impl WatchedMetrics {
         let past_counts = if let Some(balancer_samples) = balancer_samples {
             balancer_samples.checks.count_healthy()
         } else {
-            let resizes = pool_history.iter().filter(|event| !event.has_failed);
-            resizes.map(|event| (event.at, event.to)).collect()
+            let events = pool_history.iter().map(|change| &change.event);
+            events.filter(|event| !event.has_failed).map(|event| (event.at, event.to)).collect()
         };
         samples.add_past_serving_counts(past_counts);
         samples.record_serving_count(observation.at, observation.serving().count());

@@ -29,7 +29,7 @@ use crate::control::backtest::savings::{NoEstimate, Savings};
 use crate::control::next::Situation;
 use crate::control::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Timing};
+use crate::model::cluster::{DropletId, Group, GroupId, PoolChange, Resources, Timing};
 use crate::model::findings::{Level, watched_findings};
 use crate::util::sort::Sort;
 
@@ -42,7 +42,7 @@ enum AccountJob {
     ReadTeam(Option<String>),
     Measured(MetricResponses),
     Estimated(GroupId, Result<Savings, NoEstimate>),
-    ReadPoolHistory(usize, Result<Vec<PoolEvent>, CloudError>),
+    ReadPoolHistory(usize, Result<Vec<PoolChange>, CloudError>),
     FetchedDetail(DropletDetail),
 }
 
@@ -50,7 +50,7 @@ enum AccountJob {
 #[derive(Default)]
 struct GroupMemory {
     changes: Changes,
-    pool_history: Vec<PoolEvent>,
+    pool_history: Vec<PoolChange>,
     /// The size of the pool when its history was requested.
     pool_size: Option<usize>,
 }
@@ -337,7 +337,7 @@ impl AccountTask {
         }
     }
 
-    fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolEvent>, CloudError>) {
+    fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolChange>, CloudError>) {
         let memory = self.memories.entry(index).or_default();
         let cluster = &mut self.state.watched[index];
         let mut history = match history {
@@ -356,9 +356,9 @@ impl AccountTask {
             if is_known {
                 continue;
             }
-            let level = if entry.has_failed { Level::Error } else { Level::Info };
+            let level = if entry.event.has_failed { Level::Error } else { Level::Info };
             let kind = EventKind::Finding { level, droplet: None, text: entry.to_string() };
-            event::record(cluster, entry.at, kind);
+            event::record(cluster, entry.event.at, kind);
         }
         memory.pool_history = history;
     }

@@ -142,10 +142,18 @@ impl AccountTask {
         });
     }
 
-    /// Reads the history of a pool when it is opened, and when its size has changed.
+    /// Reads the history of a pool when it is opened, and when its size has changed. While the pool
+    /// reports an error, each listing has its history.
     fn read_pool_history(&mut self, index: usize) {
         let Some(group) = &self.state.watched[index].group else { return };
         let Some(pool) = group.pool().cloned() else { return };
+        if let Some(condition) = self.state.resources.pool_conditions.get(&pool.id)
+            && !condition.history.is_empty()
+        {
+            self.add_pool_history(index, Ok(condition.history.clone()));
+            return;
+        }
+
         let size = Some(pool.members.len());
         let is_current = self.memories.get(&index).is_some_and(|memory| memory.pool_size == size);
         if is_current || !self.afford(1.0) {
@@ -155,7 +163,7 @@ impl AccountTask {
         self.memories.entry(index).or_default().pool_size = size;
         let cloud = Arc::clone(&self.cloud);
         self.jobs.spawn(async move {
-            AccountJob::ReadPoolHistory(index, cloud.pool_history(&pool.id).await)
+            AccountJob::ReadPoolHistory(index, cloud.pool_changes(&pool.id).await)
         });
     }
 

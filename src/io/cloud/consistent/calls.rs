@@ -6,12 +6,13 @@ use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
 use crate::io::cloud::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
-    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
+    PoolListing, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary,
+    Usage, Window,
 };
 use crate::model::cluster::{
     BalancerBilling, Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image,
-    InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent,
-    Size,
+    InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool,
+    PoolChange, PoolEvent, Size,
 };
 
 fn one<T>(response: Option<&T>) -> &[T] {
@@ -243,12 +244,20 @@ impl Cloud for ConsistentCloud {
         self.cloud.pools().await
     }
 
+    async fn pool_listing(&self) -> Result<PoolListing> {
+        self.cloud.pool_listing().await
+    }
+
     async fn pool_images(&self) -> Result<Vec<String>> {
         self.cloud.pool_images().await
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
         self.cloud.pool_history(pool).await
+    }
+
+    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>> {
+        self.cloud.pool_changes(pool).await
     }
 
     async fn firewalls(&self) -> Result<Vec<Firewall>> {

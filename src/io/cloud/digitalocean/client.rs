@@ -16,13 +16,13 @@ use super::series_names::{droplet_series_name, load_balancer_series_name};
 use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
 use crate::io::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet,
-    NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, SshKey,
-    TagSummary, Usage, Window,
+    NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock,
+    SnapshotListing, SshKey, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
-    BalancerBilling, Certificate, Droplet, DropletId, DropletSeries, Firewall, Health, Image,
-    InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent,
-    Size,
+    BalancerBilling, Certificate, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
+    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange,
+    PoolCondition, PoolEvent, PoolStatus, Size,
 };
 use crate::util::sort::Sort;
 
@@ -175,7 +175,11 @@ impl Client {
             .map_err(|message| self.connection.invalid_response(&request, status, &message))
     }
 
-    async fn with_members(&self, pool: Pool) -> Result<Pool> {
+    async fn with_members(
+        &self,
+        mut pool: Pool,
+        status: PoolStatus,
+    ) -> Result<(Pool, PoolCondition)> {
         let request =
             ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
         let mut documents = match self.documents(&request, "droplets", PER_PAGE).await {
@@ -189,9 +193,12 @@ impl Client {
             !has_no_droplet_yet
         });
 
-        let members =
-            self.parse_all::<wire::PoolMember, (DropletId, Health)>(&request, documents)?;
-        Ok(Pool { members: members.into_iter().collect(), ..pool })
+        let mut condition = PoolCondition { status, ..PoolCondition::default() };
+        for member in self.parse_all::<wire::PoolMember, wire::MemberHealth>(&request, documents)? {
+            pool.members.insert(member.id, member.health);
+            condition.unhealthy_reasons.insert(member.id, member.unhealthy_reason);
+        }
+        Ok((pool, condition))
     }
 
     async fn start_action(&self, request: ApiRequest) -> Result<ActionId> {
@@ -426,10 +433,21 @@ impl Cloud for Client {
     }
 
     async fn pools(&self) -> Result<Vec<Pool>> {
+        Ok(self.pool_listing().await?.pools)
+    }
+
+    async fn pool_listing(&self) -> Result<PoolListing> {
         let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
-        let pools: Vec<Pool> =
+        let pools: Vec<(Pool, PoolStatus)> =
             self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
-        future::try_join_all(pools.into_iter().map(|pool| self.with_members(pool))).await
+        let reads = pools.into_iter().map(|(pool, status)| self.with_members(pool, status));
+
+        let mut listing = PoolListing::default();
+        for (pool, condition) in future::try_join_all(reads).await? {
+            listing.conditions.insert(pool.id.clone(), condition);
+            listing.pools.push(pool);
+        }
+        Ok(listing)
     }
 
     async fn pool_images(&self) -> Result<Vec<String>> {
@@ -437,6 +455,10 @@ impl Cloud for Client {
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
+        Ok(self.pool_changes(pool).await?.into_iter().map(|change| change.event).collect())
+    }
+
+    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>> {
         let request = ApiRequest::get(&["droplets", "autoscale", pool, "history"], "droplet:read");
         self.list::<wire::PoolEvent, _>(request, "history", PER_PAGE).await
     }

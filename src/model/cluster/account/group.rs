@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag,
-    TagKind, TagValue, is_reserved_tag, owning_cluster,
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool,
+    PoolCondition, Sign, Tag, TagKind, TagValue, is_reserved_tag, owning_cluster,
 };
 use crate::util::advice;
 use crate::util::sort::Sort;
@@ -23,6 +23,8 @@ pub struct Resources {
     pub balancers: Vec<LoadBalancer>,
     /// The Autoscale Pools. Empty if the token may not read them.
     pub pools: Vec<Pool>,
+    /// By the ID of the pool.
+    pub(crate) pool_conditions: BTreeMap<String, PoolCondition>,
 }
 
 /// What the droplets of a group have in common, in the order of the account page.

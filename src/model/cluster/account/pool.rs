@@ -7,6 +7,9 @@ use jiff::Timestamp;
 
 use crate::model::cluster::{DropletId, Health, Metric};
 use crate::util::amount::plural;
+use crate::util::text::fit;
+
+const MAX_QUOTED_COLUMNS: usize = 160;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pool {
@@ -54,4 +57,55 @@ impl fmt::Display for PoolEvent {
         let verb = if self.has_failed { "failed to scale" } else { "scaled" };
         write!(f, "The pool {verb} from {} to {}", self.from, plural(self.to, "droplet"))
     }
+}
+
+/// A [`PoolEvent`] with the reason of its failure, which the released type lacks.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PoolChange {
+    pub(crate) event: PoolEvent,
+    /// DigitalOcean's own words. Empty if it gives none.
+    pub(crate) error_reason: String,
+}
+
+impl fmt::Display for PoolChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.event, quote_reason(&self.error_reason))
+    }
+}
+
+/// How a pool is by its own account, which the released [`Pool`] lacks.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct PoolCondition {
+    pub status: PoolStatus,
+    /// DigitalOcean's own words about each member. Empty if it gives none.
+    pub unhealthy_reasons: BTreeMap<DropletId, String>,
+    /// The changes of its size, in any order. They are only read if the status is an error.
+    pub history: Vec<PoolChange>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum PoolStatus {
+    /// The pool is `active`, or reports no status.
+    #[default]
+    Normal,
+    Error,
+    /// Any other status, such as `deleting`.
+    Other(String),
+}
+
+impl PoolCondition {
+    pub fn last_failure(&self) -> Option<&PoolChange> {
+        self.history.iter().filter(|change| change.event.has_failed).max()
+    }
+}
+
+/// Puts a text of the API in quotes. It cannot drive the terminal, fill the screen, or look like a
+/// command that dropscale suggests.
+pub(crate) fn quote_untrusted(text: &str) -> String {
+    format!("\"{}\"", fit(text.trim(), MAX_QUOTED_COLUMNS).replace(['`', '"'], "'"))
+}
+
+/// Returns a reason in parentheses after a space, or nothing if there is none.
+pub(crate) fn quote_reason(reason: &str) -> String {
+    if reason.trim().is_empty() { String::new() } else { format!(" ({})", quote_untrusted(reason)) }
 }

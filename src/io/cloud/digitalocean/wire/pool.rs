@@ -7,28 +7,36 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::lenient::{integer, optional, to_integer, to_number};
-use crate::model::cluster::{self, DropletId, Health, Metric};
+use crate::model::cluster::{self, DropletId, Health, Metric, PoolChange, PoolStatus};
 
 #[derive(Deserialize)]
 pub struct Pool {
     id: String,
     #[serde(default, deserialize_with = "optional")]
     name: String,
+    #[serde(default, deserialize_with = "optional")]
+    status: String,
     #[serde(default)]
     config: Value,
 }
 
-impl TryFrom<Pool> for cluster::Pool {
+impl TryFrom<Pool> for (cluster::Pool, PoolStatus) {
     type Error = String;
 
-    fn try_from(Pool { id, name, config }: Pool) -> Result<Self, String> {
-        Ok(Self {
+    fn try_from(Pool { id, name, status, config }: Pool) -> Result<Self, String> {
+        let pool = cluster::Pool {
             limits: parse_limits(&config),
             targets: parse_targets(&config),
             name: if name.is_empty() { id.clone() } else { name },
             id,
             members: [].into(),
-        })
+        };
+        let status = match status.as_str() {
+            "active" | "" => PoolStatus::Normal,
+            "error" => PoolStatus::Error,
+            _ => PoolStatus::Other(status),
+        };
+        Ok((pool, status))
     }
 }
 
@@ -74,9 +82,18 @@ pub struct PoolMember {
     droplet_id: u64,
     #[serde(default, deserialize_with = "optional")]
     health_status: String,
+    #[serde(default, deserialize_with = "optional")]
+    unhealthy_reason: String,
 }
 
-impl TryFrom<PoolMember> for (DropletId, Health) {
+/// What a pool says about one of its droplets.
+pub struct MemberHealth {
+    pub id: DropletId,
+    pub health: Health,
+    pub unhealthy_reason: String,
+}
+
+impl TryFrom<PoolMember> for MemberHealth {
     type Error = String;
 
     fn try_from(wire: PoolMember) -> Result<Self, String> {
@@ -85,7 +102,7 @@ impl TryFrom<PoolMember> for (DropletId, Health) {
             "unhealthy" => Health::Unhealthy,
             _ => Health::Unknown,
         };
-        Ok((DropletId(wire.droplet_id), health))
+        Ok(Self { id: DropletId(wire.droplet_id), health, unhealthy_reason: wire.unhealthy_reason })
     }
 }
 
@@ -96,17 +113,20 @@ pub struct PoolEvent {
     desired_instance_count: usize,
     #[serde(default, deserialize_with = "optional")]
     status: String,
+    #[serde(default, deserialize_with = "optional")]
+    error_reason: String,
 }
 
-impl TryFrom<PoolEvent> for cluster::PoolEvent {
+impl TryFrom<PoolEvent> for PoolChange {
     type Error = String;
 
     fn try_from(wire: PoolEvent) -> Result<Self, String> {
-        Ok(Self {
+        let event = cluster::PoolEvent {
             at: wire.created_at,
             from: wire.current_instance_count,
             to: wire.desired_instance_count,
             has_failed: wire.status == "error",
-        })
+        };
+        Ok(Self { event, error_reason: wire.error_reason })
     }
 }
