@@ -7,18 +7,20 @@ use std::time::Duration;
 use futures::future;
 
 use super::convert::{
-    to_droplet, to_droplet_action, to_image, to_invoice_item, to_load_balancer, to_series, to_size,
+    to_droplet, to_droplet_action, to_image, to_invoice_item, to_load_balancer, to_pool_listing,
+    to_series, to_size,
 };
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
 use crate::io::cloud::{
     Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet,
-    NewLoadBalancer, RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing,
-    TagSummary, Usage, Window,
+    NewLoadBalancer, PoolListing, RebootMethod, RecentRequests, Result, ServerClock,
+    SnapshotListing, TagSummary, Usage, Window,
 };
 use crate::io::hook::{Hooks, Processes, SharedSettings};
 use crate::model::cluster::{
     BalancerBilling, Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem,
-    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+    LabelledSeries, LoadBalancer, LoadBalancerId, LoadBalancerSeries, Pool, PoolChange, PoolEvent,
+    Size,
 };
 
 /// The API's maximum.
@@ -369,17 +371,24 @@ impl Cloud for SimulatedCloud {
     }
 
     async fn pools(&self) -> Result<Vec<Pool>> {
-        let pools = self
-            .call("GET", "/v2/droplets/autoscale".to_owned(), |world| Ok(world.pools()))
-            .await?;
-        for pool in &pools {
+        Ok(self.pool_listing().await?.pools)
+    }
+
+    async fn pool_listing(&self) -> Result<PoolListing> {
+        let path = "/v2/droplets/autoscale".to_owned();
+        let listing = self.call("GET", path, |world| Ok(to_pool_listing(world))).await?;
+        for pool in &listing.pools {
             self.call("GET", format!("/v2/droplets/autoscale/{}/members", pool.id), |_| Ok(()))
                 .await?;
         }
-        Ok(pools)
+        Ok(listing)
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
+        Ok(self.pool_changes(pool).await?.into_iter().map(|change| change.event).collect())
+    }
+
+    async fn pool_changes(&self, pool: &str) -> Result<Vec<PoolChange>> {
         self.call("GET", format!("/v2/droplets/autoscale/{pool}/history"), |world| {
             Ok(world.pool_history())
         })

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::io::cloud::ActionStatus;
-use crate::model::cluster::{Firewall, Metric, Pool, PoolEvent};
+use crate::model::cluster::{Firewall, Metric, Pool, PoolChange};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
@@ -223,13 +223,13 @@ pub fn charge(charge: &Charge) -> Value {
     })
 }
 
-pub fn pool(pool: &Pool) -> Value {
+pub fn pool(pool: &Pool, world: &World) -> Value {
     let (min, max) = pool.limits.unwrap_or_default();
     let target = pool.targets.get(&Metric::Cpu).map(|percent| percent / 100.0);
     json!({
         "id": pool.id,
         "name": pool.name,
-        "status": "active",
+        "status": if world.has_pool_failed() { "error" } else { "active" },
         "config": {
             "min_instances": min,
             "max_instances": max,
@@ -249,8 +249,8 @@ pub fn pool(pool: &Pool) -> Value {
     })
 }
 
-pub fn pool_event(event: &PoolEvent) -> Value {
-    json!({
+pub fn pool_event(PoolChange { event, error_reason }: &PoolChange) -> Value {
+    let mut document = json!({
         "history_event_id": format!("01936530-4471-7b86-9634-{:012x}", event.at.as_second()),
         "reason": "SCALE_UP",
         "status": "success",
@@ -258,18 +258,28 @@ pub fn pool_event(event: &PoolEvent) -> Value {
         "desired_instance_count": event.to,
         "created_at": event.at,
         "updated_at": event.at,
-    })
+    });
+    if event.has_failed {
+        document["status"] = json!("error");
+        document["error_reason"] = json!(error_reason);
+    }
+    document
 }
 
-pub fn pool_member(droplet: u64) -> Value {
-    json!({
+pub fn pool_member(droplet: u64, world: &World) -> Value {
+    let mut document = json!({
         "droplet_id": droplet,
         "health_status": "healthy",
         "status": "active",
         "current_utilization": {},
         "created_at": "2026-01-01T00:00:00Z",
         "updated_at": "2026-01-01T00:00:00Z",
-    })
+    });
+    if let Some(reason) = world.pool_unhealthy_reason(droplet) {
+        document["health_status"] = json!("unhealthy");
+        document["unhealthy_reason"] = json!(reason);
+    }
+    document
 }
 
 pub fn balancer(balancer: &Balancer, world: &World) -> Value {

@@ -75,13 +75,13 @@ fn droplet_routes(world: &mut World, request: &Request) -> Result<Response> {
         ("GET", ["droplets"]) => list_droplets(world, request),
         ("POST", ["droplets"]) => create_droplet(world, request),
         ("GET", ["droplets", "autoscale"]) => {
-            request.page("autoscale_pools", &world.pools(), documents::pool)
+            request.page("autoscale_pools", &world.pools(), |pool| documents::pool(pool, world))
         }
         ("GET", ["droplets", "autoscale", _, "history"]) => {
             request.page("history", &world.pool_history(), documents::pool_event)
         }
         ("GET", ["droplets", "autoscale", _, "members"]) => {
-            request.page("droplets", &world.pool_members(), |id| documents::pool_member(*id))
+            request.page("droplets", &world.pool_members(), |id| documents::pool_member(*id, world))
         }
         ("GET", ["droplets", id]) => {
             ok(json!({ "droplet": documents::droplet(world.droplet(parse_id(id)?)?, world) }))

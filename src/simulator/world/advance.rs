@@ -108,8 +108,15 @@ impl World {
         troubles.retain(|it| it.while_serving.as_ref().is_none_or(|name| self.is_served(name)));
         let sample_seed = self.sample_seed(self.next_sample_ms);
 
-        // A droplet with a load of its own runs another application.
-        for droplet in self.droplets.values_mut().filter(|it| it.machine.own_vcpus.is_none()) {
+        for droplet in self.droplets.values_mut() {
+            // A droplet with a load of its own runs another application, so a trouble has to name it.
+            let is_neighbour = droplet.machine.own_vcpus.is_some();
+            let applies =
+                |it: &&Trouble| !is_neighbour || it.droplet.as_ref() == Some(&droplet.name);
+            if is_neighbour && !troubles.iter().any(applies) {
+                continue;
+            }
+
             let subject = Subject {
                 name: &droplet.name,
                 snapshot: snapshot_name(droplet, &self.images),
@@ -119,7 +126,8 @@ impl World {
                 noise_seed: sample_seed.wrapping_add(droplet.id),
                 sample_seed,
             };
-            droplet.machine.conditions = Conditions::of(subject, troubles.iter().copied());
+            let conditions = Conditions::of(subject, troubles.iter().copied().filter(applies));
+            droplet.machine.conditions = conditions;
             if droplet.answers_errors {
                 droplet.machine.conditions.failing_share = 1.0;
             }

@@ -10,7 +10,7 @@ use super::lasting::ENDLESS_MS;
 use super::{Action, Flaw, POOL_TAG, World, ms};
 use crate::io::cloud::{ActionStatus, NewDroplet, RebootMethod};
 use crate::model::cluster::{
-    DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent,
+    DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolChange, PoolEvent,
 };
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
@@ -20,6 +20,9 @@ use crate::util::sort::Sort;
 
 /// How long the action of a shutdown without effect runs.
 const SHUTDOWN_WITHOUT_EFFECT: Duration = Duration::from_secs(300);
+
+const POOL_MAXIMUM: usize = 5;
+const POOL_TARGET_SHARE: f64 = 0.5;
 
 /// The VPC of droplets that do not ask for one.
 pub const DEFAULT_VPC: &str = "760e09ef-dc84-11e8-981e-3cfdfeaae000";
@@ -223,8 +226,14 @@ impl World {
 
     /// Returns the Autoscale Pool, if it has droplets.
     pub(crate) fn pools(&self) -> Vec<Pool> {
-        let members: BTreeMap<_, _> =
-            self.pool_members().into_iter().map(|id| (DropletId(id), Health::Healthy)).collect();
+        let mut members = BTreeMap::new();
+        for id in self.pool_members() {
+            let is_healthy = self.pool_unhealthy_reason(id).is_none();
+            members.insert(
+                DropletId(id),
+                if is_healthy { Health::Healthy } else { Health::Unhealthy },
+            );
+        }
         if members.is_empty() {
             return Vec::new();
         }
@@ -232,23 +241,51 @@ impl World {
         vec![Pool {
             id: "0d3db13e-a604-4944-9827-7ec2642d32ac".to_owned(),
             name: "pool".to_owned(),
-            limits: Some((1, members.len().max(5))),
-            targets: [(Metric::Cpu, 50.0)].into(),
+            limits: Some((1, members.len().max(POOL_MAXIMUM))),
+            targets: [(Metric::Cpu, POOL_TARGET_SHARE * 100.0)].into(),
             members,
         }]
     }
 
-    /// Returns how the pool grew to its size, one droplet every 20 minutes before the start.
-    pub(crate) fn pool_history(&self) -> Vec<PoolEvent> {
-        let mut events = Vec::new();
+    pub(crate) fn pool_unhealthy_reason(&self, id: u64) -> Option<&'static str> {
+        let droplet = self.droplets.get(&id)?;
+        let is_down = droplet.unhealthy || droplet.machine.conditions.is_down;
+        if is_down { Some("the droplet does not respond") } else { None }
+    }
+
+    /// Returns true if the pool needs another droplet, but the account has reached its limit.
+    pub(crate) fn has_pool_failed(&self) -> bool {
+        let members = self.pool_members();
+        let is_busy = |droplet: &Droplet| {
+            let target_vcpus = POOL_TARGET_SHARE * f64::from(droplet.size.vcpus);
+            droplet.machine.own_vcpus.is_some_and(|vcpus| vcpus > target_vcpus)
+        };
+        members.len() < POOL_MAXIMUM
+            && members.iter().filter_map(|id| self.droplets.get(id)).any(is_busy)
+            && self.droplets.len() >= self.scenario.account.droplet_limit
+    }
+
+    /// Returns how the pool grew to its size, one droplet every 20 minutes before the start. If it has
+    /// failed, it did so five minutes before the start.
+    pub(crate) fn pool_history(&self) -> Vec<PoolChange> {
+        let count = self.pool_members().len();
+        let mut changes = Vec::new();
         let mut second = self.scenario_start_ms / 1000;
-        for size in (2..=self.pool_members().len()).rev() {
+        if self.has_pool_failed()
+            && let Ok(at) = Timestamp::from_second(second - 5 * 60)
+        {
+            let event = PoolEvent { at, from: count, to: count + 1, has_failed: true };
+            changes.push(PoolChange { event, error_reason: ApiError::droplet_limit().message });
+        }
+
+        for size in (2..=count).rev() {
             second -= 20 * 60;
             if let Ok(at) = Timestamp::from_second(second) {
-                events.push(PoolEvent { at, from: size - 1, to: size, has_failed: false });
+                let event = PoolEvent { at, from: size - 1, to: size, has_failed: false };
+                changes.push(PoolChange { event, error_reason: String::new() });
             }
         }
-        events
+        changes
     }
 
     pub fn delete_droplet(&mut self, id: u64) -> Result<(), ApiError> {
