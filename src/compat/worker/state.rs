@@ -170,6 +170,7 @@ impl ClusterState {
             next_refresh: state.next_refresh,
             evaluation: None,
             group_assessment: None,
+            group_notices: Arc::default(),
             metrics_outage: None,
             waiting: None,
             unconfirmed: None,

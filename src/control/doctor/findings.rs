@@ -57,10 +57,12 @@ fn topic(notice: &Notice) -> Topic {
         NoticeKind::Diagnosis(_)
         | NoticeKind::Trial
         | NoticeKind::Certificate
+        | NoticeKind::GroupErrors
         | NoticeKind::ErroredBalancer => Topic::LoadBalancer,
         NoticeKind::UntriedSnapshot => Topic::Snapshot,
         NoticeKind::LikelyCause(_)
         | NoticeKind::Overdue
+        | NoticeKind::Pool
         | NoticeKind::Failure(_)
         | NoticeKind::OverdueCreation => Topic::Cluster,
         NoticeKind::PartialCounts | NoticeKind::LearnedLimit => Topic::Targets,

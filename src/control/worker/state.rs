@@ -115,6 +115,8 @@ pub struct ClusterState {
     pub(crate) evaluation: Option<Evaluation>,
     /// The assessment of a watched group, which has no evaluation.
     pub(crate) group_assessment: Option<Arc<Assessment>>,
+    /// The problems of a watched group that are no findings.
+    pub(crate) group_notices: Arc<Vec<Notice>>,
     /// Why metrics that decisions depend on are missing.
     pub(crate) metrics_outage: Option<Problem>,
     /// The confirmed change that waits for its turn, unless that is a number of droplets.
@@ -146,6 +148,7 @@ impl ClusterState {
             next_refresh: None,
             evaluation: None,
             group_assessment: None,
+            group_notices: Arc::default(),
             metrics_outage: None,
             waiting: None,
             unconfirmed: None,
@@ -307,7 +310,10 @@ impl ClusterState {
     pub(crate) fn problems(&self, certificates: &[Notice]) -> ProblemList {
         match &self.evaluation {
             Some(evaluation) => evaluation.shown_problems(certificates, self.auto),
-            None => ProblemList::without_evaluation(&self.findings, certificates.to_vec()),
+            None => {
+                let notices = [&self.group_notices[..], certificates].concat();
+                ProblemList::without_evaluation(&self.findings, notices)
+            }
         }
     }
 

@@ -4,7 +4,8 @@
 //! other news, and `lasting` has the words for messages that are read later. `failure`, `setup` and
 //! `certificate` find some of them, and `load` has those of the diagnosis. `cause` finds out why
 //! visitors suffer, and `explained` gives its words to the problems that it explains. `lost_base`
-//! follows the base droplet from one observation to the next.
+//! follows the base droplet from one observation to the next. `watched` has the problems of a group
+//! without a configuration.
 //!
 //! The others start as a `finding`, which the library has released. `kind` lists those, `check` and
 //! `droplet` find them, and `text` and `solution` have their words. `release` has all of that for
@@ -29,10 +30,11 @@ mod release;
 mod setup;
 mod solution;
 mod text;
+mod watched;
 
 pub(crate) use cause::{CauseHistory, CauseKind, Circumstances, LikelyCause, Place};
+pub(crate) use check::firewall_gaps;
 pub use check::{findings, other_limits};
-pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use end::{describe_droplets_now, remind_of_clones};
 pub(crate) use failure::STATUS_PAGE;
@@ -46,3 +48,4 @@ pub(crate) use rank::Rank;
 pub use release::ReleaseFinding;
 pub use text::{FindingGroup, group_findings};
 pub(crate) use text::{GONE, RESOLVED};
+pub(crate) use watched::WatchedProblems;

@@ -38,6 +38,10 @@ pub(crate) enum NoticeKind {
     Unconfirmed,
     /// DigitalOcean reports an error of the load balancer itself.
     ErroredBalancer,
+    /// An Autoscale Pool reports an unusual status, or unhealthy droplets.
+    Pool,
+    /// The lasting errors of a watched load balancer, with its name.
+    GroupErrors,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -30,12 +30,15 @@ use crate::control::next::Situation;
 use crate::control::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{DropletId, Group, GroupId, PoolChange, Resources, Timing};
-use crate::model::findings::{Level, watched_findings};
+use crate::model::findings::{Level, Notice, WatchedProblems};
 use crate::util::sort::Sort;
 
 /// How often the task checks what is due. It also is the shortest time between two batches, so that
 /// scrolling costs little.
 const TICK: Duration = Duration::from_secs(1);
+
+/// The place of the whole account among the watched groups.
+const WHOLE_ACCOUNT: usize = 0;
 
 enum AccountJob {
     Listed(Result<(Resources, Vec<Gap>), CloudError>),
@@ -50,9 +53,25 @@ enum AccountJob {
 #[derive(Default)]
 struct GroupMemory {
     changes: Changes,
+    /// The notices that the group had last, so that each is only one event.
+    notices: Vec<Notice>,
     pool_history: Vec<PoolChange>,
     /// The size of the pool when its history was requested.
     pool_size: Option<usize>,
+}
+
+impl GroupMemory {
+    /// Returns the events for the droplets that a pool has begun to report. Its history has the rest.
+    fn find_unhealthy_members(&mut self, notices: &[Notice]) -> Vec<EventKind> {
+        let known = mem::replace(&mut self.notices, notices.to_vec());
+        let new = notices.iter().filter(|it| !it.findings.is_empty() && !known.contains(it));
+        new.map(|it| EventKind::Finding {
+            level: it.level,
+            droplet: it.droplet,
+            text: it.what.clone(),
+        })
+        .collect()
+    }
 }
 
 pub(super) struct AccountTask {
@@ -309,10 +328,18 @@ impl AccountTask {
         *gaps = self.listing_gaps.iter().chain(&self.metrics.gap).cloned().collect();
         let health = self.metrics.health(resources);
 
+        let mut group_errors = Vec::new();
         for (index, cluster) in watched.iter_mut().enumerate() {
             let Some(group) = &cluster.group else { continue };
             let observation = self.metrics.observation(group, resources, &health);
-            let findings = watched_findings(&observation, &cluster.spec, &cluster.policy);
+            let WatchedProblems { findings, notices } = WatchedProblems::find(
+                group,
+                resources,
+                &observation,
+                &cluster.spec,
+                &cluster.policy,
+            );
+            group_errors.extend(Notice::of_group_errors(group, &findings));
 
             if self.focus == Some(index) {
                 let memory = self.memories.entry(index).or_default();
@@ -327,14 +354,19 @@ impl AccountTask {
                 for event in memory.changes.find_watched(situation, &findings) {
                     event::record(cluster, observation.at, event);
                 }
+                for event in memory.find_unhealthy_members(&notices) {
+                    event::record(cluster, observation.at, event);
+                }
             } else {
                 cluster.history = Arc::default();
             }
 
             cluster.observation = Some(Arc::new(observation));
             cluster.findings = Arc::new(findings);
+            cluster.group_notices = Arc::new(notices);
             cluster.assess();
         }
+        Arc::make_mut(&mut watched[WHOLE_ACCOUNT].group_notices).extend(group_errors);
     }
 
     fn add_pool_history(&mut self, index: usize, history: Result<Vec<PoolChange>, CloudError>) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use super::{AccountJob, AccountTask};
+use super::{AccountJob, AccountTask, WHOLE_ACCOUNT};
 use crate::control::backtest::savings::{NoEstimate, SAVINGS_PERIOD, Savings};
 use crate::control::observe::{Interest, read_account, read_traffic};
 use crate::control::worker::{ConnectionState, detail};
@@ -17,9 +17,6 @@ const ROW_METRICS: [Metric; 3] = [Metric::Cpu, Metric::Memory, Metric::Disk];
 
 const INSPECTED_METRICS: [Metric; 4] =
     [Metric::Cpu, Metric::Memory, Metric::Load, Metric::OutboundBandwidth];
-
-/// The place of the whole account among the watched groups.
-const WHOLE_ACCOUNT: usize = 0;
 
 /// The charts of a group are the mean of at least this many droplets, also on pages without their
 /// rows.

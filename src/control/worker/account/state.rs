@@ -78,11 +78,7 @@ impl AccountOverview {
 
     /// Returns true if it makes sense to ask what autoscaling would save there.
     pub fn can_estimate(&self, group: &Group) -> bool {
-        let has_requests = group.balancer.as_ref().is_some_and(|balancer| balancer.forwards_http);
-        has_requests
-            && group.manager.is_none()
-            && !group.members.is_empty()
-            && !self.lacks_metrics()
+        group.counts_responses() && group.manager.is_none() && !self.lacks_metrics()
     }
 }
 

@@ -385,6 +385,12 @@ impl Group {
         }
     }
 
+    /// Returns true if its load balancer should report how many requests fail.
+    pub(crate) fn counts_responses(&self) -> bool {
+        let forwards_http = self.balancer.as_ref().is_some_and(|balancer| balancer.forwards_http);
+        forwards_http && !self.members.is_empty()
+    }
+
     /// Returns the Autoscale Pool that scales the group.
     pub fn pool(&self) -> Option<&Pool> {
         if let Some(Manager::Pool(pool)) = &self.manager { Some(pool) } else { None }

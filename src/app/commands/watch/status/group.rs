@@ -13,8 +13,8 @@ use crate::app::program::subject::{Subject, WatchedGroup};
 use crate::control::observe::CertificateWatch;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
-use crate::model::cluster::{Group, LoadBalancerId, Member, Metric, Observation};
-use crate::model::findings::{Level, Notice, ProblemList, watched_findings};
+use crate::model::cluster::{Group, LoadBalancerId, Member, Metric, Observation, Resources};
+use crate::model::findings::{Level, Notice, NoticeKind, ProblemList, WatchedProblems};
 use crate::model::policy::Policy;
 use crate::util::amount::plural;
 
@@ -46,21 +46,76 @@ pub async fn status(
     style: Style,
 ) -> Result<StatusOutput, CloudError> {
     let observation = watched.read(Some(&METRICS)).await?;
+    let resources = watched.resources().await;
+    let group = Group { name: watched.group.name.clone(), ..resources.group(&watched.group.id) };
+    let mut reader = ProblemReader { watched, resources: &resources, certificates };
+    let WatchedProblems { findings, mut notices } = reader.read(&group, &observation).await;
+
+    let mut parts = Vec::new();
+    if watched.is_account() {
+        for (group, observation) in watched.parts().await {
+            let WatchedProblems { findings, notices: own } =
+                reader.read(&group, &observation).await;
+            notices.extend(own.iter().filter(|it| it.kind == NoticeKind::GroupErrors).cloned());
+            let problems = ProblemList::without_evaluation(&findings, own);
+            parts.push(describe(&group, &observation, &problems, style));
+        }
+    }
+    let problems = ProblemList::without_evaluation(&findings, notices);
     let Description { mut document, text: group_text } =
-        describe(&watched.group, &observation, watched, certificates, style).await;
+        describe(&group, &observation, &problems, style);
 
     let init_command = watched.init_command().await;
     let offered_command = if watched.group.manager.is_none() { init_command } else { None };
     document["init"] = json!(offered_command);
 
     let text = if watched.is_account() {
-        let account = describe_account(&observation, watched, certificates, style).await;
-        document["groups"] = account.document;
-        account.text
+        document["groups"] = parts.iter().map(|part| part.document.clone()).collect();
+        let mut text = outages(&problems, watched, style);
+        for part in &parts {
+            let _ = writeln!(text, "{}\n", part.text.trim_end());
+        }
+        text + &account_totals(&observation, watched, style).await
     } else {
         group_text + &only_watched_line(offered_command.as_deref(), style)
     };
     Ok(StatusOutput { document, text, observation: Arc::new(observation) })
+}
+
+struct ProblemReader<'a> {
+    watched: &'a WatchedGroup,
+    resources: &'a Resources,
+    certificates: &'a mut Certificates,
+}
+
+impl ProblemReader<'_> {
+    async fn read(&mut self, group: &Group, observation: &Observation) -> WatchedProblems {
+        let spec = Subject::Group(self.watched).spec();
+        let policy = Policy::watched(group, &spec.timing);
+        let mut problems = WatchedProblems::find(group, self.resources, observation, spec, &policy);
+        // The finding itself advises a command that needs a cluster.
+        if let Some(errors) = Notice::of_group_errors(group, &problems.findings) {
+            problems.findings.retain(|finding| !errors.findings.contains(finding));
+            problems.notices.push(errors);
+        }
+
+        let client = &self.watched.account.client;
+        problems.notices.extend(self.certificates.check(client, observation).await);
+        problems
+    }
+}
+
+/// Returns the errors of the account, which would be lost among the tables of many groups.
+fn outages(problems: &ProblemList, watched: &WatchedGroup, style: Style) -> String {
+    let mut text = String::new();
+    for problem in problems.iter().filter(|problem| problem.level == Level::Error) {
+        let line = watched.account.command_flags.complete(&problem.text());
+        text += &text::finding_line(problem.level, &line, style);
+    }
+    if !text.is_empty() {
+        text.push('\n');
+    }
+    text
 }
 
 fn only_watched_line(init_command: Option<&str>, style: Style) -> String {
@@ -76,21 +131,9 @@ struct Description {
     text: String,
 }
 
-/// Describes each group, and then the sum.
-async fn describe_account(
-    all: &Observation,
-    watched: &WatchedGroup,
-    certificates: &mut Certificates,
-    style: Style,
-) -> Description {
-    let mut documents = Vec::new();
+/// Says what the account has, and what was not read.
+async fn account_totals(all: &Observation, watched: &WatchedGroup, style: Style) -> String {
     let mut text = String::new();
-    for (group, observation) in watched.parts().await {
-        let part = describe(&group, &observation, watched, certificates, style).await;
-        documents.push(part.document);
-        let _ = writeln!(text, "{}\n", part.text.trim_end());
-    }
-
     let count = plural(all.count(), "droplet");
     let cost = text::cost(all.cost());
     let advice = if watched.account.hides_clusters {
@@ -109,21 +152,15 @@ async fn describe_account(
             plural(unread, "droplet")
         );
     }
-    Description { document: documents.into(), text }
+    text
 }
 
-async fn describe(
+fn describe(
     group: &Group,
     observation: &Observation,
-    watched: &WatchedGroup,
-    certificates: &mut Certificates,
+    problems: &ProblemList,
     style: Style,
 ) -> Description {
-    let spec = Subject::Group(watched).spec();
-    let findings = watched_findings(observation, spec, &Policy::watched(group, &spec.timing));
-    let certificates = certificates.check(&watched.account.client, observation).await;
-    let problems = ProblemList::without_evaluation(&findings, certificates);
-
     let document = json!({
         "group": group.name,
         "description": group.describe(),
@@ -146,7 +183,9 @@ fn overview(group: &Group, observation: &Observation, style: Style) -> String {
     let count = plural(observation.count(), "droplet");
     let cost = text::cost(observation.cost());
     let kind = safe(&group.describe(), style);
-    let mut text = format!("{name}  {count}, {cost}, {kind}\n\n");
+    let is_unread = group.counts_responses() && observation.responses.is_none();
+    let unread = if is_unread { ", errors unknown" } else { "" };
+    let mut text = format!("{name}  {count}, {cost}, {kind}{unread}\n\n");
 
     if !observation.members.is_empty() {
         let table = text::members(observation, &[], None, style).without("ROLE");
