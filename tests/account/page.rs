@@ -236,7 +236,7 @@ async fn a_group_has_the_usual_pages_and_no_way_to_change_anything() {
     visit.until(has_metrics).await;
     visit.keys("jj");
     visit.press(KeyCode::Enter);
-    visit.expect("Server errors").await;
+    visit.expect("Response p95").await;
     visit.expect("would have saved about").await;
     snapshot("watched_group", &visit.screen);
     assert_eq!(visit.tasks, [], "the setting `live` is only for configured clusters");
@@ -281,6 +281,101 @@ async fn a_pool_shows_its_limits_its_target_and_its_history() {
     visit.screen.expect("Autoscale Pool, 1 to 5 droplets, CPU target 50%");
     visit.press(KeyCode::Esc);
     visit.screen.expect("clear filter");
+}
+
+fn outages() -> Scenario {
+    Scenario::parse(include_str!("outages.toml"), "outages").unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_errors_and_a_failed_pool_lead_the_page_and_mark_their_rows() {
+    let mut visit = Visit::start(outages(), (80, 24));
+    visit.expect("are server errors").await;
+    visit.until(|screen| screen.contains("94% full") && !screen.contains("Estimating")).await;
+    snapshot("account_outages", &visit.screen);
+    visit.screen.expect_absent("load balancer's health check");
+
+    visit.screen.resize(200, 40);
+    visit.keys("/api");
+    visit.press(KeyCode::Enter);
+    visit.press(KeyCode::Enter);
+    visit.expect("The pool failed to scale from 3 to 4 droplets (\"creating").await;
+    let text = visit.screen.text();
+    assert!(text.lines().nth(1).unwrap().contains("reports an error"), "{text}");
+    visit.screen.expect_absent("load balancer's health check");
+
+    visit.world.with(|world| world.set_droplet_limit(20));
+    visit.until(|screen| !screen.contains("reports an error")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn errors_that_were_not_read_are_unknown_and_a_calm_account_has_no_word_about_them() {
+    let mut visit = Visit::with(cluster_of(3), (120, 36), |world| {
+        world.with(|world| {
+            world.inject(|call| {
+                if call.path.contains("Responses") {
+                    ApiFault::Error(ApiError::new(500, "broken"))
+                } else {
+                    ApiFault::None
+                }
+            });
+        });
+        Vec::new()
+    });
+    visit.expect("Metrics cannot be read").await;
+    visit.screen.expect("web-lb  errors unknown");
+
+    visit.world.with(World::clear_injection);
+    visit.until(|screen| !screen.contains("error")).await;
+}
+
+/// Opens an account with this many load balancers of two droplets each. The failing `shop-lb` is
+/// the last one on the page.
+fn visit_load_balancers(count: u32, size: (u16, u16)) -> Visit {
+    let mut scenario = outages();
+    scenario.droplets.clear();
+    scenario.others.load_balancers = count - 1;
+    scenario.others.droplets = (count - 1) * 2;
+    Visit::with(scenario, size, |world| {
+        world.with(|world| {
+            let others = world.droplets().filter(|droplet| droplet.tags.contains("other"));
+            let ids: Vec<u64> = others.map(|droplet| droplet.id).collect();
+            for (index, members) in ids.chunks(2).enumerate() {
+                let balancer = world.balancers()[index].id.clone();
+                world.add_members(&balancer, members).unwrap();
+            }
+        });
+        Vec::new()
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_below_the_screen_leads_the_page_too() {
+    let mut visit = visit_load_balancers(12, (80, 24));
+    visit.expect("of the responses of \"shop-lb\" are server errors").await;
+    visit.screen.expect_absent("shop000");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn many_load_balancers_take_a_third_of_the_requests_at_most_and_hide_no_outage() {
+    for (count, size) in [(3, (120, 36)), (50, (120, 36)), (50, (200, 60))] {
+        let mut visit = visit_load_balancers(count, size);
+        visit.expect("are server errors").await;
+        let mut totals = Vec::new();
+        for _ in 0..2 {
+            for _ in 0..60 {
+                sleep(MINUTE).await;
+                visit.show_latest();
+                visit.screen.expect("are server errors");
+            }
+            totals.push(visit.calls().len());
+        }
+
+        let (first_hour, second_hour) = (totals[0], totals[1] - totals[0]);
+        println!("{count} load balancers at {size:?}: {first_hour} requests, then {second_hour}");
+        assert!(most_within(&visit.calls(), MINUTE * 60) <= 5000 / 3);
+    }
 }
 
 #[tokio::test(start_paused = true)]

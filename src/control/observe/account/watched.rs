@@ -1,5 +1,5 @@
 //! The metrics of watched groups. Unlike a cluster, they decide nothing, so only what someone looks
-//! at is read.
+//! at is read, and the errors of the other load balancers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,10 +26,20 @@ const MIN_STEPS: u32 = 15;
 /// The requests that a batch leaves for the total memory, which takes one for each size of droplet.
 const MEMORY_REQUESTS: f64 = 4.0;
 
+/// About this many series of load balancers on the screen go first in each step, and as many
+/// off it. More of them would leave nothing for the droplets.
+const BALANCER_SERIES_PER_STEP: usize = 16;
+
+/// After this many steps, the errors of a load balancer must be read again. Much later, they would be
+/// too old to count.
+const MAX_WAITING_STEPS: u32 = 4;
+
 /// What someone looks at, the most important first.
 #[derive(Debug, Default)]
 pub struct Interest {
     series: Vec<SeriesKey>,
+    /// The errors of the load balancers that are not on the screen.
+    off_screen: Vec<SeriesKey>,
     /// How far back their history goes.
     pub range: Duration,
 }
@@ -51,6 +61,8 @@ struct SeriesRequest {
     key: SeriesKey,
     window: Window,
     job: Job,
+    /// Whether it is of a load balancer on the screen, or of one that has waited too long. All others take turns.
+    is_urgent: bool,
 }
 
 struct SeriesResponse {
@@ -124,8 +136,8 @@ impl WatchedMetrics {
         }
     }
 
-    /// Returns what is due, as far as it is allowed: first load balancers, then what was never
-    /// read, then the oldest. `all` is the whole account.
+    /// Returns what is due, as far as it is allowed: first the load balancers on the screen, then
+    /// what was never read, then the oldest. `all` is the whole account.
     pub fn due(
         &mut self,
         interest: &Interest,
@@ -150,18 +162,32 @@ impl WatchedMetrics {
     }
 
     fn due_requests(&self, interest: &Interest, now: Timestamp) -> Vec<SeriesRequest> {
+        let balancer_series = interest.series.iter().filter(|key| !key.is_of_droplet());
+        let balancer_steps = steps_for(balancer_series.count()).min(MAX_WAITING_STEPS);
+        let longest_wait =
+            self.timing.metrics_step * steps_for(interest.off_screen.len()).max(MAX_WAITING_STEPS);
+
         let mut due = Vec::new();
-        for key in &interest.series {
-            if let Some(window) = self.window(key, interest.range, now)
+        let mut add_if_due = |key: &SeriesKey, steps, is_urgent| {
+            if let Some(window) = self.window(key, interest.range, steps, now)
                 && let Some(job) = job_for(key, window)
             {
-                due.push(SeriesRequest { key: key.clone(), window, job });
+                due.push(SeriesRequest { key: key.clone(), window, job, is_urgent });
             }
+        };
+        for key in &interest.series {
+            let is_urgent = !key.is_of_droplet();
+            add_if_due(key, if is_urgent { balancer_steps } else { 1 }, is_urgent);
+        }
+        for key in &interest.off_screen {
+            let coverage = self.coverage.get(key);
+            let is_overdue = coverage.is_some_and(|it| elapsed(it.tried_at, now) >= longest_wait);
+            add_if_due(key, 1, is_overdue);
         }
 
         due.stable_sort_by_key(|request| {
             let tried_at = self.coverage.get(&request.key).map(|coverage| coverage.tried_at);
-            (request.key.is_of_droplet(), tried_at)
+            (!request.is_urgent, tried_at)
         });
         due
     }
@@ -180,7 +206,7 @@ impl WatchedMetrics {
         let mut allowed = Vec::new();
         let mut cost = 0.0;
         for request in due {
-            let is_update = request.key.is_of_droplet() && self.coverage.contains_key(&request.key);
+            let is_update = !request.is_urgent && self.coverage.contains_key(&request.key);
             let limit = if is_update { limit_for_updates } else { limit_for_new };
             cost += request.job.requests();
             if cost > limit {
@@ -194,9 +220,15 @@ impl WatchedMetrics {
         allowed
     }
 
-    /// Returns the window to fetch, if the series is due.
-    fn window(&self, key: &SeriesKey, range: Duration, now: Timestamp) -> Option<Window> {
-        let start = self.due_start(key, range, now)?;
+    /// Returns the window to fetch, if a series that is read once in this many steps is due.
+    fn window(
+        &self,
+        key: &SeriesKey,
+        range: Duration,
+        steps: u32,
+        now: Timestamp,
+    ) -> Option<Window> {
+        let start = self.due_start(key, range, steps, now)?;
 
         // The API may count its steps from the start of the window.
         let step_s = i64::try_from(self.timing.metrics_step.as_secs()).unwrap_or(i64::MAX).max(1);
@@ -204,7 +236,13 @@ impl WatchedMetrics {
         Some(Window { start: aligned, end: now })
     }
 
-    fn due_start(&self, key: &SeriesKey, range: Duration, now: Timestamp) -> Option<Timestamp> {
+    fn due_start(
+        &self,
+        key: &SeriesKey,
+        range: Duration,
+        steps: u32,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
         let step = self.timing.metrics_step;
         let is_disk = matches!(key, SeriesKey::Droplet(_, Metric::Disk));
         let length = if is_disk { step * MIN_STEPS } else { range.max(step * MIN_STEPS) };
@@ -217,7 +255,7 @@ impl WatchedMetrics {
             return (since_attempt >= step).then_some(full_start);
         };
 
-        let interval = if is_disk { step * DISK_STEPS } else { step };
+        let interval = if is_disk { step * DISK_STEPS } else { step * steps };
         let is_due = since_attempt >= interval;
         if known.start > full_start {
             // A longer history is fetched at once, unless the last attempt has failed.
@@ -403,6 +441,11 @@ impl WatchedMetrics {
     }
 }
 
+/// Returns how many steps it takes to read this many series of load balancers.
+fn steps_for(series_count: usize) -> u32 {
+    u32::try_from(series_count.div_ceil(BALANCER_SERIES_PER_STEP)).unwrap_or(u32::MAX)
+}
+
 fn job_for(key: &SeriesKey, window: Window) -> Option<Job> {
     let span = Span::Recent;
     Some(match key {
@@ -423,7 +466,7 @@ fn job_for(key: &SeriesKey, window: Window) -> Option<Job> {
 
 impl Interest {
     pub fn new(range: Duration) -> Self {
-        Self { series: Vec::new(), range }
+        Self { range, ..Self::default() }
     }
 
     /// Adds these metrics of the droplets that are running, one metric after the other.
@@ -435,6 +478,15 @@ impl Interest {
                     self.series.push(key);
                 }
             }
+        }
+    }
+
+    /// Adds the errors of a load balancer that is not on the screen, so that its outage is noticed.
+    pub fn add_off_screen(&mut self, group: &Group) {
+        if let Some(balancer) = &group.balancer
+            && group.counts_responses()
+        {
+            self.off_screen.push(SeriesKey::Balancer(balancer.id.clone(), Metric::Errors));
         }
     }
 

@@ -85,6 +85,8 @@ pub(super) struct AccountTask {
     focus: Option<usize>,
     shown_droplets: Vec<DropletId>,
     shown_groups: Vec<usize>,
+    /// Whether the interface has said what it shows.
+    knows_screen: bool,
     inspected: Option<DropletId>,
     range: Duration,
     metrics: WatchedMetrics,
@@ -122,6 +124,7 @@ impl AccountTask {
             focus: focus.and_then(|index| index.checked_sub(offset)),
             shown_droplets: Vec::new(),
             shown_groups: Vec::new(),
+            knows_screen: false,
             inspected: None,
             range,
             metrics: WatchedMetrics::new(setup.timing.clone()),
@@ -197,6 +200,7 @@ impl AccountTask {
                 self.shown_groups =
                     groups.into_iter().filter_map(|group| self.place_of(group)).collect();
                 self.shown_droplets = droplets;
+                self.knows_screen = true;
             }
             Command::Refresh { cluster } if self.watches(cluster) => {
                 if let Some(next_listing) = &mut self.next_listing {

@@ -82,7 +82,15 @@ impl AccountTask {
 
         for &place in &self.shown_groups {
             if let Some(group) = &self.state.watched[place].group {
-                interest.add_balancer(group, &[]);
+                interest.add_balancer(group, &[Metric::Errors]);
+            }
+        }
+        // Before the first frame, all groups seem to be off the screen, and would delay its metrics.
+        if self.knows_screen {
+            for place in self.state.listed.iter().filter(|it| !self.shown_groups.contains(it)) {
+                if let Some(group) = &self.state.watched[*place].group {
+                    interest.add_off_screen(group);
+                }
             }
         }
         interest.add_droplets(resources, &self.shown_droplets, &ROW_METRICS);

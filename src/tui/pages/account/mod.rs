@@ -153,7 +153,8 @@ impl AccountPage {
             } else {
                 let is_selected = self.selection.id() == Some(row.id());
                 let is_folded = self.is_folded(row.group, context);
-                text::draw_heading(frame, place, context, row.group, is_selected, is_folded);
+                let cluster = context.state.cluster(row.index);
+                text::draw_heading(frame, place, context, cluster, is_selected, is_folded);
             }
         }
         table.draw_rows(frame, header, &droplets, self.selection.id());

@@ -8,7 +8,10 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use crate::control::observe::Gap;
+use crate::control::worker::ClusterState;
 use crate::model::cluster::{Cost, Group, GroupId, short_list};
+use crate::model::findings::{Level, NoticeKind};
+use crate::model::policy::ErrorLevel;
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
@@ -18,7 +21,7 @@ use crate::util::amount::{dollars, plural};
 
 pub const MAX_NAME: usize = 30;
 
-/// Returns what the account has and costs, what is wrong, and what is missing.
+/// Returns the outages of the account, what it has and costs, what is missing, and what else is wrong.
 pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
     let cluster = context.cluster;
     let theme = context.theme();
@@ -26,16 +29,27 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
     if let Some((_, error)) = connection_problem(cluster) {
         lines.push(Line::styled(error, theme.error));
     }
+
+    let mut warnings = Vec::new();
+    for problem in context.problems().iter() {
+        if problem.level == Level::Error {
+            lines.push(Line::from(vec![
+                Span::styled("✗ ", theme.error),
+                problem.what.clone().into(),
+            ]));
+        } else {
+            warnings.push(problem.what.clone());
+        }
+    }
+
     lines.extend(inventory(context));
     if lines.is_empty() {
         lines.push(Line::styled("Reading the account …", theme.label));
     }
 
     lines.extend(notes(context));
-    let problems = context.problems();
-    let problems: Vec<String> = problems.iter().map(|problem| problem.what.clone()).collect();
-    if !problems.is_empty() {
-        lines.push(Line::from(vec![Span::styled("! ", theme.warning), problems.join("; ").into()]));
+    if !warnings.is_empty() {
+        lines.push(Line::from(vec![Span::styled("! ", theme.warning), warnings.join("; ").into()]));
     }
     lines
         .into_iter()
@@ -71,29 +85,58 @@ fn inventory(context: &Context) -> Option<Line<'static>> {
     })
 }
 
-/// Draws the name of a group, with what it is and what its listed droplets cost.
+/// Draws the name of a group, with its outages, what it is, and what its listed droplets cost.
 pub fn draw_heading(
     frame: &mut Frame,
     row: Rect,
     context: &Context,
-    group: &Group,
+    cluster: &ClusterState,
     is_selected: bool,
     is_folded: bool,
 ) {
+    let Some(group) = &cluster.group else { return };
     let theme = context.theme();
     let name = fit(&group.name, MAX_NAME).bold();
     let name_cell = Rect { width: u16::try_from(name.width()).unwrap_or(row.width), ..row };
 
-    let ellipsis = if is_folded { " …" } else { "" };
+    let mut line = Line::from(name);
+    if is_folded {
+        line.push_span(Span::styled(" …", theme.label));
+    }
+    if group.counts_responses() {
+        line.extend(describe_errors(context, cluster));
+    }
+    let mut notices = cluster.group_notices.iter();
+    if notices.any(|it| it.kind == NoticeKind::Pool && it.level == Level::Error) {
+        line.push_span(Span::styled("  ✗ pool has failed", theme.error));
+    }
+
     let kind = describe_kind(context, group);
     let details = match describe_droplets(context, group) {
-        Some(droplets) => format!("{ellipsis}  {droplets}  {kind}"),
-        None => format!("{ellipsis}  {kind}"),
+        Some(droplets) => format!("  {droplets}  {kind}"),
+        None => format!("  {kind}"),
     };
-    frame.render_widget(Line::from(vec![name, Span::styled(details, theme.label)]), row);
+    line.push_span(Span::styled(details, theme.label));
+    frame.render_widget(line, row);
     if is_selected {
         highlight_row(frame, theme, row, name_cell);
     }
+}
+
+/// Describes the server errors of a load balancer, unless they are known to be within the limit.
+fn describe_errors(context: &Context, cluster: &ClusterState) -> Option<Span<'static>> {
+    let observation = cluster.observation.as_ref()?;
+    let (level, percent) = match ErrorLevel::of(observation, &cluster.spec.timing, &cluster.policy)
+    {
+        ErrorLevel::Tolerated => return None,
+        ErrorLevel::Unknown => {
+            return Some(Span::styled("  errors unknown", context.theme().label));
+        }
+        ErrorLevel::High { percent } => (Level::Warning, percent),
+        ErrorLevel::Lasting { mean_percent, .. } => (Level::Error, mean_percent),
+    };
+    let (symbol, style) = context.theme().level(level);
+    Some(Span::styled(format!("  {symbol} {percent:.1}% errors"), style))
 }
 
 fn describe_droplets(context: &Context, group: &Group) -> Option<String> {
