@@ -12,6 +12,7 @@ mod scaling;
 mod start;
 mod steps;
 mod text;
+mod unmanaged;
 mod watch;
 mod without_cluster;
 
@@ -153,13 +154,20 @@ impl Invocation<'_> {
             None => None,
         };
         let exit = match command {
-            Some(command) => self.dispatch(command),
+            Some(command) => self.dispatch(command).map_err(|it| self.improve_advice(command, it)),
             None => interface::run(self.global, self.environment, self.console),
         };
         if let Some(log_file) = log_file {
             log_file.drain();
         }
         exit
+    }
+
+    fn improve_advice(self, command: &CliCommand, failure: Failure) -> Failure {
+        if failure.exit != Exit::Usage {
+            return failure;
+        }
+        unmanaged::explain(command, self.global, self.environment, self.console).unwrap_or(failure)
     }
 
     fn dispatch(self, command: &CliCommand) -> Result<Exit, Failure> {

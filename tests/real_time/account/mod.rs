@@ -4,6 +4,7 @@ mod access;
 mod beside_clusters;
 mod commands;
 mod contents;
+mod outages;
 mod prices;
 mod refusals;
 mod undo;

@@ -162,6 +162,15 @@ impl Resources {
         Some(self.group(&GroupId::Tag(tag.clone())))
     }
 
+    pub(crate) fn pool_of(&self, droplet: DropletId) -> Option<&Pool> {
+        self.pools.iter().find(|pool| pool.members.contains_key(&droplet))
+    }
+
+    /// Returns true if pools own all droplets, so that `init` would find no base droplet.
+    pub(crate) fn has_only_pools(&self) -> bool {
+        !self.pools.is_empty() && self.droplets.keys().all(|id| self.pool_of(*id).is_some())
+    }
+
     /// Returns the group in which a droplet is listed.
     fn place(&self, droplet: &Droplet, tag_counts: &BTreeMap<&String, usize>) -> GroupId {
         if is_node(droplet) {
@@ -171,7 +180,7 @@ impl Resources {
         {
             return GroupId::LoadBalancer(balancer.id.clone());
         }
-        if let Some(pool) = self.pools.iter().find(|pool| pool.members.contains_key(&droplet.id)) {
+        if let Some(pool) = self.pool_of(droplet.id) {
             return GroupId::Pool(pool.id.clone());
         }
         if let Some(balancer) = self.balancer_of_clone(droplet) {

@@ -29,7 +29,7 @@ pub struct RebootArgs {
     yes: bool,
     /// Cut the power, for a droplet that ignores a reboot. Data that is not on disk yet is lost
     #[arg(long)]
-    power_cycle: bool,
+    pub(crate) power_cycle: bool,
     /// Reboot a queue worker although it may have jobs. --yes does not confirm that
     #[arg(long)]
     interrupt_jobs: bool,

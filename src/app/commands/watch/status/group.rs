@@ -136,7 +136,7 @@ async fn account_totals(all: &Observation, watched: &WatchedGroup, style: Style)
     let mut text = String::new();
     let count = plural(all.count(), "droplet");
     let cost = text::cost(all.cost());
-    let advice = if watched.account.hides_clusters {
+    let advice = if watched.account.hides_clusters || watched.resources().await.has_only_pools() {
         ""
     } else {
         " No cluster is configured: `dropscale init` sets one up."
