@@ -476,14 +476,16 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_key_that_scales_names_the_init_command_on_every_row() {
+async fn the_key_that_scales_names_the_init_command_on_every_row_but_those_of_a_pool() {
     let mut visit = Visit::start(account(), (80, 24));
     visit.expect("shop000").await;
     for _ in 0..20 {
         visit.keys("u");
         let text = visit.screen.text();
         let mut dialog = text.lines().filter(|line| line.contains('│'));
-        assert!(dialog.any(|line| line.contains("dropscale init")), "{text}");
+        let is_pool = text.contains("pool is only watched here");
+        assert_eq!(dialog.clone().any(|line| line.contains("dropscale init")), !is_pool, "{text}");
+        assert_eq!(dialog.any(|line| line.contains("Change the pool")), is_pool, "{text}");
         visit.press(KeyCode::Esc);
         visit.keys("j");
     }

@@ -23,9 +23,10 @@ impl InitHint {
     }
 
     /// Returns the command that asks for a droplet, if the selection names no suitable one.
+    /// `init` refuses the droplets of a pool.
     fn general_command(&self, group: &Group, context: &Context) -> Option<Line<'static>> {
         let resources = &context.state.account.as_ref()?.resources;
-        if resources.init_command(group, self.droplet).is_some() {
+        if group.pool().is_some() || resources.init_command(group, self.droplet).is_some() {
             return None;
         }
 

@@ -44,7 +44,10 @@ pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -
     let account = context.state.account.as_ref();
     let command = account.and_then(|account| account.resources.init_command(group, droplet));
     let text = match (&group.manager, &command) {
-        (Some(Manager::Pool(_) | Manager::Kubernetes), _) => "DigitalOcean scales these droplets",
+        (Some(Manager::Pool(_)), _) => {
+            "DigitalOcean scales these droplets. Change the pool in its control panel"
+        }
+        (Some(Manager::Kubernetes), _) => "DigitalOcean scales these droplets",
         (_, None) if group.balancer.as_ref().is_some_and(LoadBalancer::is_global) => {
             "To autoscale, start from a regional load balancer"
         }
