@@ -326,6 +326,9 @@ fn droplet_metrics(world: &World, request: &Request, name: &str) -> Result<Respo
 fn load_balancer_metrics(world: &World, request: &Request, name: &str) -> Result<Response> {
     let id = request.parameter("lb_id")?;
     let (start, end) = time_range(request)?;
+    if let Some(all) = connection_metrics(world, id, name, (start, end)) {
+        return ok(matrix(all));
+    }
     let series = match name {
         "droplets_health_checks" => LoadBalancerSeries::HealthChecks,
         "frontend_http_requests_per_second" => LoadBalancerSeries::RequestsPerSecond,
@@ -334,6 +337,32 @@ fn load_balancer_metrics(world: &World, request: &Request, name: &str) -> Result
         _ => return Err(ApiError::not_found()),
     };
     ok(matrix(world.balancer_series(id, series, start, end)))
+}
+
+/// Derives the connections of a load balancer with one node from its requests. Nobody is refused.
+fn connection_metrics(
+    world: &World,
+    id: &str,
+    name: &str,
+    (start, end): (i64, i64),
+) -> Option<Vec<LabelledSamples>> {
+    let has_tls = world.tls_settings(id).certificate_id.is_some();
+    let of_request_rate: fn(f64) -> f64 = match name {
+        "frontend_connections_current" => f64::ceil,
+        "frontend_connections_limit" => |_| 10_000.0,
+        "frontend_tls_connections_current" | "frontend_tls_connections_limit" if !has_tls => {
+            return Some(Vec::new());
+        }
+        "frontend_tls_connections_current" => |rate| rate / 10.0,
+        "frontend_tls_connections_limit" => |_| 250.0,
+        _ => return None,
+    };
+
+    let mut all = world.balancer_series(id, LoadBalancerSeries::RequestsPerSecond, start, end);
+    for (_, value) in all.iter_mut().flat_map(|(_, samples)| samples) {
+        *value = of_request_rate(*value);
+    }
+    Some(all)
 }
 
 fn time_range(request: &Request) -> Result<(i64, i64)> {

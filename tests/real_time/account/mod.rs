@@ -3,6 +3,7 @@
 mod access;
 mod beside_clusters;
 mod commands;
+mod connections;
 mod contents;
 mod outages;
 mod prices;

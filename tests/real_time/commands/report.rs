@@ -66,8 +66,17 @@ fn the_simulator_meets_the_assumptions_and_gets_only_reads() {
     let report = report(&api.url);
     assert_eq!(with_result(&report, "fails"), [""; 0]);
     // The invoice is empty on the first day of a month.
-    let may_be_unseen =
-        ["gpu", "late_", "new_", "invoice", "pool_history", "actions", "create_action", "insights"];
+    let may_be_unseen = [
+        "gpu",
+        "late_",
+        "new_",
+        "invoice",
+        "pool_history",
+        "actions",
+        "create_action",
+        "insights",
+        "tls_connections",
+    ];
     let unseen = with_result(&report, "not seen");
     assert!(
         unseen.iter().all(|id| may_be_unseen.iter().any(|start| id.starts_with(start))),
@@ -76,10 +85,14 @@ fn the_simulator_meets_the_assumptions_and_gets_only_reads() {
     assert_eq!(seen(&report, "droplet_step")["seconds"], 120.0);
     assert_eq!(seen(&report, "rate_limit_headers")["ratelimit-limit"], 5000.0);
     assert_eq!(seen(&report, "health_checks")["labels"], json!(["lb_id", "server"]));
+    assert_eq!(
+        seen(&report, "connections")["limit"],
+        json!({ "series": 1, "labels": ["lb_id"], "trends": [] })
+    );
     assert_eq!(seen(&report, "snapshots")["id"], json!(["digits"]));
     let requests = api.requests();
     assert!(
-        requests.len() < 43 && requests.iter().all(|request| request.starts_with("GET ")),
+        requests.len() < 47 && requests.iter().all(|request| request.starts_with("GET ")),
         "{requests:?}"
     );
     // IDs, addresses and times have longer numbers.
@@ -149,7 +162,7 @@ fn scale(body: &mut Value, factor: f64) {
 
 #[test]
 fn each_assumption_that_a_response_breaks_fails() {
-    let cases: [(&str, Change<Value>, &str); 20] = [
+    let cases: [(&str, Change<Value>, &str); 21] = [
         ("firewalls", |body| remove(body, "firewalls"), "list_keys"),
         ("sizes", |body| remove(body, "meta"), "list_totals"),
         ("sizes", |body| body["sizes"][0]["price_hourly"] = json!(1.0), "prices"),
@@ -180,6 +193,7 @@ fn each_assumption_that_a_response_breaks_fails() {
         ("droplet/cpu", |body| scale(body, 1000.0), "cpu"),
         ("memory_total", |body| scale(body, 0.001), "memory_total"),
         ("filesystem_size", |body| scale(body, 0.001), "disk"),
+        ("connections_current", |body| scale(body, 1e5), "connections"),
         ("time_95p", |body| scale(body, 1000.0), "response_times"),
         ("http_responses", |body| scale(body, 120.0), "response_rates"),
         (

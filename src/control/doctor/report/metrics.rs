@@ -8,7 +8,9 @@ use jiff::Timestamp;
 use super::fields::Listed;
 use super::survey::Survey;
 use super::{Assumption, Detail, Word, allowed};
+use crate::control::doctor::connections::{ConnectionPeak, has_limit};
 use crate::control::observe::metrics::form;
+use crate::io::cloud::digitalocean::ConnectionKind;
 use crate::io::cloud::{DynCloud, Window};
 use crate::model::cluster::{
     Droplet, DropletSeries, DropletStatus, LabelledSeries, LoadBalancer, LoadBalancerSeries,
@@ -66,6 +68,9 @@ pub async fn check(survey: &mut Survey<'_>, account: &Listed) -> Vec<Assumption>
     let window = Window { start: now.checked_sub(RANGE).unwrap_or(now), end: now };
     let mut assumptions = check_droplet(survey, &droplets, window).await;
     assumptions.extend(check_balancer(survey, balancer, &droplets, window).await);
+    for kind in ConnectionKind::ALL {
+        assumptions.push(check_connections(survey, balancer, kind, window).await);
+    }
     assumptions
 }
 
@@ -250,6 +255,66 @@ async fn check_balancer(
         check_step("balancer_step", health_series),
         check_delay("balancer_delay", health_series, window.end),
     ]
+}
+
+async fn check_connections(
+    survey: &mut Survey<'_>,
+    balancer: Option<&LoadBalancer>,
+    kind: ConnectionKind,
+    window: Window,
+) -> Assumption {
+    let (id, text) = match kind {
+        ConnectionKind::Open => {
+            ("connections", "Open connections and their limit are one series each")
+        }
+        ConnectionKind::NewTls => {
+            ("tls_connections", "New TLS connections and their limit are one rate each")
+        }
+    };
+    let client = survey.client;
+    let Some(balancer) = balancer.filter(|balancer| has_limit(client, balancer, kind)) else {
+        return Assumption::new(id, text, None);
+    };
+
+    let mut read = async |name: Word| {
+        let request = client.balancer_series_named(&balancer.id, name, window);
+        survey.call(name, request).await.unwrap_or_default()
+    };
+    let current = read(kind.current_series()).await;
+    let limits = read(kind.limit_series()).await;
+
+    // A series that does not apply is empty.
+    let peak = ConnectionPeak::of(kind, &current, &limits, balancer.nodes);
+    let holds = if current.is_empty() { None } else { Some(peak.is_some()) };
+    let limit_of = peak.map(|peak| match (balancer.nodes, peak.was_limit_of_one_node) {
+        (1, _) => "the only node",
+        (_, true) => "one node",
+        (_, false) => "all nodes",
+    });
+    Assumption::new(id, text, holds)
+        .with("current", describe_shape(&current))
+        .with("limit", describe_shape(&limits))
+        .with("limit_of", Detail::words(limit_of))
+}
+
+/// Describes series without their values, which would show the size of the site.
+fn describe_shape(all: &[LabelledSeries]) -> Detail {
+    let labels = all.iter().flat_map(|series| series.labels.keys());
+    let mut trends = Vec::new();
+    for pair in all.iter().flat_map(|series| series.samples.windows(2)) {
+        if pair[1].value > pair[0].value {
+            trends.push("rises");
+        } else if pair[1].value < pair[0].value {
+            trends.push("falls");
+        }
+    }
+
+    let shape = [
+        ("series", Detail::number(Some(all.len() as f64))),
+        ("labels", Detail::words(labels.map(|name| allowed(name, LABELS)))),
+        ("trends", Detail::words(trends)),
+    ];
+    Detail::Table(shape.into())
 }
 
 fn has_traffic(requests: &[LabelledSeries]) -> bool {

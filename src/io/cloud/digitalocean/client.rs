@@ -175,6 +175,17 @@ impl Client {
             .map_err(|message| self.connection.invalid_response(&request, status, &message))
     }
 
+    pub(crate) async fn balancer_series_named(
+        &self,
+        id: &LoadBalancerId,
+        name: &str,
+        window: Window,
+    ) -> Result<Vec<LabelledSeries>> {
+        let request =
+            ApiRequest::get(&["monitoring", "metrics", "load_balancer", name], "monitoring:read");
+        self.series(request.with("lb_id", id), window).await
+    }
+
     async fn with_members(
         &self,
         mut pool: Pool,
@@ -511,10 +522,7 @@ impl Cloud for Client {
         series: LoadBalancerSeries,
         window: Window,
     ) -> Result<Vec<LabelledSeries>> {
-        let name = load_balancer_series_name(series);
-        let request =
-            ApiRequest::get(&["monitoring", "metrics", "load_balancer", name], "monitoring:read");
-        self.series(request.with("lb_id", id), window).await
+        self.balancer_series_named(id, load_balancer_series_name(series), window).await
     }
 
     fn clock(&self) -> &ServerClock {

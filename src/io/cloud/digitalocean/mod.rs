@@ -42,3 +42,4 @@ pub(crate) use patience::WaitListener;
 pub(crate) use proxy::{explain_connection, name_proxy};
 pub use retry::RetryPolicy;
 pub(crate) use scopes::ScopeCheck;
+pub(crate) use series_names::ConnectionKind;

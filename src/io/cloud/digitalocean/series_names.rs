@@ -22,6 +22,40 @@ pub fn droplet_series_name(
     }
 }
 
+/// The connections of which a load balancer only accepts a limited number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConnectionKind {
+    Open,
+    /// New TLS connections a second.
+    NewTls,
+}
+
+impl ConnectionKind {
+    pub const ALL: [Self; 2] = [Self::Open, Self::NewTls];
+
+    pub fn current_series(self) -> &'static str {
+        match self {
+            Self::Open => "frontend_connections_current",
+            Self::NewTls => "frontend_tls_connections_current",
+        }
+    }
+
+    pub fn limit_series(self) -> &'static str {
+        match self {
+            Self::Open => "frontend_connections_limit",
+            Self::NewTls => "frontend_tls_connections_limit",
+        }
+    }
+
+    /// Returns the documented limits of one node. The lower one for TLS is for a key of 4,096 bits.
+    pub fn limits_of_node(self) -> &'static [f64] {
+        match self {
+            Self::Open => &[10_000.0],
+            Self::NewTls => &[250.0, 50.0],
+        }
+    }
+}
+
 pub fn load_balancer_series_name(series: LoadBalancerSeries) -> &'static str {
     match series {
         LoadBalancerSeries::HealthChecks => "droplets_health_checks",

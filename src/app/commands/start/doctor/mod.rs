@@ -28,7 +28,7 @@ use crate::config::{Origin, Receiver};
 use crate::control::doctor::{
     AccountPart, CloneIdentity, Diagnosis, Facts, KeyNeed, LoginChecks, MissingScopes, Program,
     Survey, SurveyLogin, Topic, Unchecked, UserSource, check_access, check_by_login,
-    check_capacity, check_certificates, check_unneeded_snapshots, diagnose_with,
+    check_capacity, check_certificates, check_connections, check_unneeded_snapshots, diagnose_with,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -471,6 +471,7 @@ async fn check_account(
     }
 
     found.extend(check_certificates(client, observation).await);
+    found.extend(check_connections(client, observation).await);
     let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
     found.extend(check_unneeded_snapshots(unneeded, &retention));
     let deletes_snapshots = retention.keep.is_some() && !session.config.read_only;
