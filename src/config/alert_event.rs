@@ -40,18 +40,18 @@ impl NotifyEvent {
         Self::Recovered,
     ];
 
-    /// Returns true if it lasts, so that its end is an event, too.
+    /// Returns true if the event is a lasting condition, whose end is reported as `recovered`.
     pub fn is_lasting(self) -> bool {
         AlertEvent::from(self).is_lasting()
     }
 
-    /// Its name in the configuration and in notifications.
+    /// Returns the event's name in the configuration and in notifications.
     pub fn key(self) -> &'static str {
         AlertEvent::from(self).key()
     }
 }
 
-/// The events of [`NotifyEvent`], which is released, and those that came later.
+/// Every event that is notified, including those that the public [`NotifyEvent`] lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AlertEvent {
     AtMaximum,

@@ -190,7 +190,7 @@ pub fn is_tag(text: &str) -> bool {
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "_-:".contains(c))
 }
 
-/// The name of a load balancer, which is empty for `false`.
+/// Declares the setting `load_balancer`. The value `false` is read as an empty name.
 fn load_balancer_name() -> Field<String> {
     let parse_name = name_or_id("load_balancer").parse;
     Field::new("load_balancer", "a name or ID, or false", move |value| {

@@ -6,9 +6,9 @@ use crate::model::cluster::{Metric, Scope};
 pub enum Column {
     /// The droplet's name. Always the first column.
     Name,
-    /// What it is doing, such as "healthy" or "draining".
+    /// The droplet's status, such as "healthy" or "draining".
     Status,
-    /// Base, clone or guest.
+    /// The droplet's role: base, clone or unmanaged (`guest`).
     Role,
     /// A metric, as a chart if there is room.
     Metric(Metric),
@@ -16,13 +16,13 @@ pub enum Column {
     Age,
     /// The monthly price.
     Price,
-    /// Its public IP address.
+    /// The droplet's public IP address.
     Address,
-    /// How it differs from the others.
+    /// How the droplet differs from the others.
     Note,
-    /// The snapshot that it runs.
+    /// The snapshot that the droplet runs.
     Version,
-    /// Its busiest program, while live values are read.
+    /// The droplet's busiest program, while live metrics are read.
     Program,
 }
 
@@ -53,7 +53,7 @@ impl Column {
         Self::all().iter().position(|column| *column == self).map_or(0, |index| index + 1)
     }
 
-    /// Returns its name in the configuration.
+    /// Returns the column's name in the configuration.
     pub fn key(self) -> &'static str {
         match self {
             Self::Name => "name",

@@ -64,7 +64,7 @@ fn candidates(environment: &Environment) -> Vec<PathBuf> {
     paths
 }
 
-/// Lists the candidates for an error message.
+/// Lists the paths that were searched for doctl's configuration, for an error message.
 pub fn searched(environment: &Environment) -> String {
     candidates(environment)
         .iter()

@@ -27,9 +27,9 @@ fn parse_span(text: &str) -> Option<Duration> {
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
 }
 
-/// Rewrites what people say into what `Span` reads.
+/// Rewrites informal durations, such as `half an hour`, into a form that `Span` can parse.
 fn spell_out(text: &str) -> Option<String> {
-    // `1M` is a month to many programs.
+    // Refuse `1M`, because many programs read it as a month instead of a minute.
     let is_unclear = text.split(|c: char| !c.is_alphabetic()).any(|word| word == "M");
     if is_unclear {
         return None;
@@ -56,8 +56,8 @@ fn spell_out(text: &str) -> Option<String> {
     add_last_unit(text)
 }
 
-/// Turns `1h30` into `1h30m`, and `1m30` into `1m30s`. That takes two digits, because `1h5` could
-/// be meant as 1.5 hours.
+/// Turns `1h30` into `1h30m`, and `1m30` into `1m30s`. The last number must have two digits,
+/// because `1h5` could be meant as 1.5 hours.
 fn add_last_unit(text: String) -> Option<String> {
     let before_digits = text.trim_end_matches(|c: char| c.is_ascii_digit());
     let last_unit = before_digits.chars().last()?;

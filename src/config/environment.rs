@@ -123,7 +123,7 @@ impl Environment {
         self.variable(variable).map(PathBuf::from).filter(|path| path.is_absolute())
     }
 
-    /// Returns the folder for state files, such as the journal.
+    /// Returns the folder for state files, such as the history file.
     pub fn state_folder(&self) -> Option<PathBuf> {
         let folder = self.xdg("XDG_STATE_HOME").or_else(|| self.native_state.clone())?;
         Some(folder.join("dropscale"))

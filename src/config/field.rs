@@ -63,7 +63,7 @@ pub struct FieldInfo {
     pub name: &'static str,
     /// Describes valid values: "a whole number from 1 to 1000".
     pub expects: String,
-    /// Its value if it is not given.
+    /// What applies if the setting is not given.
     pub fallback: Fallback,
     /// The environment variable that overrides the file.
     pub variable: Option<String>,
@@ -146,7 +146,7 @@ impl<T: 'static> Field<T> {
         Self { example: Some(example.into()), ..self }
     }
 
-    /// Marks a setting of the terminal interface. A mistake in it must not stop a service.
+    /// Turns a mistake in this setting into a warning, so that it cannot stop the service.
     pub fn lenient(self) -> Self {
         Self { is_lenient: true, ..self }
     }
@@ -165,7 +165,7 @@ pub fn to_text(value: &Value) -> Option<String> {
     }
 }
 
-/// Text that `parse` converts.
+/// Declares a setting whose text is converted by `parse`.
 pub fn parsed<T: 'static>(
     name: &'static str,
     expects: &str,
@@ -220,8 +220,8 @@ pub fn list<T: PartialEq + 'static>(
     })
 }
 
-/// A list of tables that `parse` converts. Like for other fields, it may replace each by a clearer
-/// notation.
+/// Declares a list of tables that `parse` converts. `parse` may also replace each table by a
+/// clearer notation, which `info` then shows.
 pub fn tables<T: 'static>(
     name: &'static str,
     expects: &str,

@@ -11,8 +11,8 @@ use super::problem::{Origin, Place};
 use crate::util::sandbox::explain_io;
 use crate::util::toml_text::first_definition;
 
-/// Reads a text file that no other user can change. The limit also protects against devices that
-/// never end.
+/// Reads a text file, unless other users can change it. `max_bytes` also protects against endless
+/// devices such as `/dev/zero`.
 pub fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
     let file = File::open(path).map_err(|error| explain_io(&error))?;
     refuse_if_writable(path, &file)?;
@@ -34,7 +34,7 @@ pub fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
 pub struct SourceFile<'a> {
     name: Arc<str>,
     text: &'a str,
-    /// Where each line starts. Looking that up for each setting would take too long in large files.
+    /// The byte offset of each line, so that large files are not scanned again for each setting.
     line_starts: Arc<[usize]>,
 }
 
@@ -44,7 +44,7 @@ impl<'a> SourceFile<'a> {
         Self { name: name.into(), text, line_starts: std::iter::once(0).chain(ends).collect() }
     }
 
-    /// Returns the place at which a span begins.
+    /// Returns the file, line and column at which a span starts.
     pub fn origin(&self, span: &Range<usize>) -> Origin {
         let line = self.line(span);
         let start = self.line_starts[line - 1];

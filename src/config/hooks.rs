@@ -1,4 +1,4 @@
-//! The settings of the programs for a cluster's droplets.
+//! The settings of the hooks `clone.prepare`, `clone.check` and `clone.drain`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -84,8 +84,8 @@ fn split(command: Option<HookCommand>) -> (Vec<String>, Option<String>) {
     }
 }
 
-/// A program on this machine, or a line for the droplet. Its arguments are never shown, since they
-/// may contain a secret.
+/// Declares a hook: a command on this machine, or a shell line for the droplet. Its arguments are
+/// never shown, since they may contain a secret.
 fn hook(name: &'static str) -> Field<Option<HookCommand>> {
     let expects = r#"a command, a list of a command and its arguments, or { ssh = "COMMAND" }"#;
     let field = Field::new(name, expects, |value| {

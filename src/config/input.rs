@@ -29,14 +29,14 @@ pub struct Input<'a> {
     pub file: SourceFile<'a>,
     /// The file's root table or the cluster's table.
     pub table: Option<&'a DeTable<'a>>,
-    /// The first line of that table.
+    /// Where the cluster's table starts. Missing settings are reported there.
     pub origin: Option<Origin>,
-    /// Missing for clusters to which the environment variables do not apply.
+    /// The environment variables, or `None` for a cluster to which they do not apply.
     pub environment: Option<&'a Environment>,
     pub settings: Vec<Setting>,
     pub problems: Vec<ConfigError>,
     pub warnings: Vec<String>,
-    /// Those of the warnings that do not fail `doctor`.
+    /// The subset of `warnings` that does not make `doctor` fail.
     pub notes: Vec<String>,
     /// Describes every setting that was read.
     pub fields: Vec<FieldInfo>,
@@ -241,8 +241,8 @@ impl<'a> Input<'a> {
         self.warnings.push(ConfigError { origin, text: text.into() }.to_string());
     }
 
-    /// Records a warning that does not fail `doctor`. Scripts rely on its exit code, so use this for
-    /// a value that an earlier version has accepted without a word.
+    /// Records a warning that does not fail `doctor`. Scripts rely on its exit code, so use this
+    /// for a value that an earlier version accepted without a warning.
     pub fn note(&mut self, key: &str, text: String) {
         self.warn(key, text);
         self.notes.extend(self.warnings.last().cloned());
@@ -267,7 +267,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Only a number that is too large cannot be converted. Infinity is rejected by every setting.
+/// Converts a parsed value. A number that is too large becomes infinity, which no setting accepts.
 fn to_value(value: &Spanned<DeValue<'_>>) -> Value {
     Value::deserialize(ValueDeserializer::from(value.clone()))
         .unwrap_or(Value::Float(f64::INFINITY))

@@ -49,7 +49,7 @@ pub struct Config {
     pub colors: String,
     /// Whether the terminal interface reacts to the mouse.
     pub mouse: bool,
-    /// Whether the terminal interface reads live values from the start.
+    /// Whether the terminal interface reads live metrics from the start.
     pub live: bool,
     /// The characters of live charts, as the setting `charts` writes them.
     pub charts: String,
@@ -84,11 +84,11 @@ impl Config {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ProgramConfig {
     pub config: Config,
-    /// By the name of the cluster.
+    /// The further settings of each cluster, by the cluster's name.
     pub cluster_settings: BTreeMap<String, ClusterSettings>,
     pub retention: Retention,
     pub subscriptions: Vec<Subscription>,
-    /// Those of the warnings that do not fail `doctor`.
+    /// The subset of `config.warnings` that does not make `doctor` fail.
     pub notes: Vec<String>,
 }
 
@@ -100,7 +100,7 @@ enum Clusters {
 }
 
 impl ProgramConfig {
-    /// Flags override environment variables, and these override the file.
+    /// Loads the configuration. Flags override environment variables, which override the file.
     pub fn load(flags: &Flags, environment: &Environment) -> Result<Self, ConfigErrors> {
         let path = config_path(flags, environment);
         read_path(path.as_deref(), flags, environment, Clusters::Required)
@@ -141,8 +141,8 @@ pub(crate) fn load_ignoring_hooks(
     Ok(ProgramConfig::load(flags, environment)?.config)
 }
 
-/// Returns the settings if they are valid and contain no cluster. Otherwise [`ProgramConfig::load`]
-/// has the clusters or the mistakes.
+/// Returns the configuration if it is valid and has no cluster. After `None`, call
+/// [`ProgramConfig::load`] to get the clusters or the mistakes.
 pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> Option<Config> {
     let path = config_path(flags, environment);
     let config = read_path(path.as_deref(), flags, environment, Clusters::Optional).ok()?.config;
@@ -377,7 +377,7 @@ fn choose(
     None
 }
 
-/// Two clusters must not contain the same droplets.
+/// Reports clusters with the same tag as a mistake, and warns of those with the same prefix.
 fn check_overlap(clusters: &[ClusterConfig], input: &mut Input<'_>) {
     let mut cluster_by_tag = BTreeMap::new();
     let mut cluster_by_prefix = BTreeMap::new();

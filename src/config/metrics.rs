@@ -1,4 +1,4 @@
-//! The setting `metrics`: the user's own metrics, each with its source and its target.
+//! The setting `metrics`: custom metrics, each with its source and its target.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -29,7 +29,7 @@ pub struct ConfiguredMetric {
     pub origin: MetricOrigin,
 }
 
-/// `resolve` turns a configured path into one that can be opened.
+/// Reads the custom metrics. `resolve` turns a configured path into one that can be opened.
 pub fn read_metrics(
     input: &mut Input<'_>,
     resolve: &dyn Fn(&str) -> PathBuf,
@@ -54,7 +54,7 @@ pub fn read_metrics(
     metrics
 }
 
-/// Replaces the tables by their names: the arguments of a command may contain a secret.
+/// Returns the metrics' tables, and leaves only their names for `info`: commands may hold secrets.
 fn take_tables(value: &mut Value) -> Result<Table, String> {
     if value.is_array() {
         *value = "(hidden)".into();
@@ -205,7 +205,8 @@ fn check_url(url: &Url, has_credentials: bool) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// A name could lead anywhere, and a link-local address to the metadata of this machine.
+/// Returns true for a private IP address. Host names do not count, because they could resolve to
+/// anything, and neither do link-local addresses, which include the metadata service.
 fn is_private_address(host: &str) -> bool {
     match host.trim_matches(['[', ']']).parse() {
         Ok(IpAddr::V4(address)) => address.is_private(),

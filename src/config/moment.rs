@@ -12,13 +12,13 @@ use crate::util::zone::split_zone;
 /// A time as a person has written it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
-    /// When this has passed. Where the past is meant, this long ago.
+    /// This long from now, or this long ago where a past time is expected.
     After(Duration),
     /// At this date and time in the configured time zone.
     At(DateTime),
     /// At a time that names its zone.
     Exact(Timestamp),
-    /// At the next or the last such time in the configured time zone.
+    /// The next or the previous occurrence of this time of day, in the configured time zone.
     TimeOfDay(Time),
 }
 
@@ -56,7 +56,7 @@ impl Moment {
         }
     }
 
-    /// Returns the start of a period that ends now, or why it is none.
+    /// Returns the past time that this moment means. Fails if it is in the future.
     pub(crate) fn resolve_past(
         self,
         now: Timestamp,
@@ -73,7 +73,7 @@ impl Moment {
     }
 }
 
-/// Returns a time of yesterday, today and tomorrow.
+/// Returns the timestamps of this time of day yesterday, today and tomorrow.
 fn days_around(
     now: Timestamp,
     time: Time,

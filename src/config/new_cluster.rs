@@ -18,7 +18,7 @@ const HEAD: &str = "\
 /// booted.
 const RECOMMENDED_CPU_TARGET: i64 = 60;
 
-/// What a cluster without a load balancer usually needs.
+/// Example settings for a cluster of queue workers, each with its comment.
 const JOB_EXAMPLES: [(&str, &str); 4] = [
     (
         r#"clone.drain = { ssh = "systemctl stop worker" }"#,

@@ -85,7 +85,7 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    /// Leaves out the events that [`NotifyEvent`] lacks.
+    /// Converts to the public type, without the events that [`NotifyEvent`] lacks.
     pub fn to_notify(&self) -> Notify {
         let released = |event: &AlertEvent| {
             NotifyEvent::ALL.into_iter().find(|known| AlertEvent::from(*known) == *event)
@@ -99,7 +99,7 @@ impl Subscription {
 
 const KEYS: [&str; 5] = ["webhook", "slack", "command", "heartbeat", "events"];
 
-/// The field for all entries. Messages never contain what was configured, since URLs are secret.
+/// Declares the setting `notify`. Its errors never quote the value, since URLs are secret.
 pub fn notify(name: &'static str) -> Field<Vec<Subscription>> {
     let field = tables(
         name,

@@ -1,5 +1,5 @@
-//! Checks whether other users can change a file, who could then have the token sent to them, or
-//! read a secret in it.
+//! Checks whether other users can read or change a file. They could read a secret in it, or edit
+//! the configuration to have the token sent to them.
 
 use std::fs::{File, Metadata};
 use std::os::unix::fs::MetadataExt;

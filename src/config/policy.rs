@@ -283,13 +283,13 @@ fn threshold_preset(metric: Metric) -> Option<Preset> {
         Metric::OutboundBandwidth => Some(Preset { up: 2.5, down: 1.5, is_default: true }),
         Metric::Requests => Some(Preset { up: 200.0, down: 80.0, is_default: false }),
         Metric::ResponseTime => Some(Preset { up: 500.0, down: 150.0, is_default: false }),
-        // More droplets do not cure these.
+        // Adding droplets does not fix errors or full disks, and custom metrics only have targets.
         Metric::Errors | Metric::Disk | Metric::Own(_) => None,
     }
 }
 
-/// Reads shares such as 0.6 as percentages, with a warning. Other tools write them like this, and
-/// no cluster is scaled up at 0.6%.
+/// Reads fractions such as 0.6 as percentages, with a warning. Other tools use fractions, and
+/// nobody means to scale up at 0.6%.
 fn convert_shares(
     input: &mut Input<'_>,
     targets: &mut Thresholds,
@@ -349,7 +349,7 @@ fn unit(metric: Metric) -> &'static str {
     }
 }
 
-/// Reports contradictions. `name` is the cluster's.
+/// Reports settings that contradict each other or have no effect. `name` is the cluster's name.
 pub fn check_policy(input: &mut Input<'_>, policy: &Policy, timing: &Timing, name: &str) {
     if policy.min > policy.max {
         input.contradiction("min", "max", "min must not exceed max");

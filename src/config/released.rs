@@ -1,5 +1,5 @@
-//! The loaders for other programs. They refuse the settings that [`Config`] cannot hold: a hook
-//! must never load as none.
+//! The library's functions for loading a configuration. They refuse settings that [`Config`] cannot
+//! hold, because another program must never silently skip a configured hook.
 
 use super::{Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig};
 use crate::io::hook::{CloneHooks, ClusterSettings};
@@ -35,7 +35,7 @@ fn for_library(
 }
 
 fn unsupported_setting(settings: &ClusterSettings) -> Option<&'static str> {
-    // Ignoring the others does no harm: nothing is recorded, and no snapshot is deleted.
+    // `records` and `snapshots` are safe to ignore: nothing is recorded or deleted then.
     let ClusterSettings { hooks, ignores_errors, records: _, snapshots: _ } = settings;
     if *hooks != CloneHooks::default() {
         return Some("`clone.prepare` or a hook with `ssh`");

@@ -14,8 +14,8 @@ enum NameScope {
     Table(&'static str),
     /// As the value of this setting.
     Value(&'static str),
-    /// In the table `[keys]`, for an action that is now part of another one. It got its keys only
-    /// in this context.
+    /// In the table `[keys]`, for an action that has been merged into another one. Its keys only
+    /// apply in these contexts.
     Keys(&'static [KeyContext]),
 }
 
@@ -26,7 +26,7 @@ const LIST: NameScope = Keys(&[KeyContext::List]);
 const DIALOG: NameScope = Keys(&[KeyContext::Dialog]);
 const TEXT: NameScope = Keys(&[KeyContext::Text]);
 
-/// The old and the current name. An empty one means that the setting is no longer needed.
+/// The scope, old name and current name of each renaming. An empty name marks a dropped setting.
 const RENAMED: &[(NameScope, &str, &str)] = &[
     (Table(""), "cluster", "clusters"),
     (Table("clusters.NAME.timing"), "claim_settle", "lock_settle"),
@@ -82,11 +82,10 @@ pub fn current_value<'a>(setting: &str, value: &'a str) -> &'a str {
 pub struct MergedAction {
     pub old_name: &'static str,
     pub name: &'static str,
-    /// Where it got its keys.
+    /// The contexts in which the keys of the old action apply.
     pub contexts: &'static [KeyContext],
 }
 
-/// Returns the actions that are now part of others.
 pub fn merged_actions() -> impl Iterator<Item = MergedAction> {
     RENAMED.iter().filter_map(|(place, old_name, name)| match place {
         Keys(contexts) => Some(MergedAction { old_name, name, contexts }),
@@ -94,8 +93,8 @@ pub fn merged_actions() -> impl Iterator<Item = MergedAction> {
     })
 }
 
-/// Gives the settings in a table and in those within it their current names. `path` is its name in
-/// the documentation.
+/// Renames outdated settings in a table and its subtables. `path` is the table's name in the
+/// documentation.
 pub fn rename_settings(path: &str, table: &mut DeTable<'_>) {
     for &(scope, old_name, new_name) in RENAMED {
         let is_in_this_table = matches!(scope, Table(table_path) if table_path == path);

@@ -78,8 +78,8 @@ fn has_start(entries: &[ScheduleEntry], wanted_day: Weekday, wanted_time: Time) 
     })
 }
 
-/// Returns true if an entry for dates leaves nothing of an earlier one. Unlike weekly entries, they
-/// keep each other's limits.
+/// Returns true if a later entry for dates covers the whole period of an earlier one, and replaces
+/// all its limits. Unlike with weekly entries, a limit that the later entry omits still applies.
 fn overrides(later: &ScheduleEntry, earlier: &ScheduleEntry) -> bool {
     let SchedulePeriod::Dates { from: start, until: end } = later.period else { return false };
     let SchedulePeriod::Dates { from, until } = earlier.period else { return false };

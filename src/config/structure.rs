@@ -10,7 +10,7 @@ use super::problem::ConfigError;
 use super::renamed::merged_actions;
 use crate::util::suggest::did_you_mean;
 
-/// What other autoscalers call a setting, as `plain_word` writes it, and its name here.
+/// The names that other autoscalers use, normalised by `plain_word`, and our name for each.
 const FOREIGN_NAMES: [(&[&str], &str); 7] = [
     (
         &["cooldown", "cooldownminutes", "cooldownperiod", "cooldownseconds", "defaultcooldown"],
@@ -52,7 +52,7 @@ const FOREIGN_NAMES: [(&[&str], &str); 7] = [
     (&["ami", "image", "launchtemplate", "template"], "snapshot"),
 ];
 
-/// Returns a name in lower case, without what separates its words.
+/// Returns a name in lower case, without underscores and dashes.
 fn plain_word(name: &str) -> String {
     name.to_lowercase().replace(['_', '-'], "")
 }
@@ -71,7 +71,6 @@ fn advise_own_name(own: &str, path: &str) -> String {
     }
 }
 
-/// The table of key bindings.
 const KEYS: &str = "keys";
 
 /// Checks the names in the whole file. Unknown key bindings are only warnings, since a service does

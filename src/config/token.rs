@@ -20,9 +20,9 @@ const MAX_TOKEN_BYTES: u64 = 4096;
 pub struct Token {
     /// The token. Its `Debug` output is redacted.
     pub secret: SecretString,
-    /// Describes where it came from.
+    /// Where the token came from, in words for the user.
     pub origin: String,
-    /// The doctl context that it belongs to, if any.
+    /// The doctl context that the token belongs to, if any.
     pub context: Option<String>,
     /// Problems, such as a file that other users can read, or another token that is not used.
     pub warnings: Vec<String>,
@@ -63,8 +63,8 @@ pub fn token(flags: &Flags, environment: &Environment) -> Result<Token, TokenErr
     Ok(token)
 }
 
-/// Says which token is used, if the environment also points to another one. That may belong to
-/// another team.
+/// Returns a warning that names the token in use, if the environment also points to another token.
+/// The two may belong to different teams.
 pub(crate) fn team_warning(flags: &Flags, environment: &Environment) -> Option<String> {
     if flags.token_file.is_some() || flags.context.is_some() {
         return None;

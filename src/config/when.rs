@@ -14,7 +14,7 @@ use crate::util::month;
 use crate::util::zone::split_zone;
 
 const MAX_LENGTH: usize = 100;
-/// February 29 can be this many days away.
+/// How far to search for a date. The next February 29 can be eight years away.
 const MAX_SEARCHED_DAYS: i32 = 8 * 366;
 /// A number with this many digits is probably meant as a Unix time.
 const UNIX_TIME_DIGITS: usize = 10;
@@ -24,7 +24,7 @@ const BACKWARDS: i32 = -1;
 const WEEKDAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-/// What a time is given for. Released versions read `02:00:00` differently for each.
+/// The purpose of a time. `02:00:00` is a time of day for `Until`, and otherwise a duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeUse {
     Since,
@@ -32,11 +32,11 @@ pub enum TimeUse {
     Pause,
 }
 
-/// A time that was understood. [`Moment`] is released, so this type has the forms that came later.
+/// A parsed time. It adds forms such as `tomorrow 6pm` to [`Moment`], whose public API is fixed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct When {
     form: TimeForm,
-    /// If the text has two meanings: which was taken, and how to write the other.
+    /// A note for ambiguous input, which says how it was read and how to write the other meaning.
     pub note: Option<String>,
 }
 
@@ -92,7 +92,7 @@ impl When {
         }
     }
 
-    /// Returns the next such time, or the only one.
+    /// Returns the timestamp. A recurring time, such as `Friday 6pm`, means its next occurrence.
     pub fn resolve(&self, now: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         match &self.form {
             TimeForm::Moment(moment) => moment.resolve(now, zone),
@@ -100,7 +100,7 @@ impl When {
         }
     }
 
-    /// Returns the start of a period that ends now, or why it is none.
+    /// Returns the past time that is meant. Fails if it does not exist or is in the future.
     pub fn resolve_past(&self, now: Timestamp, zone: &TimeZone) -> Result<Timestamp, &'static str> {
         let moment = match &self.form {
             TimeForm::Moment(moment) => *moment,
@@ -207,7 +207,7 @@ fn time_of_day_note(text: &str, time: Time) -> Option<String> {
 #[derive(Debug, Clone, Default, PartialEq)]
 struct TimeWords {
     days_from_today: Option<i32>,
-    /// From `next` or `last`.
+    /// The direction of the search, if the text says `next` or `last`.
     direction: Option<i32>,
     weekday: Option<Weekday>,
     year: Option<i16>,
@@ -217,7 +217,7 @@ struct TimeWords {
     zone: Option<TimeZone>,
     says_midnight: bool,
     says_tonight: bool,
-    /// Whether it is the midnight after the day.
+    /// Whether `midnight` means the end of the named day instead of its start.
     is_end_of_day: bool,
 }
 
@@ -270,7 +270,7 @@ fn split_time(word: &str) -> (Option<Time>, &str) {
 }
 
 impl TimeWords {
-    /// The error continues the sentence "… is not a time".
+    /// Parses a time in words. An error continues the sentence "… is not a time".
     fn parse(text: &str) -> Result<Self, String> {
         let mut parts = Self::default();
         let mut words = text.split([' ', ',']).filter(|word| !word.is_empty()).peekable();
@@ -298,7 +298,7 @@ impl TimeWords {
         self.days_from_today.is_some() || self.weekday.is_some() || self.day.is_some()
     }
 
-    /// A day has two midnights, and a day without a time could mean either.
+    /// Returns a note if the text could mean either the start or the end of a day.
     fn other_meaning(&self, text: &str, purpose: TimeUse) -> Option<String> {
         if !self.has_day() || self.says_tonight {
             return None;
@@ -459,7 +459,7 @@ mod tests {
 
     use super::*;
 
-    /// It is Thursday, 13:00 in Berlin.
+    /// Resolves a time as if it were now Thursday, 13:00 in Berlin.
     fn resolve(text: &str, purpose: TimeUse) -> Result<String, String> {
         let now = "2026-11-26T12:00:00Z".parse().unwrap();
         let berlin = TimeZone::get("Europe/Berlin").unwrap();

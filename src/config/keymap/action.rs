@@ -10,7 +10,7 @@ pub(crate) enum KeyAction {
     /// Replaces the selected clone, which takes two operations.
     Replace,
     ToggleAuto,
-    /// Pauses or resumes autoscaling on every machine, in the dialog about it.
+    /// Pauses or resumes autoscaling on every machine, from the autoscaling dialog.
     PauseAuto,
     /// Changes the limits for a while.
     Limits,
@@ -44,7 +44,7 @@ pub(crate) enum KeyAction {
     LogDroplet,
     /// Moves the focus between the lines of the logs and their summary.
     LogSummary,
-    /// Gives the lines the whole page.
+    /// Enlarges the log lines to fill the page.
     LogLines,
     Up,
     Down,
@@ -54,7 +54,6 @@ pub(crate) enum KeyAction {
     PageDown,
     First,
     Last,
-    /// Opens or closes the page of the account.
     Account,
     NextCluster,
     PreviousCluster,
@@ -84,9 +83,9 @@ pub(crate) enum KeyAction {
     SwitchButton,
     /// Keeps the number of droplets for an hour.
     Keep,
-    /// Withdraws the number of droplets that is waiting for its turn.
+    /// Withdraws a requested droplet count that is still waiting to be applied.
     Withdraw,
-    /// Changes the number in its dialog by one.
+    /// Raises the droplet count in its dialog by one.
     Increase,
     Decrease,
     Digit(usize),

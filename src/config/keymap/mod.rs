@@ -17,8 +17,8 @@ use crossterm::event::KeyEvent;
 pub use key::Key;
 pub use overrides::KeyOverride;
 
-/// Where a key is pressed. The library does not export this name, so no other program can match
-/// its variants, and it can get new ones.
+/// The part of the interface in which a key is pressed. The library does not export this type, so
+/// adding a variant breaks no other program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyContext {
     Page,
@@ -43,7 +43,7 @@ pub const MOUSE: [(&str, &str); 8] = [
     ("shift-drag", "Select text. Some terminals use Option or Fn instead of Shift"),
 ];
 
-/// The heading of the table above.
+/// The heading of the mouse actions in the help and the documentation.
 pub const MOUSE_TITLE: &str = "Mouse (with --mouse)";
 
 /// An action and its keys.
@@ -95,8 +95,8 @@ impl Binding {
     }
 }
 
-/// Of several bindings with the same key, the first one in this order gets it. The dialog for the
-/// number of droplets borrows keys of the page, which must not take those of its buttons.
+/// Decides which of several bindings gets a shared key: the earliest variant wins. The dialog for
+/// the droplet count borrows keys from the page, which must not override the keys of its buttons.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Precedence {
     Fixed,
@@ -128,7 +128,7 @@ impl Keymap {
 
     /// Returns one binding for each action, in the order of the help.
     pub(crate) fn listed_bindings(&self) -> &[Binding] {
-        // `overrides` may add bindings after these.
+        // `overrides` may append further bindings, which are not listed.
         &self.bindings[..table::BINDINGS.len()]
     }
 
@@ -136,7 +136,6 @@ impl Keymap {
         self.bindings.iter().any(|binding| binding.action == action && binding.is_demo())
     }
 
-    /// Returns the action of a key in this context.
     pub(crate) fn action_of(
         &self,
         context: KeyContext,
@@ -160,7 +159,6 @@ impl Keymap {
         Some(binding.action)
     }
 
-    /// Returns the binding of a key in this context.
     fn find(&self, context: KeyContext, demo: bool, key: Key) -> Option<&Binding> {
         if context == KeyContext::Text && key.is_text() {
             return None;

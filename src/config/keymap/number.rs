@@ -10,7 +10,8 @@ impl Binding {
         self.contexts.contains(&context) || (context == KeyContext::Number && self.is_borrowed())
     }
 
-    /// Returns true for the arrows that scroll elsewhere, unless the user has bound them.
+    /// Returns true if this key should change the droplet count instead of scrolling. That applies
+    /// to the up and down arrows, unless the user has bound them.
     pub(super) fn gives_way_to_number(&self, key: Key) -> bool {
         !self.is_custom && matches!(key.code, KeyCode::Up | KeyCode::Down)
     }

@@ -6,8 +6,8 @@ use std::fmt;
 
 use super::{Binding, Key, KeyAction, KeyContext, KeyOperation, Keymap, table};
 
-/// The actions that have always opened a confirmation. The default keys of later ones give way to
-/// the user's key that confirms, so that old configurations keep working.
+/// The actions that have needed a confirmation in every version. Newer actions lose a default key
+/// if the user has bound that key to "confirm", so that old configurations keep working.
 const FIRST_CONFIRMED: [KeyAction; 3] = [
     KeyAction::Operate(KeyOperation::Up),
     KeyAction::Operate(KeyOperation::Down),
@@ -17,9 +17,9 @@ const FIRST_CONFIRMED: [KeyAction; 3] = [
 #[derive(Debug, Clone, PartialEq)]
 pub struct KeyOverride {
     pub name: &'static str,
-    /// Its keys. Without any, the action is only available in the command palette.
+    /// The action's new keys. Without any, it is only available in the command palette.
     pub keys: Vec<Key>,
-    /// If not empty, the action gets these keys only there, in addition to its usual ones.
+    /// If not empty, the keys only apply in these contexts, and the action keeps its usual ones.
     pub contexts: &'static [KeyContext],
 }
 
@@ -153,8 +153,8 @@ fn free_confirmation_keys(bindings: &mut [Binding]) {
     }
 }
 
-/// Takes the user's keys for the dialog about autoscaling away from the default binding that pauses
-/// there. Holding such a key down would pause the cluster.
+/// Removes the keys that open the autoscaling dialog from the default binding for its pause button.
+/// Otherwise, holding such a key down would pause the cluster.
 fn free_auto_keys(bindings: &mut [Binding]) {
     let opening_keys: Vec<Key> = bindings
         .iter()
@@ -171,7 +171,7 @@ fn free_auto_keys(bindings: &mut [Binding]) {
 
 fn remove_conflicts(bindings: &mut [Binding]) -> Vec<KeyConflict> {
     let mut conflicts = Vec::new();
-    // From the end, so that the first of two custom bindings gets the key.
+    // Iterate backwards, so that the first of two custom bindings keeps the key.
     for index in (0..bindings.len()).rev() {
         let name = bindings[index].name;
         for key in bindings[index].keys.to_vec() {

@@ -1,6 +1,6 @@
-//! The key bindings as the library released them, with words for pages and operations. The program
-//! does not read them. They are not in `compat`, because a [`Keymap`] lends them out and so has to
-//! store them.
+//! The key binding types of the library's public API, which name pages and operations by strings.
+//! The program does not read them. They are not in `compat`, because a [`Keymap`] returns
+//! references to them and so has to store them.
 
 use std::borrow::Cow;
 
@@ -76,7 +76,7 @@ impl KeyAction {
         matches!(self, Up | Down | Left | Right | PageUp | PageDown | First | Last)
     }
 
-    /// Returns `None` for an action that the library has not released.
+    /// Converts an internal action. Returns `None` if the public API has no variant for it.
     #[allow(
         unreachable_patterns,
         clippy::match_wildcard_for_single_variants,
