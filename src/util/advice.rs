@@ -7,7 +7,7 @@
 use std::fmt::Display;
 use std::ops::Range;
 
-/// A command in a message starts like this, and ends at a backtick.
+/// The start of a suggested command in a message. The command ends at the next backtick.
 const COMMAND_START: &str = "`dropscale ";
 
 /// Words that select several droplets where a name can stand.
@@ -33,14 +33,14 @@ pub fn name_or_id(name: &str, id: impl Display) -> String {
     name.to_owned()
 }
 
-/// Other characters can end the command in a message, split a list, or be changed for display.
+/// Returns true if a word is safe in a suggested command. Other characters could end the command,
+/// split a list, or be changed for display.
 fn is_plain_word(word: &str) -> bool {
     let has_plain_start = word.starts_with(|c: char| c.is_ascii_alphanumeric());
     has_plain_start && word.chars().all(|c| c.is_ascii_alphanumeric() || "._-:".contains(c))
 }
 
-/// Gives each command in a message those of the flags that it lacks, so that it reaches the same
-/// cluster. A message that is complete stays as it is.
+/// Adds to each command in a message the flags that it lacks, so that it reaches the same cluster.
 pub fn add_flags(message: &str, flags: &str) -> String {
     let mut completed = String::new();
     let mut rest = message;

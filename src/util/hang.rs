@@ -1,5 +1,5 @@
-//! A file on a network drive can hang for hours, and no such call can be interrupted. So whatever
-//! scaling waits for runs on a thread of its own, which is left behind after a limit.
+//! Runs file operations with a timeout. On a network drive they can hang for hours and cannot be
+//! interrupted, so each runs on a thread of its own, which is abandoned after the timeout.
 
 use std::io::{self, ErrorKind};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
-/// How long a small file may take.
+/// The timeout for reading or writing a small file.
 pub const FILE_LIMIT: Duration = Duration::from_secs(3);
 
-/// While a call hangs, the same one is only tried after this time, so that threads don't pile up.
+/// How long a hanging call blocks further calls with its name, so that threads don't pile up.
 const RETRY_AFTER: Duration = Duration::from_secs(300);
 
 struct HangingCall {

@@ -1,5 +1,4 @@
-//! Decodes files to UTF-8 text while they are read: also UTF-16 and the code page of Windows.
-//! Limits protect against endless ones.
+//! Decodes files in UTF-8, UTF-16 or Windows-1252 while they are read, and limits their size.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read};
@@ -12,13 +11,13 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 const HEAD_BYTES: u64 = 64 * 1024;
 
 pub struct Text<R> {
-    /// Its first lines.
+    /// The first lines of the file, from which its format can be detected.
     pub head: String,
     pub reader: R,
 }
 
 impl<R: Read> Text<R> {
-    /// Ends the lines with LF if they end with only CR.
+    /// Converts line ends to LF if the file uses only CR.
     pub fn with_line_feeds(self) -> Text<impl Read> {
         let lines = self.head.trim_end();
         let has_only_cr = lines.contains('\r') && !lines.contains('\n');
@@ -97,7 +96,7 @@ pub fn read_small_file(path: &Path) -> io::Result<String> {
     io::read_to_string(decode(LimitedReader::new(File::open(path)?, 1, 1))?.reader)
 }
 
-/// Ends with LF the lines that end with only CR, as some programs for the Mac write them.
+/// Replaces each lone CR with LF. Some programs for the Mac end their lines with only CR.
 pub fn unify_line_ends(text: &str) -> String {
     let parts: Vec<String> = text.split("\r\n").map(|part| part.replace('\r', "\n")).collect();
     parts.join("\r\n")

@@ -5,7 +5,7 @@ use std::fmt;
 /// One or more sentences, without the last full stop.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Message {
-    /// What has happened.
+    /// The first sentence, which says what has happened.
     pub headline: String,
     /// The further sentences. Each starts with the full stop of the previous one.
     remarks: String,

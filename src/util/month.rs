@@ -31,14 +31,14 @@ pub fn number(word: &str) -> Option<i8> {
 pub enum WantedMonth {
     Current,
     Previous,
-    /// The last month with this number.
+    /// The most recent month with this number, which may be the current one.
     Named(i8),
-    /// Its first day.
+    /// The month that starts on this date.
     Exact(Date),
 }
 
 impl WantedMonth {
-    /// Returns its first day. `current` is the first day of this month.
+    /// Returns the first day of the month. `current` is the first day of the current month.
     pub fn resolve(self, current: Date) -> Date {
         match self {
             Self::Current => current,
@@ -77,7 +77,6 @@ impl FromStr for WantedMonth {
     }
 }
 
-/// Parses the name or the number of a month.
 fn parse_month(word: &str) -> Option<i8> {
     match word.parse() {
         Ok(month @ 1..=12) => Some(month),

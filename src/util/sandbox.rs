@@ -9,7 +9,7 @@ const FILES: &str = "The service runs as the user dropscale, and cannot see home
 const COMPILER: &str = "If it compiles code while it runs, as Node.js does, set \
                         MemoryDenyWriteExecute=no with `systemctl edit dropscale`";
 
-/// systemd sets this variable for a unit with credentials, such as ours.
+/// Returns true in the service. systemd sets this variable for units with credentials, like ours.
 fn is_service() -> bool {
     std::env::var_os("CREDENTIALS_DIRECTORY").is_some()
 }
@@ -24,8 +24,8 @@ pub fn explain_io(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::PermissionDenied { advise(text, FILES) } else { text }
 }
 
-/// Adds to the description of a program's failure. A shell reports the signal of its child as 128
-/// plus its number.
+/// Adds a remedy to a command's failure if the unit's restrictions may have caused it. A shell
+/// reports the signal that killed its child as exit code 128 plus the signal's number.
 pub fn explain_exit(text: String, status: ExitStatus, stderr: &str) -> String {
     const SIGTRAP: i32 = 5;
     let is_trapped = status.signal() == Some(SIGTRAP) || status.code() == Some(128 + SIGTRAP);

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 pub trait Sort<T> {
     fn stable_sort_by(&mut self, compare: impl FnMut(&T, &T) -> Ordering);
 
-    /// Calculates each key once.
+    /// Sorts by a key, which is calculated only once for each item.
     fn stable_sort_by_key<K: Ord>(&mut self, key: impl FnMut(&T) -> K);
 
     fn stable_sort(&mut self)
@@ -35,7 +35,7 @@ impl<T> Sort<T> for [T] {
     }
 }
 
-/// Returns for each place in the result where its item is now.
+/// Returns the current indices of the items, in the order in which they should end up.
 fn sorted_places(count: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
     let mut places: Vec<usize> = (0..count).collect();
     places.sort_by(|left, right| compare(*left, *right));

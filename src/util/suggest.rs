@@ -6,7 +6,7 @@ const MIN_SIMILARITY: f64 = 0.6;
 /// The similarity of a name and a part of it, such as `outbound_bandwidth` and `bandwidth`.
 const SIMILARITY_OF_PART: f64 = 0.9;
 
-/// Jaro-Winkler rates even unrelated words higher than the edit distance does.
+/// Subtracted from Jaro-Winkler scores, which are higher than edit scores even for unrelated words.
 const JARO_WINKLER_PENALTY: f64 = 0.15;
 
 /// Returns the candidate that a misspelt word most likely stands for.

@@ -18,8 +18,8 @@ pub fn clean(text: &str) -> Cow<'_, str> {
     Cow::Owned(cleaned.collect())
 }
 
-/// Returns true if a text only has visible ASCII characters and spaces. Our usual builds optimise little,
-/// and an iterator takes much longer there, which matters for a million lines of a log.
+/// Returns true if a text only has visible ASCII characters and spaces. It uses no iterator, which
+/// would be too slow for a million log lines in our lightly optimised builds.
 pub fn is_plain_ascii(text: &str) -> bool {
     let mut rest = text.as_bytes();
     while let [b' '..=b'~', after @ ..] = rest {
@@ -111,7 +111,7 @@ pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
 
 /// Like [`wrap_words`], but a command in backticks stays whole, so that it can be copied.
 pub fn wrap_prose(text: &str, width: usize) -> Vec<String> {
-    // A single backtick is part of a name.
+    // An odd number of backticks means that one is part of a name, so they mark no commands.
     let has_commands = text.matches('`').count().is_multiple_of(2);
     let mut is_in_command = false;
     let words = text.split(|character| {
@@ -187,7 +187,6 @@ pub fn group_digits(number: usize) -> String {
     }
 }
 
-/// Starts a sentence.
 pub fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
     let Some(first) = characters.next() else { return String::new() };

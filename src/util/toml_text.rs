@@ -1,4 +1,4 @@
-//! Reads TOML as people save it, and explains what the parser leaves unnamed.
+//! Repairs TOML that an editor has altered, and finds the positions of settings and duplicate keys.
 
 use std::ops::Range;
 
@@ -7,10 +7,10 @@ use toml::de::{DeTable, DeValue};
 use super::input::unify_line_ends;
 use super::text::is_safe;
 
-/// What word processors make of quotes: the opening one, the closing one, and what was typed.
+/// The opening and closing quotes that word processors insert, and the ASCII quote they replace.
 const CURLY_QUOTES: [(char, char, char); 3] = [('“', '”', '"'), ('„', '“', '"'), ('‘', '’', '\'')];
 
-/// A key that no file has.
+/// A placeholder key that no real file has, used to locate a duplicate key.
 const STAND_IN: &str = "dropscale-stand-in";
 
 /// Replaces what editors and web pages put into a file by what it looks like: line ends of only CR,
@@ -89,7 +89,7 @@ pub struct Entry {
     pub value: Range<usize>,
 }
 
-/// Finds a setting that is in no table.
+/// Finds a top-level setting, which comes before the first table.
 pub fn find_top_entry(text: &str, name: &str) -> Option<Entry> {
     let root = DeTable::parse(text).ok()?.into_inner();
     let (key, value) = root.iter().find(|(key, _)| key.get_ref() == name)?;

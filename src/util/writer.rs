@@ -9,7 +9,7 @@ pub struct WriterThread<T>(SyncSender<Message<T>>);
 
 enum Message<T> {
     Write(T),
-    /// The sender is dropped when everything before is written.
+    /// Requests a signal: the thread drops this sender once it has written all earlier items.
     Flush(SyncSender<()>),
 }
 
@@ -32,7 +32,7 @@ impl<T: Send + 'static> WriterThread<T> {
         Ok(Self(sender))
     }
 
-    /// Never blocks. Returns false if the item is lost, because too many are waiting.
+    /// Queues an item without blocking. Returns false if it is lost, because the queue is full.
     pub fn send(&self, item: T) -> bool {
         self.0.try_send(Message::Write(item)).is_ok()
     }

@@ -73,7 +73,7 @@ pub fn split_offset(text: &str) -> Option<(Offset, &str)> {
     split_minutes(text.starts_with('-'), hours, rest)
 }
 
-/// Parses `+1` or `-3:30`. Only the name of a zone before it tells it from other numbers.
+/// Parses `+1` or `-3:30`. This form is only safe after `UTC` or `GMT`, as it could be any number.
 fn split_short_offset(text: &str) -> Option<(Offset, &str)> {
     let (hour, rest) = text.strip_prefix(['+', '-'])?.split_at_checked(1)?;
     if rest.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
