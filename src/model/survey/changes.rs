@@ -20,11 +20,11 @@ const OUTDATED: Risk = Risk {
 /// Where applications usually are, if neither a process nor the web server names a folder.
 const USUAL_FOLDERS: [&str; 2] = ["/srv", "/var/www"];
 
-/// No application lives here, or the script does not search there.
+/// Folders that hold no application, or that the survey script does not search.
 const SYSTEM_FOLDERS: [&str; 7] =
     ["/etc", "/run", "/snap", "/tmp", "/usr/lib", "/var/lib", "/var/spool"];
 
-/// The part of an application that the web server serves. The rest of the code is beside it.
+/// Names of the subfolder that a web server serves. The rest of the application is in its parent.
 const PUBLIC_FOLDERS: &str = "public web webroot";
 
 /// Folders into which a running application writes files that look like code.
@@ -76,7 +76,7 @@ fn application_folders(facts: &Facts) -> Vec<&Path> {
         paths.extend(&site.folders);
     }
 
-    // In this order, each folder is followed by its subfolders.
+    // Sorting puts subfolders right after their parent, so that `dedup_by` can drop them.
     let sorted: BTreeSet<&Path> = paths.into_iter().filter_map(|path| project_of(path)).collect();
     let mut folders: Vec<&Path> = sorted.into_iter().collect();
     folders.dedup_by(|folder, previous| folder.starts_with(*previous));

@@ -31,7 +31,7 @@ const WRITTEN_ON_CLONE: Risk = Risk {
     remedy: "Copy it before the cluster scales down, and move it to a shared store",
 };
 
-/// More paths of one kind are only counted.
+/// How many paths of one kind are listed. Further ones are only counted.
 const MAX_PATHS: usize = 4;
 
 /// Folders whose contents can be lost, wherever they are.
@@ -88,7 +88,7 @@ pub fn judge_base(facts: &Facts, report: &mut SurveyReport) {
     report.conclude(Topic::Data, "found no database, uploads or sessions");
 }
 
-/// Any file counts on a clone, because no person works there.
+/// Reports data that was written on a clone. Files of any owner count, as no person works there.
 pub fn judge_clone(facts: &Facts, report: &mut SurveyReport) {
     let period = "since the clone was created";
     let mut evidence: Vec<String> = sqlite_files(facts)
@@ -199,7 +199,7 @@ fn count_application_files(facts: &Facts, folder: &Folder) -> u32 {
     if holds_uploads(facts, folder) {
         return folder.files;
     }
-    // The files of a database only count while its server runs.
+    // PostgreSQL and MySQL are reported as running servers, so their files do not count here.
     if is_work_folder(facts, folder) || has_part(&folder.path, "postgresql mysql") {
         return 0;
     }
@@ -208,7 +208,7 @@ fn count_application_files(facts: &Facts, folder: &Folder) -> u32 {
     if has_writer { count_beside_sqlite(facts, folder) } else { 0 }
 }
 
-/// Leaves out SQLite files, which are findings of their own.
+/// Counts files that no deployment brought. Folders with SQLite files are reported separately.
 fn count_beside_sqlite(facts: &Facts, folder: &Folder) -> u32 {
     let is_in_folder = |file: &String| Path::new(file).parent() == Some(Path::new(&folder.path));
     if facts.sqlite_files.iter().any(is_in_folder) { 0 } else { folder.files_apart }
@@ -309,7 +309,7 @@ fn inside_container<'a>(facts: &Facts, path: &'a str) -> Option<&'a str> {
     facts.container_layers.iter().find_map(|layer| path.strip_prefix(layer))
 }
 
-/// Names a path as the application's author knows it.
+/// Describes a path for the user, relative to its container or Docker volume if it is in one.
 fn place(facts: &Facts, path: &str) -> String {
     if let Some(inside) = inside_container(facts, path) {
         return format!("{inside} in a container");
@@ -341,7 +341,7 @@ fn describe_folders(
 
 /// Returns the topmost folders in which files count, each with the files in and below it.
 fn count_with_subfolders(facts: &Facts, count: impl Fn(&Folder) -> u32) -> Vec<(&str, usize)> {
-    // In this order, each folder is followed by its subfolders.
+    // Sorting puts subfolders right after their parent, so that they can be added to its total.
     let mut folders: Vec<&Folder> = facts.folders.iter().collect();
     folders.stable_sort_by_key(|folder| Path::new(&folder.path));
 

@@ -7,7 +7,7 @@ use std::str::FromStr;
 pub type Pid = u32;
 pub type Uid = u32;
 
-/// Ends the search if reused process IDs form a cycle.
+/// How many ancestors of a process are followed, since reused process IDs can form a cycle.
 const MAX_ANCESTORS: usize = 16;
 
 /// A part of the script, which can fail or run out of time on its own.
@@ -23,7 +23,7 @@ pub enum Section {
     Bans,
     Requests,
     Files,
-    /// The part of the files that is compared with the snapshot.
+    /// The search for code that is newer than the snapshot.
     Changes,
 }
 
@@ -35,7 +35,7 @@ pub struct Process {
     pub name: String,
     pub cgroup: String,
     pub workdir: Option<String>,
-    /// Whether it accepts connections, on a port or on a Unix socket.
+    /// Whether the process accepts connections, on a port or on a Unix socket.
     pub is_server: bool,
     /// The size of a database server's data.
     pub data_bytes: Option<u64>,
@@ -44,7 +44,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Returns the systemd service that runs it. What a login has started has none.
+    /// Returns the systemd service that runs the process, or `None` if it was started from a login.
     pub fn service(&self) -> Option<&str> {
         let service = self.cgroup.rsplit('/').find(|part| part.ends_with(".service"))?;
         let is_login =
@@ -69,16 +69,16 @@ pub struct Listener {
 #[derive(Debug, Default)]
 pub struct Connections {
     pub open: usize,
-    /// Whether any was closed in the last minute.
+    /// Whether any connection was closed in the last minute.
     pub has_closed: bool,
 }
 
 #[derive(Debug)]
 pub struct Unit {
     pub is_enabled: bool,
-    /// Whether an administrator has written it, as opposed to a package.
+    /// Whether an administrator wrote the unit, as opposed to a package.
     pub is_own: bool,
-    /// The units that want, require or trigger it.
+    /// The units that want, require or trigger this one.
     pub starters: Vec<String>,
 }
 
@@ -95,7 +95,7 @@ pub struct FirewallRule {
     pub allows: bool,
     /// `any`, or a list such as `80,8000:8010`.
     pub ports: String,
-    /// Whether it covers a whole private network on both sides, as opposed to certain addresses.
+    /// Whether source and destination are each `any` or a whole private network.
     pub covers_vpc: bool,
 }
 
@@ -128,20 +128,20 @@ pub struct Pm2Application {
 /// How a site is reached on the port that the load balancer sends visitors to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
-    /// It also gets the requests for names that no site has.
+    /// The default site, which also gets the requests for names that no site has.
     Default,
     ByName,
     OtherPort,
 }
 
-/// Whom a web server's rule singles out by the address of the connection.
+/// The effect of a web server's rule that allows or denies clients by their IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RuleKind {
-    /// It admits or refuses certain visitors.
+    /// Admits or refuses certain visitors.
     Visitors,
-    /// It admits the private network to a part of the site, and refuses the public.
+    /// Admits the private network to a part of the site, and refuses the public.
     PrivatePage,
-    /// It does that for the whole site.
+    /// Admits the private network to the whole site, and refuses the public.
     PrivateSite,
 }
 
@@ -162,25 +162,25 @@ pub struct Directive {
 #[derive(Debug)]
 pub struct Site {
     pub reach: Reach,
-    /// They can be wildcards. `?` stands for a pattern that the script cannot print.
+    /// The site's host names, possibly wildcards. `?` is a pattern that the script cannot print.
     pub names: Vec<String>,
-    /// Numbers for the folders and programs that it serves. 0 is the web server itself.
+    /// IDs of the folders and programs that the site serves. 0 is the web server itself.
     pub sources: BTreeSet<u32>,
-    /// The folders on the droplet that it serves.
+    /// The folders on the droplet that the site serves.
     pub folders: Vec<String>,
-    /// The files in which it redirects some paths to HTTPS, whatever the load balancer says.
+    /// The configuration files that redirect some paths to HTTPS, whatever the load balancer says.
     pub redirect_files: Vec<String>,
-    /// The rules that would get the load balancer's address.
+    /// The access rules that would see the load balancer's address instead of the visitor's.
     pub access_rules: Vec<AccessRule>,
-    /// The files in which it tells the application that the visitor uses HTTP.
+    /// The configuration files that tell the application that the visitor uses HTTP.
     pub scheme_files: Vec<String>,
-    /// The files in which it limits requests by the address of the connection.
+    /// The configuration files that limit requests by the address of the connection.
     pub limit_files: Vec<String>,
     /// The rate limits that refuse a request with a server error.
     pub limits_with_errors: Vec<Directive>,
-    /// Whether it takes the visitor's address from the load balancer.
+    /// Whether the site takes the visitor's address from the load balancer.
     pub sees_visitors: bool,
-    /// Whether one of its names matches the droplet's address, which the health check asks for.
+    /// Whether one of the site's names matches the droplet's address, which the health check uses.
     pub gets_check: bool,
 }
 
@@ -197,7 +197,7 @@ pub enum Page {
 
 #[derive(Debug)]
 pub struct Response {
-    /// 0 if there was no response.
+    /// The HTTP status, or 0 if there was no response.
     pub status: u16,
     pub page: Page,
     pub location: String,
@@ -218,7 +218,7 @@ pub struct Visit {
 }
 
 impl Visit {
-    /// Returns the host and the path that it is redirected to.
+    /// Returns the host and the path that the response redirects to.
     pub fn redirect_target(&self) -> Option<(&str, &str)> {
         if !self.response.is_redirect() {
             return None;
@@ -239,7 +239,7 @@ impl Visit {
 #[derive(Debug)]
 pub struct Folder {
     pub files: u32,
-    /// How many of them did not arrive with a deployment.
+    /// How many of the files did not arrive with a deployment.
     pub files_apart: u32,
     pub has_sessions: bool,
     pub owner: Uid,
@@ -248,7 +248,7 @@ pub struct Folder {
 
 #[derive(Debug, Default)]
 pub struct Facts {
-    /// Who has run the script. `None` if it has not started.
+    /// The user who ran the script, or `None` if the script did not start.
     pub user: Option<Uid>,
     pub has_old_dispatcher: bool,
     pub(super) finished: BTreeSet<Section>,
@@ -263,9 +263,9 @@ pub struct Facts {
     pub(super) enabled_services: BTreeSet<String>,
     pub(super) has_unit_for_containers: bool,
     pub(super) pm2_daemons: BTreeMap<Pid, Pm2>,
-    /// What pm2 runs, but has not saved.
+    /// The applications that pm2 runs, but has not saved.
     pub(super) unsaved_applications: Vec<Pm2Application>,
-    /// What pm2 has saved, but does not run.
+    /// The applications that pm2 has saved, but does not run.
     pub(super) stale_applications: Vec<Pm2Application>,
     pub(super) lingering_users: Vec<Uid>,
     pub(super) boot_scripts: Vec<String>,
@@ -543,7 +543,7 @@ impl<'a> Fields<'a> {
 
     fn firewall_rule(&mut self) -> Option<FirewallRule> {
         Some(FirewallRule {
-            // `limit` blocks, too, because all visitors come from the load balancer's address.
+            // `limit` counts as blocking, since all visitors share the load balancer's address.
             allows: self.word()? == "allow",
             ports: self.value()?,
             covers_vpc: self.unread.split(' ').all(|side| matches!(side, "any" | "private")),

@@ -43,7 +43,7 @@ pub(crate) struct Forwarding {
     pub site: Option<Endpoint>,
     pub health_check: Option<HealthCheck>,
     pub offers_https: bool,
-    /// The names of its certificate, in lower case. Empty if they are unknown.
+    /// The names in the load balancer's certificate, in lower case. Empty if they are unknown.
     pub certificate_names: Vec<String>,
     pub uses_proxy_protocol: bool,
     /// Whether the load balancer has yet to be created.

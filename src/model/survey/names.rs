@@ -56,7 +56,8 @@ fn add(report: &mut SurveyReport, name: &str, relation: &str) {
     report.add(&UNCOVERED, format!("the certificate lacks {name}, {relation}"));
 }
 
-/// A site that redirects every unknown name also redirects a `www` that does not exist.
+/// Returns true if `host` is the `www` twin of a site, and is configured. A redirect alone proves
+/// nothing, because a site may redirect every unknown name.
 fn is_twin_of_site(facts: &Facts, host: &str, site: &str) -> bool {
     www_twin(site) == host && facts.configured_names.contains(host)
 }
@@ -74,7 +75,7 @@ fn own_target<'a>(facts: &'a Facts, visit: &Visit) -> Option<&'a str> {
     if facts.configured_names.contains(&target.host) || www_twin(&visit.host) == target.host {
         return Some(&target.host);
     }
-    // A default site answers any name. If no known name shows the site, this one must.
+    // A default site answers any name, so the target only counts if all known names just redirect.
     let only_redirects = facts.visits.iter().all(|known| known.response.is_redirect());
     let shows_site = target.response.status == 200 && target.response.page == Page::Own;
     if only_redirects && shows_site { Some(&target.host) } else { None }

@@ -47,7 +47,7 @@ pub fn judge(
     for listener in &facts.listeners {
         let is_own_address =
             base.addresses.iter().any(|address| address.ip.parse() == Ok(listener.address));
-        // Name servers look for the addresses when they start.
+        // A name server binds to whichever addresses it finds at its start, so it works on a clone.
         if is_own_address && listener.port != DNS_PORT {
             report.add(&FIXED_ADDRESS, describe(facts, listener));
         }
@@ -85,7 +85,7 @@ fn judge_port(facts: &Facts, port: u16, report: &mut SurveyReport) {
         return;
     }
 
-    // A rule of the packet filter can lead to another port.
+    // Nothing listens, but the packet filter may redirect the port. A response would show that.
     let has_answered = facts.visits.iter().any(|visit| visit.response.status > 0);
     if !has_answered {
         report.add(&NO_LISTENER, format!("nothing listens on port {port}"));
@@ -112,7 +112,8 @@ fn is_blocked(facts: &Facts, port: u16) -> bool {
     !is_published && deciding_rule.is_some_and(|rule| !rule.allows)
 }
 
-/// The load balancer's private address can change, and each clone has its own.
+/// Returns true if a rule covers this port for the whole VPC. A rule for single addresses does not
+/// count, because the load balancer's address can change and each clone has its own.
 fn applies_to_load_balancer(rule: &FirewallRule, port: u16) -> bool {
     if !rule.covers_vpc {
         return false;

@@ -42,7 +42,7 @@ const TUNNELS: [&str; 9] = [
     "autossh",
 ];
 
-/// How the names of files begin that installers write, without listing them in a package.
+/// Name prefixes of the jobs and scripts that installers create outside of any package.
 const INSTALLED_FILES: [&str; 7] = [
     "snap.",
     "do-agent",

@@ -115,7 +115,7 @@ impl Gap {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SurveyReport {
     pub findings: Vec<Finding>,
-    /// What people should know, although the droplet may be ready to be cloned.
+    /// Findings that are worth knowing, but do not keep the droplet from being cloned.
     pub notes: Vec<Finding>,
     pub gaps: Vec<Gap>,
     /// What was seen in the topics that have neither a finding nor a gap.
@@ -137,7 +137,7 @@ impl SurveyReport {
         }
     }
 
-    /// Notes a gap. One that affects several topics is listed once.
+    /// Records that a topic was not fully checked. Topics with the same reason share one gap.
     pub fn add_gap(&mut self, topic: Topic, reason: &str, remedy: &str) {
         match self.gaps.iter_mut().find(|gap| gap.reason == reason) {
             Some(gap) if gap.topics.contains(&topic) => {}
@@ -150,7 +150,7 @@ impl SurveyReport {
         }
     }
 
-    /// Adds to the gap for lack of root why the survey could not become root.
+    /// Adds the reason why the survey could not become root to the gap that this has caused.
     pub fn explain_missing_root(&mut self, cause: &str, remedy: &str) {
         if let Some(gap) = self.gaps.iter_mut().find(|gap| gap.reason == NEEDS_ROOT) {
             gap.reason = format!("{NEEDS_ROOT}, and {cause}");
@@ -177,7 +177,7 @@ impl SurveyReport {
         }
     }
 
-    /// Notes a gap unless root has run these sections to their end.
+    /// Records a gap unless the script ran as root and finished all these sections.
     pub(super) fn require(&mut self, topic: Topic, facts: &Facts, sections: &[Section]) {
         if !facts.is_root() {
             self.add_gap(topic, NEEDS_ROOT, "Pass --sudo, which lets the survey use `sudo -n`");

@@ -30,8 +30,8 @@ pub fn visited(facts: &Facts) -> impl Iterator<Item = &Site> {
     facts.visits.iter().filter_map(|visit| serving(facts, &visit.host))
 }
 
-/// Returns true if the site that answers without a domain has none of the folders and programs
-/// that visitors get, and this name has some of its own.
+/// Returns true if the health check, which names no domain, reaches a site that shares no folder or
+/// program with the visited sites, while the site of `host` does serve some.
 pub fn is_apart_from_default(facts: &Facts, host: &str) -> bool {
     let by_address = on_port(facts).find(|site| site.gets_check);
     let Some(checked) = by_address.or_else(|| default(facts)) else { return false };
@@ -59,7 +59,7 @@ fn default(facts: &Facts) -> Option<&Site> {
     on_port(facts).find(|site| site.reach == Reach::Default)
 }
 
-/// In nginx, `.example.com` stands for that domain and all below it.
+/// Returns true if a site has this name. In nginx, `.example.com` also matches all subdomains.
 fn has_name(site: &Site, host: &str) -> bool {
     site.names.iter().any(|name| {
         let ending = name.trim_start_matches('*');

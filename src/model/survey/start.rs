@@ -26,16 +26,16 @@ const PM2_STALE: Risk = Risk {
 const NO_RESTART_POLICY: Risk =
     Risk { remedy: "Give it the restart policy `unless-stopped`", ..BY_HAND };
 
-/// How the names of servers begin that belong to the machine or to a person's session.
+/// Name prefixes of servers that belong to the machine or a login session, not the application.
 const TOOLS: &str = "ssh systemd init dbus tmux screen SCREEN mosh gpg dirmngr keyboxd editor \
                      nvim emacs containerd docker snapd fail2ban exim master rpc chronyd \
                      multipathd lxd uuidd PM2 supervisord memcached";
 
-/// How the names of programs begin that fetch their own work.
+/// Name prefixes of queue workers, which fetch their own work.
 const QUEUE_WORKERS: &str = "celery [celery sidekiq queue:work rq dramatiq huey";
 const RUNTIMES: &str = "python node ruby bundle php java dotnet bun deno";
 
-/// Real chains are as short as service, socket, target. The limit also ends cycles.
+/// How many starters of a unit are followed. Real chains are short, and the limit ends cycles.
 const MAX_STARTER_DEPTH: usize = 3;
 
 pub fn judge(facts: &Facts, is_queue_worker: bool, report: &mut SurveyReport) {
@@ -131,7 +131,7 @@ fn judge_process(facts: &Facts, process: &Process, report: &mut SurveyReport) {
     }
 }
 
-/// Each user has their own pm2, with its own list and its own service.
+/// Reports where pm2 would not restore what it runs now. Each user has a separate pm2 and list.
 fn judge_pm2(facts: &Facts, report: &mut SurveyReport) {
     for (pid, pm2) in &facts.pm2_daemons {
         let Some(daemon) = facts.processes.get(pid) else { continue };
@@ -141,7 +141,7 @@ fn judge_pm2(facts: &Facts, report: &mut SurveyReport) {
         // A service can also start the applications from a file, without a saved list.
         let has_service =
             daemon.service().is_some_and(|service| facts.enabled_services.contains(service));
-        // Any command of pm2 leaves a daemon behind.
+        // Every pm2 command leaves a daemon running, so only one with applications matters.
         let has_applications = facts.processes.values().any(|process| process.parent == *pid);
         if has_applications && !has_service {
             let user = &pm2.user;
@@ -180,7 +180,8 @@ fn judge_started_by_hand(facts: &Facts, name: &str, report: &mut SurveyReport) {
     }
 }
 
-/// The script only describes services and sockets, so any other unit is a target or a timer.
+/// Returns true if a unit or one of its starters is enabled. The script only describes services and
+/// sockets, so an unknown unit is a target or a timer, and counts as enabled.
 fn starts_at_boot(facts: &Facts, name: &str, depth: usize) -> bool {
     let Some(unit) = facts.units.get(name) else { return true };
     if unit.is_enabled {
@@ -201,7 +202,7 @@ fn judge_containers(facts: &Facts, report: &mut SurveyReport) {
             );
         }
     }
-    // Its socket alone would only start Docker for the first command.
+    // With only `docker.socket` enabled, Docker would not start until someone runs a command.
     if facts.units.get("docker.service").is_some_and(|unit| !unit.is_enabled) {
         report.add(&NOT_ENABLED, "docker.service runs, but is not enabled".to_owned());
     }

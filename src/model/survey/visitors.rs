@@ -53,7 +53,7 @@ pub fn judge(facts: &Facts, forwarding: &Forwarding, report: &mut SurveyReport) 
     }
 
     let sections = [Section::Sites, Section::Bans, Section::Requests];
-    // A jail bans the addresses in a log, which are then those of visitors.
+    // fail2ban bans the addresses in the log. That is harmless if the log has those of visitors.
     let logs_visitors = visited.iter().any(|site| site.sees_visitors);
     if !logs_visitors && sections.iter().all(|section| facts.finished.contains(section)) {
         let port = endpoint.port;
@@ -72,13 +72,13 @@ fn files_that_would_open<'a>(
     visited: &[&'a Site],
     forwarding: &Forwarding,
 ) -> Vec<&'a str> {
-    // If a load balancer already leads to nothing but private sites, their rules are there for it.
+    // If an existing load balancer only leads to private sites, their rules are meant to admit it.
     let is_private =
         |site: &Site| site.access_rules.iter().any(|rule| rule.kind == RuleKind::PrivateSite);
     let has_public_site = visited.iter().any(|site| !site.sources.is_empty() && !is_private(site));
     let is_open_on_purpose = !forwarding.is_planned && !has_public_site;
 
-    // Anyone can ask the load balancer for another site's name, even if that name never moves.
+    // Anyone can send another site's name to the load balancer, even if its DNS points elsewhere.
     let reachable = sites::on_port(facts).chain(visited.iter().copied());
     let mut files = Vec::new();
     for rule in reachable.flat_map(|site| &site.access_rules) {
