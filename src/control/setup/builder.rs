@@ -16,7 +16,7 @@ use crate::model::cluster::{
 const FIRST_DELAY: Duration = Duration::from_millis(250);
 const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
-/// The API reports health checks up to four minutes late.
+/// How long to wait for a passed health check, which the API reports up to four minutes late.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The reason why a cluster is not complete.
@@ -65,9 +65,9 @@ pub(crate) struct ClusterBuilder<'a> {
     pub(super) report: &'a dyn Fn(&str),
     /// The certificate that a new load balancer gets.
     pub certificate_id: Option<String>,
-    /// Learns of each stage as it begins.
+    /// Called at the start of each stage.
     pub on_stage: &'a dyn Fn(BuildStage),
-    /// See [`super::SnapshotTaker::reminds`].
+    /// Whether to report a snapshot's progress regularly, as in [`super::SnapshotTaker::reminds`].
     pub reminds: bool,
 }
 
@@ -84,8 +84,8 @@ impl<'a> ClusterBuilder<'a> {
         Self { cloud, report, certificate_id: None, on_stage: &|_| {}, reminds: true }
     }
 
-    /// Creates everything that is missing. `stop` only ends the time during which the base droplet
-    /// is off; it is powered on again first.
+    /// Creates everything that is missing. `stop` only interrupts a snapshot for which the base
+    /// droplet is powered off, and the droplet is then powered on again.
     pub async fn build(
         &self,
         proposal: &Proposal,
@@ -194,7 +194,6 @@ impl<'a> ClusterBuilder<'a> {
             .find(|balancer| balancer.name == wanted.name && balancer.selects(&wanted.tag)))
     }
 
-    /// Waits until a new load balancer has its address.
     async fn wait_for_address(
         &self,
         mut balancer: LoadBalancer,
@@ -249,8 +248,8 @@ impl<'a> ClusterBuilder<'a> {
     }
 }
 
-/// Searches for the result of a request without a response, for as long as lists can be late.
-/// Otherwise it would be created twice.
+/// Searches for what a request may have created although its response was lost, so that it is not
+/// created twice. The search continues for as long as the API's lists can be stale.
 pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>(
     cloud: &dyn DynCloud,
     report: &(impl Fn(&str) + ?Sized),

@@ -3,10 +3,10 @@
 use super::{Inventory, Proposal, Wanted};
 use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership};
 
-/// The lowest limit outside of the configuration.
+/// The tightest limit that DigitalOcean puts on the size of a cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct Ceiling {
-    /// How many droplets it allows the cluster, at least one.
+    /// How many droplets the cluster can have, which is at least one.
     pub droplets: usize,
     pub cause: CeilingCause,
 }

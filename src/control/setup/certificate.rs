@@ -16,7 +16,7 @@ use crate::io::cloud::{
 use crate::model::cluster::{elapsed, format_duration};
 use crate::util::suggest::did_you_mean;
 
-/// DigitalOcean retries an order three times, 20 minutes apart.
+/// How long to wait for a certificate. DigitalOcean retries an order three times, 20 minutes apart.
 const ISSUE_TIMEOUT: Duration = Duration::from_secs(65 * 60);
 /// After this time, the first attempt has probably failed.
 const USUAL_ISSUE_TIME: Duration = Duration::from_secs(180);
@@ -133,7 +133,7 @@ pub(crate) fn propose_certificate(
         }
     }
 
-    // Names are unique. If a late list hides an earlier order, DigitalOcean rejects this one.
+    // Names are unique, so DigitalOcean rejects this order if a stale list hides an earlier one.
     let name = unused(&name, |name| find_named(all, name).is_some());
     Ok(Wanted::Missing(NewCertificate { name, domains }))
 }
@@ -237,7 +237,7 @@ async fn wait_until_issued(
     }
 }
 
-/// Reads a certificate again, which may have a new ID by now. Returns `None` while reads are late.
+/// Reads a certificate again, by name if its ID has changed. Returns `None` after a stale read.
 async fn refresh(
     client: &Client,
     known: &AccountCertificate,

@@ -24,7 +24,7 @@ pub struct Inventory {
 #[derive(Debug, Clone, Default)]
 pub struct Configured {
     pub names: Vec<String>,
-    /// Their tags, in the same order.
+    /// The tag of each cluster, in the order of `names`.
     pub tags: Vec<String>,
     pub prefixes: Vec<String>,
 }
@@ -35,11 +35,11 @@ impl Inventory {
         Ok(inventory)
     }
 
-    /// Also returns the global load balancers.
+    /// Reads the inventory, and separately returns the global load balancers that it leaves out.
     pub(crate) async fn read_with_global(cloud: &impl Cloud) -> Result<(Self, Vec<LoadBalancer>)> {
         let pool_members = async {
             match cloud.pool_members().await {
-                // The token may not read pools.
+                // The token may lack the permission to read pools.
                 Err(error) if !error.is_transient() => Ok(Vec::new()),
                 members => members,
             }
@@ -91,8 +91,8 @@ impl Configured {
     }
 }
 
-/// Returns true if a load balancer has this droplet, even if that is off or was taken out of its
-/// cluster's own one.
+/// Returns true if a droplet belongs to a load balancer, even if the droplet is off or has only
+/// lost its cluster's serving tag.
 pub fn is_member(balancer: &LoadBalancer, droplet: &Droplet) -> bool {
     match &balancer.membership {
         Membership::ById => balancer.has(droplet.id),

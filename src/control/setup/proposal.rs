@@ -10,7 +10,7 @@ use crate::model::cluster::{
 };
 use crate::util::suggest::did_you_mean;
 
-/// What the user has decided. The rest is proposed.
+/// The user's explicit choices for a new cluster. Whatever is left out is proposed.
 #[derive(Debug, Clone, Default)]
 pub struct Wishes {
     /// The name of the cluster in the configuration.
@@ -35,7 +35,7 @@ pub struct Wishes {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Wanted<T, N> {
     Found(T),
-    /// It must be created.
+    /// The resource does not exist yet, and must be created.
     Missing(N),
 }
 
@@ -49,7 +49,7 @@ pub struct Proposal {
     /// The tag of the cluster's droplets.
     pub tag: String,
     pub clone_prefix: String,
-    /// The snapshot that clones are created from, or its name.
+    /// The snapshot that clones are created from, or the name of the one to take.
     pub snapshot: Wanted<Image, String>,
     /// The load balancer, if the cluster needs one.
     pub load_balancer: Wanted<LoadBalancer, NewLoadBalancer>,
@@ -63,7 +63,7 @@ pub struct Proposal {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Candidate {
     pub droplet: Droplet,
-    /// The load balancer in front of it, and how many droplets that has.
+    /// The name of the load balancer in front of the droplet, and its number of droplets.
     pub balancer: Option<(String, usize)>,
 }
 
@@ -102,7 +102,7 @@ pub enum ProposalError {
     #[error("{count} droplets are named {name:?}. Pass an ID instead")]
     AmbiguousDroplet {
         name: String,
-        /// How many have it.
+        /// How many droplets have this name.
         count: usize,
     },
     /// A cluster without a load balancer was asked for, but its base droplet gets requests.
@@ -251,8 +251,8 @@ fn choose_base<'a>(
     }
 }
 
-/// Returns the droplets that could be the base. Each wish narrows them down, unless none matches
-/// it.
+/// Returns the droplets that could be the base. Each of the user's choices narrows them down,
+/// unless no droplet matches it.
 fn eligible_droplets<'a>(
     inventory: &'a Inventory,
     wishes: &Wishes,
@@ -329,7 +329,6 @@ fn explain_no_candidate(inventory: &Inventory, configured: &Configured) -> Propo
     }
 }
 
-/// Keeps only the droplets that match, if any does.
 fn narrow(droplets: &mut Vec<&Droplet>, matches: impl Fn(&Droplet) -> bool) {
     if droplets.iter().any(|droplet| matches(droplet)) {
         droplets.retain(|droplet| matches(droplet));

@@ -21,26 +21,25 @@ pub const SNAPSHOT_TIME: &str = crate::control::scaling::SNAPSHOT_TIME;
 /// How long a droplet may take to shut down. After that, its power is cut.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How long Linux can keep written data in memory: 30 seconds, and 5 until it next looks.
+/// How long Linux can keep written data in memory: 30 seconds, plus 5 until the next flush.
 const WRITE_BACK_TIME: Duration = Duration::from_secs(35);
 
-/// A record of a request only proves a snapshot that starts soon, so an older one is written again.
+/// The age at which a request's tag is renewed. It only proves a snapshot that starts soon after.
 const ANNOUNCEMENT_LIFETIME: Duration = Duration::from_secs(60);
 
 /// How long a snapshot waits for another action on the droplet.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How often the progress of a snapshot is reported.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Takes snapshots. Unlike a [`ClusterBuilder`], it can move between threads.
 pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
     pub cloud: &'a dyn DynCloud,
     pub report: &'a R,
-    /// Without a release, a snapshot that is being taken, or an existing one with the same name, is
-    /// good enough.
+    /// The release that needs a new snapshot. Without one, a snapshot that is being taken, or an
+    /// existing one with the same name, is good enough.
     pub release: Option<&'a SnapshotRelease<'a>>,
-    /// Whether to report now and then that it goes on. A clock on the screen does that better.
+    /// Whether to report progress regularly. That is not needed if the screen shows a timer.
     pub reminds: bool,
 }
 
@@ -131,7 +130,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         }
     }
 
-    /// A snapshot only has what is on the disk, so it would lack an update that was just installed.
+    /// Waits before a release's snapshot until Linux has flushed a just installed update to disk.
     async fn wait_for_writes(&self, droplet: &Droplet) {
         let Some(SnapshotRelease { spec, .. }) = self.release else { return };
         if droplet.status == DropletStatus::Off {
@@ -147,8 +146,8 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         tokio::time::sleep(wait).await;
     }
 
-    /// Records the request on the droplet. Other machines then show the release, and the snapshot
-    /// is known to be ours if this process dies. Without that tag, it is never deleted.
+    /// Tags the droplet with the request. Other machines then show the release, and the snapshot is
+    /// known to be ours if this process dies. A snapshot without that tag is never deleted.
     async fn announce(&self, droplet: DropletId, name: &str) -> Option<Announcement> {
         let at = self.cloud.clock().now();
         let tag = SnapshotRequest::new(droplet, at, name).tag(&self.release?.spec.clone_prefix);
@@ -174,7 +173,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         renewed
     }
 
-    /// Takes the records of interrupted runs off the droplet. They stay in the account as proofs.
+    /// Untags the requests of interrupted runs. The tags remain as proof that a snapshot is ours.
     async fn detach_earlier_announcements(&self, droplet: &Droplet, own: Option<&Announcement>) {
         let (Some(release), Some(own)) = (self.release, own) else { return };
         for tag in &droplet.tags {
@@ -187,7 +186,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         }
     }
 
-    /// Takes the record of a request back, so that it cannot claim another snapshot.
+    /// Deletes the tag of a request, so that it cannot make another snapshot look like ours.
     async fn retract(&self, announcement: Option<Announcement>) {
         if let Some(Announcement { tag, .. }) = announcement
             && let Err(error) = self.cloud.delete_tag(&tag).await
@@ -287,7 +286,7 @@ impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
         }
     }
 
-    /// Returns the newest snapshot of a droplet, of those with this name if there is one.
+    /// Returns the newest snapshot of a droplet. If `name` is given, only that name counts.
     async fn newest_snapshot(
         &self,
         droplet: DropletId,
@@ -444,8 +443,7 @@ impl ClusterBuilder<'_> {
     }
 }
 
-/// Returns true if a droplet that is still on may be shutting down because of this action, its
-/// latest.
+/// Returns true if a droplet's latest action is a recent shutdown, which may still turn it off.
 fn is_going_off(action: &DropletAction, now: Timestamp) -> bool {
     ["shutdown", "power_off"].contains(&action.kind.as_str())
         && elapsed(action.started_at, now) < SHUTDOWN_TIMEOUT

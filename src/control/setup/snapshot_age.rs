@@ -1,4 +1,4 @@
-//! An old snapshot probably holds an old version of the application.
+//! Detects and replaces an old snapshot, which probably holds an old version of the application.
 
 use jiff::Timestamp;
 

@@ -37,8 +37,8 @@ pub enum SetupStep<'a> {
 }
 
 impl Proposal {
-    /// Returns true if the base droplet must be added to the load balancer. This is unnecessary if
-    /// that selects the cluster's tag.
+    /// Returns true if the base droplet must be added to the load balancer. That is unnecessary if
+    /// the load balancer selects the cluster's tag.
     pub(super) fn must_attach_to(&self, balancer: &LoadBalancer) -> bool {
         !is_member(balancer, &self.base)
             && !balancer.selects(&self.tag)
@@ -107,7 +107,7 @@ impl SetupStep<'_> {
         }
     }
 
-    /// Returns the most that it adds to the bill, in dollars per month.
+    /// Returns the most that this step adds to the bill, in dollars per month.
     pub fn monthly(&self) -> f64 {
         match self {
             Self::Tag { .. } | Self::Attach { .. } => 0.0,

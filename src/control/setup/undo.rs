@@ -70,15 +70,15 @@ pub enum KeptBecause {
 #[derive(Debug)]
 pub struct TagRemoval {
     pub observation: Observation,
-    /// In the order of their removal.
+    /// The tags to delete, in the order of their removal.
     pub removed: Vec<String>,
     pub kept: Vec<(String, KeptBecause)>,
     hooks: Arc<dyn Hooks>,
-    /// Without them, the tag of `clone.prepare` would be unknown.
+    /// The clusters' settings, which are needed to recognise the tag of `clone.prepare`.
     settings: SharedSettings,
 }
 
-/// What else in the account can depend on a tag.
+/// The other resources in the account that can depend on a tag.
 struct TagUsers<'a> {
     databases: &'a [Database],
     balancers: Vec<LoadBalancer>,
@@ -223,8 +223,8 @@ fn check(
     observation.require_known_tags().map_err(Refusal::from)?;
 
     if let Some(scaler) = observation.scaled_by() {
-        // A single run leaves the same tag as a service. A machine that still scales writes a
-        // deleted tag again.
+        // A single run leaves the same presence tag as a service, so the error suggests deleting
+        // the tags. That is safe, because a machine that still scales writes its tag again.
         let alive =
             observation.presences.iter().filter(|presence| presence.is_alive(observation.at));
         let tags = alive.map(|presence| presence.tag(&spec.clone_prefix)).collect();
@@ -249,8 +249,8 @@ fn member_ids(observation: &Observation) -> BTreeSet<DropletId> {
     observation.members.iter().map(|member| member.droplet.id).collect()
 }
 
-/// Puts unused tags first, and then those that make droplets clones. If the removal is interrupted,
-/// old records must not look like the current one, and no clone may outlive the version in use.
+/// Sorts unused tags first, then those that mark droplets as clones. After an interrupted removal,
+/// no old record may look current, and no clone may remain without the record of its version.
 fn sort_for_removal(tags: &mut [TagSummary], spec: &ClusterSpec) {
     tags.stable_sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
 }
