@@ -1,4 +1,4 @@
-//! The programs for a cluster's droplets. Each runs on this machine or on the droplet.
+//! The hooks for a cluster's droplets. Each runs on this machine or on the droplet.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ const CHECK_LIMIT: Duration = Duration::from_secs(30);
 /// Lets a program on this machine log in with the keys in `ssh-agent`.
 const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
 
-/// Ends when a new droplet has run its user data and installed its agents. `assets/dispatch.sh`
-/// allows it for every key.
+/// The command that waits until a new droplet has run its user data and installed its agents.
+/// `assets/dispatch.sh` allows it for every key.
 pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
 
 /// A clone whose final logs are read. Clusters of different accounts can have the same name, so it
@@ -22,15 +22,15 @@ pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
 #[derive(Debug, Clone)]
 pub struct FailedClone {
     pub droplet: Droplet,
-    /// The ID of its account, if the token may read that.
+    /// The ID of the clone's account, if the token may read it.
     pub account: Option<String>,
     /// The base droplet of its cluster.
     pub base: Option<DropletId>,
-    /// The server's time.
+    /// The current time, by the API server's clock.
     pub at: Timestamp,
 }
 
-/// A program for a droplet.
+/// The command of a hook, and where it runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HookCommand {
     /// A program on this machine, and its arguments.
@@ -44,7 +44,7 @@ impl HookCommand {
         matches!(self, Self::Remote(_))
     }
 
-    /// Names it without its arguments, which may contain a secret.
+    /// Returns the command's name without its arguments, which may contain a secret.
     pub fn name(&self) -> String {
         let line = match self {
             Self::Local(words) => return super::program_name(words),
@@ -61,8 +61,8 @@ impl HookCommand {
     }
 }
 
-/// The hooks that `CloneSpec` cannot hold. Of a check or drain command on the droplet, it only has
-/// the name.
+/// The hook settings that `CloneSpec` cannot hold. For a check or drain command that runs over SSH,
+/// `CloneSpec` only has the display name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloneHooks {
     pub prepare: Option<Preparation>,
@@ -70,24 +70,24 @@ pub struct CloneHooks {
     pub remote_drain: Option<String>,
 }
 
-/// What makes a new clone ready for its check.
+/// The hook `clone.prepare`, which makes a new clone ready for its check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preparation {
     pub command: HookCommand,
-    /// The longest time for it, including the wait for the first login.
+    /// The timeout of the preparation, including the wait for the first login.
     pub timeout: Duration,
 }
 
-/// One run of a program for a droplet.
+/// One run of a hook for a droplet.
 #[derive(Debug, Clone)]
 pub struct CloneCall {
     pub command: HookCommand,
     pub droplet: Droplet,
-    /// The longest time that it is waited for.
+    /// How long to wait for the command.
     pub limit: Duration,
-    /// Whether its output is kept.
+    /// Whether the command's output is kept.
     pub has_output: bool,
-    /// Lets [`super::Hooks::is_running`] find it on the droplet.
+    /// A mark by which [`super::Hooks::is_running`] can find the command on the droplet.
     pub mark: Option<Nonce>,
 }
 
@@ -128,7 +128,7 @@ impl CloneCall {
         Self { command, droplet: droplet.clone(), limit, has_output: false, mark: None }
     }
 
-    /// Returns the call of a program on this machine. Variables tell it about the droplet.
+    /// Builds the call of a local command, with environment variables that describe the droplet.
     pub(crate) fn here(&self, words: &[String]) -> HookCall {
         let droplet = &self.droplet;
         let public = droplet.addresses.iter().find(|address| address.public);

@@ -1,5 +1,5 @@
-//! A droplet is not blamed for a fault of the connection that passes. This follows the attempts to
-//! reach one.
+//! Tracks the attempts to reach a droplet, so that a temporary connection failure is not blamed on
+//! the droplet.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use tokio::time::Instant;
 
 use super::HookError;
 
-/// A fault has lasted if an attempt fails that starts this long after the first one has failed.
+/// A connection failure is lasting if an attempt that starts this long after it also fails.
 const PASSING_FAULT: Duration = Duration::from_secs(120);
 
-/// Two separate faults can meet two checks that are minutes apart. The first of those makes two
-/// attempts.
+/// How many attempts must fail before a failure is lasting. With fewer, two brief outages could hit
+/// two checks that are minutes apart, since the first check makes two attempts.
 const MIN_ATTEMPTS: u32 = 4;
 
-/// It has also lasted after this time, in which other hooks may have made all attempts. No pause
-/// between logins is that long.
+/// A failure also counts as lasting if logins are still paused after this time. No single pause is
+/// that long, but other hooks may have made all the attempts.
 const LONGEST_DOUBT: Duration = Duration::from_secs(900);
 
 /// Whether a droplet can be reached, and since when it cannot.
@@ -27,11 +27,11 @@ pub struct Contact {
 }
 
 impl Contact {
-    /// The pause before another attempt. The pauses that firewalls need are kept by `ssh`, which
-    /// then attempts nothing.
+    /// The pause before another attempt. The `ssh` module enforces the longer pauses that firewalls
+    /// need, and skips the login during those.
     pub const PAUSE: Duration = Duration::from_secs(2);
 
-    /// Awaits one attempt, and records its result.
+    /// Runs one attempt, and records its result.
     pub async fn attempt<T>(
         &mut self,
         attempt: impl Future<Output = Result<T, HookError>>,
@@ -66,8 +66,7 @@ impl Contact {
         self.failed_attempts
     }
 
-    /// Returns for how long the droplet could not be reached, once that is known to be no passing
-    /// fault.
+    /// Returns how long the droplet has been unreachable, or `None` if that may be temporary.
     pub fn lasting_fault(&self) -> Option<Duration> {
         if !self.has_lasted {
             return None;

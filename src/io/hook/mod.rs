@@ -1,6 +1,6 @@
-//! Runs the programs that users have configured. `process` runs one on this machine, and `clone`
-//! has those for a cluster's droplets. `contact` tells a fault of the connection that passes from
-//! one that lasts. `settings` says which programs a cluster has.
+//! Runs the commands that users have configured. `process` runs one on this machine, and `clone`
+//! has those for a cluster's droplets. `contact` distinguishes temporary connection failures from
+//! lasting ones. `settings` says which hooks a cluster has.
 
 mod clone;
 mod contact;
@@ -26,21 +26,21 @@ use crate::util::text::clean;
 pub struct HookCall {
     /// The program and its arguments.
     pub words: Vec<String>,
-    /// Its environment, besides `PATH`, `HOME` and `LANG`.
+    /// The command's environment variables, besides `PATH`, `HOME` and `LANG`.
     pub variables: Vec<(&'static str, String)>,
-    /// After this time, it is killed with its children.
+    /// The timeout, after which the command is killed with its children.
     pub limit: Duration,
-    /// Whether its output is read. Otherwise it is discarded.
+    /// Whether the command's output is read. Otherwise it is discarded.
     pub has_output: bool,
 }
 
 /// The reason why a program did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HookError {
-    /// It was not started, or its shell did not find a command.
+    /// The command was not started, or its shell did not find a program.
     #[error("{0}")]
     CannotRun(String),
-    /// It should run on a droplet, but the login has failed.
+    /// The login to the droplet has failed, so the command did not run.
     #[error("cannot log in: {0}")]
     NoLogin(String),
     /// No login was attempted, because an earlier one has failed for this reason.
@@ -52,26 +52,26 @@ pub enum HookError {
          configuration"
     )]
     NotAllowed,
-    /// It has started on the droplet, and may still be running.
+    /// The connection broke after the command had started, so it may still be running.
     #[error("connection lost")]
     ConnectionLost,
-    /// It did not end within its limit.
+    /// The command did not finish before its timeout.
     #[error("it did not end in time")]
     TimedOut,
-    /// It has ended with an error.
+    /// The command has finished with an error.
     #[error("{text}")]
     Failed {
-        /// Its exit code, unless a signal has ended it or its end is unknown.
+        /// The exit code, or `None` if a signal killed the command or its result is unknown.
         code: Option<i32>,
         /// The exit status, and the last line of its errors.
         text: String,
-        /// Whether it is known to have printed no error.
+        /// Whether the command is known to have printed no error message.
         is_silent: bool,
     },
 }
 
 impl HookError {
-    /// Returns true if it says nothing about the program or the droplet.
+    /// Returns true for connection failures, which say nothing about the command or the droplet.
     pub fn is_of_connection(&self) -> bool {
         match self {
             Self::NoLogin(_) | Self::LoginPaused(_) | Self::ConnectionLost => true,
@@ -98,15 +98,15 @@ impl From<Result<String, HookError>> for HookEnd {
     }
 }
 
-/// Runs programs. Simulations in virtual time have their own. Which programs a cluster has is in
-/// [`SharedSettings`], so that no implementation can leave one out.
+/// Runs hooks. Simulations in virtual time have their own implementation. A cluster's hooks are
+/// listed in [`SharedSettings`], so that no implementation can leave one out.
 pub trait Hooks: fmt::Debug + Send + Sync {
     /// Returns the standard output of a program that succeeds. Dropping the future kills the
     /// program.
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>>;
 
-    /// Returns true if [`Self::keep_final_logs`] has a use for them. `records` is the cluster's
-    /// setting.
+    /// Returns true if [`Self::keep_final_logs`] would store the logs of a failed clone. `records`
+    /// is the cluster's setting `record`.
     fn wants_final_logs(&self, records: bool) -> bool {
         records
     }

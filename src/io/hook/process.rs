@@ -21,11 +21,11 @@ use crate::util::sandbox::{explain_exit, explain_io};
 /// The most bytes of each output that are kept.
 const MAX_OUTPUT_BYTES: usize = 4096;
 
-/// How long the output may take after the program has ended. What it has started in the background
-/// can keep the pipe open.
+/// How long to keep reading after a command has exited. Processes that it has started in the
+/// background can keep the pipe open.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// A program that has not started by then is on a drive that hangs.
+/// The timeout for starting a command, which only takes this long if its drive hangs.
 const START_LIMIT: Duration = Duration::from_secs(30);
 
 const NO_SHELL: &str = concat!(
@@ -153,14 +153,14 @@ fn isolated(program: &str) -> io::Result<Command> {
         .filter_map(|name| Some((name, std::env::var_os(name)?)));
     let mut command = Command::new(program);
     command.env_clear().envs(inherited);
-    // Its own session has no terminal, so a question fails at once. In our session, it would
-    // suspend the program.
+    // A new session has no terminal, so a prompt fails immediately. In our session, reading from
+    // the terminal would suspend the command.
     ProcessSession.pre_spawn(&mut command, &CommandWrap::from(Command::new(program)))?;
     Ok(command)
 }
 
-/// A program in the background dies when it writes to a closed pipe. `cat` keeps the pipe open,
-/// even after dropscale has exited.
+/// Hands a pipe to `cat`, which discards the output even after dropscale has exited. Otherwise a
+/// background process would die when it writes to the closed pipe.
 fn discard(pipe: impl TryInto<Stdio>) {
     if let Ok(pipe) = pipe.try_into()
         && let Ok(mut cat) = isolated("cat")
@@ -173,8 +173,8 @@ fn is_command_line(program: &str) -> bool {
     program.contains(char::is_whitespace) && !Path::new(program).exists()
 }
 
-/// Returns the program without its arguments, which may contain a secret. They may have been
-/// written into the same text.
+/// Returns the name of a command without its arguments, which may contain a secret. That includes
+/// arguments that the user wrote into the same string as the name.
 pub fn program_name(words: &[String]) -> String {
     let program = words.first().map_or("", String::as_str);
     if !is_command_line(program) {
@@ -197,7 +197,7 @@ pub fn is_executable(program: &str) -> bool {
     std::env::split_paths(&folders).any(|folder| is_runnable(&folder.join(program)))
 }
 
-/// Reads a pipe until it closes, and keeps its last bytes. Then there is no pipe any more.
+/// Reads a pipe until it closes, keeps its last bytes, and then sets `open` to `None`.
 async fn read_end(open: &mut Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
     let Some(pipe) = open else { return };
     let mut chunk = vec![0; 4 * MAX_OUTPUT_BYTES];

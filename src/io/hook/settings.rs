@@ -13,15 +13,16 @@ use crate::model::release::SnapshotRetention;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterSettings {
     pub hooks: CloneHooks,
-    /// `record`: whether dropscale logs in to keep programs and final logs.
+    /// `record`: whether dropscale logs in to droplets to record their programs and final logs.
     pub records: bool,
-    /// `scale_on_errors = false`: errors and slow responses add no droplets, and teach no limit.
+    /// `scale_on_errors = false`: errors and slow responses neither add droplets, nor are they used
+    /// to learn how much load a droplet can take.
     pub ignores_errors: bool,
     pub snapshots: SnapshotRetention,
 }
 
-/// The current [`ClusterSettings`] of all clusters. Its copies share them, so a reload reaches
-/// running work, as long as that calls [`Self::of`] at each use.
+/// The current [`ClusterSettings`] of all clusters, shared between all clones of this value. A
+/// reload therefore reaches running work, provided that it calls [`Self::of`] at each use.
 #[derive(Debug, Clone, Default)]
 pub struct SharedSettings(Arc<Mutex<BTreeMap<String, ClusterSettings>>>);
 
@@ -41,8 +42,8 @@ impl SharedSettings {
         self.lock().get(cluster).cloned().unwrap_or_default()
     }
 
-    /// Applies a changed configuration. A cluster that it lacks keeps its settings, because it may
-    /// still be scaled for a while.
+    /// Applies a changed configuration. A cluster that was removed from it keeps its settings,
+    /// because it may still be scaled for a while.
     pub fn update(&self, clusters: impl IntoIterator<Item = (String, ClusterSettings)>) {
         self.lock().extend(clusters);
     }
