@@ -1,5 +1,5 @@
-//! Finds what is odd about a droplet. Each rule needs a lasting difference, so that a healthy
-//! cluster has no anomaly.
+//! Finds anomalies in a droplet's live metrics. Each rule needs a lasting difference, so that a
+//! healthy cluster has no anomaly.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use crate::util::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.
 const RUNAWAY_CORES: f64 = 0.3;
-/// It also meets one of these rules. The second finds a stuck process of the application itself.
+/// A runaway program must also meet one of these. The second finds a stuck application process.
 const RUNAWAY_RULES: [RunawayRule; 2] = [
     RunawayRule { times_usual: 2.0, min_seconds: 6 },
     RunawayRule { times_usual: 1.4, min_seconds: 20 },
 ];
-/// Only this many of the busiest programs are checked.
+/// How many of a droplet's busiest programs are checked for running away.
 const RUNAWAY_CANDIDATES: usize = 3;
 const SATURATED_S: i64 = 3;
 const LOW_MEMORY_S: i64 = 5;
@@ -31,8 +31,8 @@ const STOLEN_PERCENT: f64 = 10.0;
 const STOLEN_S: i64 = 10;
 const STOLEN_SHARE_OF_SAMPLES: f64 = 0.7;
 const OOM_SHOWN_S: i64 = 300;
-/// A disk fills if each of several such periods would fill it soon. Copying one large file does not
-/// count.
+/// The length of the periods over which a disk's growth is measured. The disk must grow quickly in
+/// each of them, so that copying one large file does not count.
 const FILLING_PERIOD_S: i64 = 20;
 const FILLING_PERIODS: i64 = 3;
 const FULL_SOON_S: f64 = 1800.0;
@@ -42,13 +42,13 @@ struct RunawayRule {
     min_seconds: u64,
 }
 
-/// Something odd about a droplet.
+/// Something unusual in the live metrics of a droplet.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Anomaly {
     OomKill {
         ago: Duration,
     },
-    /// It is full or read-only.
+    /// A disk is full or read-only.
     DiskFull(Disk),
     InodesUsed {
         path: String,
@@ -163,7 +163,7 @@ fn check_disk(disk: &Disk, full_percent: Option<f64>) -> Option<Anomaly> {
 struct Suspect<'a, 'p> {
     track: &'a Track,
     sample: &'a LiveSample,
-    /// Whether others are compared with it, too.
+    /// Whether this droplet is among `peers`, and so must be left out of their median.
     is_peer: bool,
     peers: &'p Peers<'a>,
 }

@@ -11,7 +11,7 @@ use crate::util::text::{escape, fit};
 
 const MAX_PROGRAMS: usize = 150;
 const MAX_DISKS: usize = 24;
-/// Every machine has several file systems in memory that are nearly empty.
+/// The usage from which an in-memory file system is shown. Every machine has nearly empty ones.
 const SHOWN_MEMORY_DISK_PERCENT: f64 = 25.0;
 const DISK_INTERVAL_S: i64 = 20;
 const COUNTERS: [&str; 11] = [
@@ -27,18 +27,18 @@ const COUNTERS: [&str; 11] = [
     "tcp",
     "programs",
 ];
-/// The places in the line `cpu`.
+/// The positions of the counters in the probe's line `cpu`.
 const ALL_TICKS: Range<usize> = 1..9;
 const PROCESS_TICKS: Range<usize> = 1..4;
 const IDLE_TICKS: Range<usize> = 4..6;
 const IOWAIT_TICKS: Range<usize> = 5..6;
 const STEAL_TICKS: Range<usize> = 8..9;
-/// The places in the line `net`.
+/// The positions of the counters in the probe's line `net`.
 const RECEIVED_BYTES: Range<usize> = 0..1;
 const SENT_BYTES: Range<usize> = 1..2;
-/// The place in a line with one counter.
+/// The position of the value in a line that has only one counter.
 const ONLY_VALUE: Range<usize> = 0..1;
-/// A smaller share of the CPU time is not listed as [`UNSEEN`].
+/// The share of CPU time that unlisted processes must exceed to be listed as [`UNSEEN`].
 const MIN_UNSEEN_SHARE: f64 = 0.02;
 /// Stands for the CPU time of processes that have exited or are hidden.
 const UNSEEN: &str = "[other]";
@@ -80,7 +80,7 @@ impl Counters {
     }
 }
 
-/// The moment of the last list of programs, from which the next one counts.
+/// The time and counters of the previous program list, against which the next one is measured.
 struct ScanStart {
     second: i64,
     counters: Counters,
@@ -119,7 +119,7 @@ impl CounterGrowth<'_> {
 pub struct ProbeParser {
     counters: Counters,
     previous: Counters,
-    /// Their `cpu_percent` is still in ticks.
+    /// The programs of the current response. Their `cpu_percent` still holds ticks.
     programs: Vec<ProgramUsage>,
     scan_start: Option<ScanStart>,
     scan: Option<Arc<Scan>>,
@@ -237,8 +237,7 @@ impl ProbeParser {
         }
     }
 
-    /// Returns the programs of this response, if it lists any. The first list only starts the
-    /// count.
+    /// Returns the programs of this response, if it lists any. The first list is only a baseline.
     fn take_scan(&mut self, second: i64) -> Option<Scan> {
         let mut programs = mem::take(&mut self.programs);
         let now = &self.counters;
@@ -406,7 +405,7 @@ mod tests {
         assert_eq!([Gauge::Disk, Gauge::Inbound].map(|gauge| sample.get(gauge)), [None, None]);
     }
 
-    /// `DROPSCALE_FUZZ_ROUNDS` runs it for longer.
+    /// Set `DROPSCALE_FUZZ_ROUNDS` to run this test for longer.
     #[test]
     fn any_response_gives_plausible_values_and_safe_names() {
         let odd = [

@@ -1,5 +1,5 @@
-//! What is usual among the droplets of a cluster. Each is compared with all others, so their values
-//! are sorted only once.
+//! Calculates medians over a cluster's droplets. Each droplet is compared with all others, so the
+//! sorted values are cached.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Sums the live samples of the serving droplets up in two periods, for the fast path.
+//! Averages the live CPU usage of each serving droplet over two periods, for the fast path.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use crate::model::cluster::{DropletId, LiveCpu, LiveLoad, Observation, Outliers}
 
 const PERIOD_S: i64 = 15;
 
-/// An overloaded droplet answers late, so a period counts with fewer samples than it has seconds.
+/// The samples that a period needs. An overloaded droplet responds late, so some may be missing.
 const MIN_SAMPLES: usize = 5;
 
-/// Until then, a droplet is busy with its own start.
+/// The uptime from which samples count. Before that, a droplet is busy booting.
 const BOOTED_AFTER_S: f64 = 60.0;
 
 /// A droplet without a sample for this long is reported.
@@ -25,18 +25,18 @@ const NEW_FOR_S: i64 = 10 * 60;
 /// Reads the serving droplets of a cluster, until it is dropped.
 pub(crate) struct LoadWatch {
     sampler: Sampler,
-    /// `None` until the first observation.
+    /// The recent CPU usage of each serving droplet, or `None` until the first observation.
     droplets: Option<BTreeMap<DropletId, RecentCpu>>,
     second: i64,
 }
 
 #[derive(Default)]
 struct RecentCpu {
-    /// The second in which it was seen to join or to boot.
+    /// The second in which the droplet was seen to join or to boot.
     joined_at: Option<i64>,
-    /// The last second with a sample, or the first one without.
+    /// The last second with a sample, or the second in which sampling started.
     answered_at: i64,
-    /// The first second that counts.
+    /// The second of the first sample that counts for the periods.
     measured_since: Option<i64>,
     samples: VecDeque<CpuReading>,
 }
@@ -150,7 +150,7 @@ impl RecentCpu {
         self.samples.retain(|reading| reading.second > window_start);
     }
 
-    /// Returns the means of both periods, once it has been measured for that long.
+    /// Returns the mean CPU usage of the earlier and the latest period, once both are measured.
     fn periods(&self, now: i64) -> Option<[f64; 2]> {
         let measured_s = now - self.measured_since? + 1;
         if measured_s < 2 * PERIOD_S {

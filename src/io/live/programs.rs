@@ -8,26 +8,26 @@ use super::{LiveSample, ProgramUsage, Timeline};
 use crate::model::cluster::{Member, Role, short_list};
 use crate::util::sort::Sort;
 
-/// A program that has run for less may be a short job.
+/// How long a program must run before it counts as extra. A younger one may be a short job.
 const MIN_EXTRA_AGE_S: f64 = 5.0;
-/// A program is only missed once the others have run it for this long.
+/// How long other droplets must have run a program before it counts as missing on one.
 const MIN_MISSED_AGE_S: f64 = 60.0;
-/// Smaller programs that differ, such as someone's shell, are not moved to the top.
+/// The usage from which a differing program is listed first. Someone's shell stays below it.
 const NOTABLE_CPU_PERCENT: f64 = 2.0;
 const NOTABLE_BYTES: f64 = 30e6;
 
 pub struct ProgramTotal<'a> {
     pub name: &'a str,
-    /// The names of the droplets that run it.
+    /// The names of the droplets that run the program.
     pub droplets: Vec<&'a str>,
-    /// The mean of these droplets.
+    /// The program's mean CPU usage on the droplets that run it.
     pub cpu_percent: f64,
     pub memory_bytes: f64,
     pub processes: u64,
     pub difference: Option<Difference<'a>>,
 }
 
-/// The droplets that differ from most.
+/// The droplets that differ from the majority in whether they run a program.
 pub enum Difference<'a> {
     OnlyOn(Vec<&'a str>),
     NotOn(Vec<&'a str>),

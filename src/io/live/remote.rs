@@ -15,7 +15,7 @@ use crate::io::ssh::{
 use crate::model::cluster::Droplet;
 
 const PROBE: &str = include_str!("../../../assets/probe.sh");
-/// An overloaded droplet responds late, and another login would only add to its load.
+/// The probe's timeout is long: an overloaded droplet responds late, and a new login adds load.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESPONSE_BYTES: usize = 16 * 1024;
 const MAX_RESPONSES_WITHOUT_SAMPLE: usize = 3;
@@ -27,7 +27,7 @@ impl LiveSource for Ssh {
     }
 }
 
-/// Each connection has the settings of its moment.
+/// Reads the SSH settings again for each connection, so that a reload takes effect.
 impl LiveSource for Arc<ConfiguredHooks> {
     fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()> {
         let hooks = Arc::clone(self);
@@ -44,7 +44,7 @@ async fn keep_sampling(settings: impl Fn() -> Ssh, droplet: Droplet, mut sink: L
     }
 }
 
-/// Why a droplet delivers no values.
+/// Why a droplet delivers no live metrics.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProbeFailure {
     #[error(transparent)]
@@ -53,7 +53,7 @@ pub(crate) enum ProbeFailure {
     Response(SshError),
 }
 
-/// Asks the probe once.
+/// Starts the probe and requests one response, to check that it works on a droplet.
 pub(crate) async fn try_probe(ssh: &Ssh, droplet: &Droplet) -> Result<(), ProbeFailure> {
     let mut probe = start(ssh, droplet).await.map_err(ProbeFailure::Login)?;
     request_in_time(&mut probe, &mut ProbeParser::default(), 0)

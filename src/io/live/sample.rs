@@ -8,8 +8,8 @@ use serde::Serialize;
 use crate::model::cluster::{Metric, Unit};
 use crate::util::sort::Sort;
 
-/// The time between two lists of programs. They cost more than the rest, and are hard to read if
-/// they change each second.
+/// The time between two lists of programs. Listing them costs more than the other metrics, and a
+/// list that changes every second is hard to read.
 pub const SCAN_INTERVAL_S: i64 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub enum Gauge {
 }
 
 impl Gauge {
-    /// All of them, with their names in documents.
+    /// All gauges, each with its name in JSON documents.
     pub(crate) const ALL: [(Self, &'static str); 14] = [
         (Self::Cpu, "cpu_percent"),
         (Self::Steal, "steal_percent"),
@@ -110,7 +110,7 @@ impl Gauge {
 /// changes.
 #[derive(Debug, Clone)]
 pub struct LiveSample {
-    /// Its end, in seconds since 1970.
+    /// The end of the measured second, in seconds since 1970.
     pub second: i64,
     pub uptime_s: f64,
     /// Whether the droplet got requests. Only then are others compared with it.
@@ -118,12 +118,12 @@ pub struct LiveSample {
     /// The newest list of programs.
     pub scan: Option<Arc<Scan>>,
     pub disks: Arc<Vec<Disk>>,
-    /// NaN is unknown.
+    /// The value of each gauge, or NaN if it is unknown.
     values: [f32; Gauge::ALL.len()],
 }
 
 impl LiveSample {
-    /// A sample that only knows the disks.
+    /// Creates a sample in which every gauge except the disk usage is unknown.
     pub fn new(second: i64, uptime_s: f64, scan: Option<Arc<Scan>>, disks: Arc<Vec<Disk>>) -> Self {
         let fullest = disks.iter().map(Disk::percent).reduce(f64::max);
         Self {
@@ -164,17 +164,17 @@ impl LiveSample {
 /// The programs of a droplet during a few seconds.
 #[derive(Debug)]
 pub struct Scan {
-    /// Its start and its end, in seconds since 1970.
+    /// The start and the end of the scan, in seconds since 1970.
     pub(crate) start_s: i64,
     pub(crate) end_s: i64,
     pub(crate) cores: f64,
-    /// False if some are hidden from the SSH user, or there are too many.
+    /// False if some programs are hidden from the SSH user, or there are too many to list.
     pub(crate) is_complete: bool,
     programs: Box<[Arc<ProgramUsage>]>,
 }
 
 impl Scan {
-    /// Most programs are idle, so it shares those that are the same as in the previous scan.
+    /// Creates a scan. Most programs are idle, so unchanged entries are shared with `previous`.
     pub fn new(
         seconds: (i64, i64),
         cores: f64,
@@ -214,24 +214,24 @@ impl Scan {
 /// All processes of a droplet with the same name.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ProgramUsage {
-    /// Safe to print.
+    /// The program's name, which is safe to print.
     pub name: Arc<str>,
     pub processes: u32,
-    /// Its share of all vCPUs.
+    /// The program's share of all vCPUs.
     pub cpu_percent: f64,
     /// Resident memory.
     pub memory_kib: u32,
-    /// False if pages that its processes share count several times. An old probe cannot tell, nor
-    /// can a user who is not root.
+    /// False if `memory_kib` counts shared pages once for each process. An old probe cannot measure
+    /// the sharing, and neither can a user who is not root.
     pub counts_shared_once: bool,
-    /// The droplet's uptime when its oldest process started.
+    /// The droplet's uptime when the program's oldest process started.
     pub started_s: u32,
-    /// Its busiest process.
+    /// The ID of the program's busiest process.
     pub pid: u32,
 }
 
 impl ProgramUsage {
-    /// Returns the memory that it has however much its processes share.
+    /// Returns a lower bound of the program's memory, in case its processes share pages.
     pub(super) fn certain_memory_kib(&self) -> u32 {
         if self.counts_shared_once {
             self.memory_kib
@@ -240,7 +240,7 @@ impl ProgramUsage {
         }
     }
 
-    /// Returns its name and its CPU usage: `puma 41%`.
+    /// Returns the program's name and CPU usage: `puma 41%`.
     pub(crate) fn summary(&self) -> String {
         format!("{} {:.0}%", self.name, self.cpu_percent)
     }
@@ -249,18 +249,18 @@ impl ProgramUsage {
 /// A local file system.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Disk {
-    /// Safe to print.
+    /// The mount point, which is safe to print.
     pub path: String,
     pub used_bytes: f64,
-    /// Without what is reserved for root.
+    /// The free space, without what is reserved for root.
     pub available_bytes: f64,
     pub inodes_percent: Option<f64>,
-    /// True if it should be writable, but is not.
+    /// True if the file system should be writable, but is not.
     pub is_read_only: bool,
 }
 
 impl Disk {
-    /// Its usage, as `df` calculates it.
+    /// Returns the usage in percent, as `df` calculates it.
     pub(crate) fn percent(&self) -> f64 {
         self.used_bytes / (self.used_bytes + self.available_bytes) * 100.0
     }

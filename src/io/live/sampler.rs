@@ -1,5 +1,4 @@
-//! Reads many droplets in the same seconds, and returns their samples together. So the screen
-//! changes once a second.
+//! Samples many droplets in step and returns one batch per second, so the screen changes only once.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -16,7 +15,7 @@ use crate::io::ssh::{SshError, Streams};
 use crate::model::cluster::{Droplet, DropletId, Member, Outliers};
 use crate::util::sort::Sort;
 
-/// Later responses are part of the next batch.
+/// How long a batch waits for the droplets' responses. Later ones are part of the next batch.
 const RESPONSE_TIME: Duration = Duration::from_millis(300);
 
 type SourceReport = (DropletId, Result<LiveSample, SshError>);
@@ -54,15 +53,15 @@ impl LiveSink {
     }
 }
 
-/// The news of one second.
+/// The updates of all droplets for one second.
 #[derive(Debug, Clone)]
 pub struct LiveBatch {
     pub second: i64,
-    /// One for each droplet that is being read.
+    /// One update for each droplet that is being read.
     pub updates: Vec<LiveUpdate>,
 }
 
-/// The news of one droplet.
+/// The new samples and the connection state of one droplet.
 #[derive(Debug, Clone)]
 pub struct LiveUpdate {
     pub member: Arc<Member>,
@@ -106,7 +105,7 @@ impl Sampler {
     }
 
     /// Reads these droplets from now on. If there are too many, `urgent` ones come first, then the
-    /// sick, and then those that are connected.
+    /// least healthy, and then those that are already connected.
     pub fn set_members<'a>(
         &mut self,
         members: impl IntoIterator<Item = &'a Member>,
@@ -144,7 +143,7 @@ impl Sampler {
         }
     }
 
-    /// Returns the next second. A call that is cancelled loses nothing.
+    /// Waits for the batch of the next second. A call that is cancelled loses nothing.
     pub async fn next(&mut self) -> LiveBatch {
         let deadline = if let Some(deadline_of_cancelled_call) = self.deadline {
             deadline_of_cancelled_call

@@ -1,4 +1,4 @@
-//! A sample as it is recorded. There are many, so its parts have places instead of names.
+//! The recorded form of a sample. It uses tuples instead of named fields, to save space.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
 use crate::util::sort::Sort;
 use crate::util::text::clean;
 
-/// The programs that use the most CPU are kept, and the largest of the others.
+/// How many programs are stored: the busiest by CPU, and then the largest of the others.
 const BUSIEST: usize = 4;
 const LARGEST: usize = 2;
 
@@ -27,7 +27,7 @@ pub struct StoredSample(
 /// Path, used and available MiB, percent of the inodes, and whether it is read-only.
 type StoredDisk = (String, u32, u32, Option<u32>, u8);
 
-/// Its length in seconds, how long before the sample it has ended, the vCPUs, and the programs.
+/// A scan's length in seconds, its age at the time of the sample, the vCPUs, and the programs.
 type StoredScan = (u32, u32, u32, Vec<StoredProgram>);
 
 /// Name, processes, CPU in tenths of a percent, MiB, whether shared pages count once, uptime at its
@@ -42,7 +42,8 @@ fn whole(value: f64) -> u32 {
 }
 
 impl StoredSample {
-    /// `previous` is the sample of the second before, if that is stored.
+    /// Compacts a sample. Disks and programs are left out if they are unchanged since `previous`,
+    /// the stored sample of the second before.
     pub(crate) fn of(sample: &LiveSample, previous: Option<&LiveSample>) -> Self {
         let gauges = Gauge::ALL
             .iter()
@@ -73,7 +74,7 @@ impl StoredSample {
         self
     }
 
-    /// `previous` is the last sample of the same droplet before it.
+    /// Rebuilds the sample, and takes omitted parts from the droplet's `previous` sample.
     pub(crate) fn restore(self, previous: Option<&LiveSample>) -> LiveSample {
         let Self(second, uptime_s, is_serving, gauges, disks, scan) = self;
 

@@ -18,11 +18,11 @@ pub struct Track {
     /// The droplet as it was last seen.
     pub member: Arc<Member>,
     samples: VecDeque<LiveSample>,
-    /// The seconds in which a process was killed for lack of memory. They are rare, and searched
-    /// every second.
+    /// The seconds in which a process was killed for lack of memory. They are kept separately,
+    /// because they are rare and are looked up every second.
     oom_kills: Vec<i64>,
     error: Option<SshError>,
-    /// The first and the last second since it was last chosen to be read.
+    /// The first and the last second of the latest period in which the droplet was being read.
     read_since: i64,
     read_until: i64,
 }
@@ -38,7 +38,7 @@ impl Track {
 
     /// Returns the number of samples up to this second.
     fn count_until(&self, end: i64) -> usize {
-        // Each second has one sample at most, so the search ends at once unless some are missing.
+        // With at most one sample per second, the index can be calculated unless there are gaps.
         let later =
             self.samples.back().map_or(0, |last| usize::try_from(last.second - end).unwrap_or(0));
         let least = self.samples.len().saturating_sub(later);
