@@ -41,7 +41,7 @@ impl SampleSource for CommandSource {
 
 impl CommandSource {
     fn explain(&self, error: &HookError) -> SourceError {
-        // Without an error message, it may only have found nothing.
+        // Exit code 1 without an error message may only mean that the command found nothing.
         let is_silent = matches!(error, HookError::Failed { code: Some(1), is_silent: true, .. });
         let advice = if is_silent { format!(". {AT_ZERO}") } else { String::new() };
         SourceError::Failed(format!("{}: {error}{advice}", program_name(&self.words)))

@@ -3,13 +3,13 @@
 
 use std::path::Path;
 
-/// A line that is one of these words is no title of a column.
+/// Words that report an error, and so must not be taken for the title of a column.
 const COMPLAINTS: [&str; 10] =
     ["err", "error", "errors", "fail", "failed", "fatal", "nil", "null", "timeout", "warning"];
 
-/// Returns the text of the only value. `command` is what has printed it.
+/// Returns the only value in the output of `command`, or `None` if the layout is unknown.
 pub fn find_value<'a>(output: &'a str, command: &[String]) -> Option<&'a str> {
-    // A row of NULL is blank, so only the ends are trimmed.
+    // psql prints NULL as a blank row, so blank lines inside the output must stay.
     let lines: Vec<&str> =
         output.trim_start_matches('\u{feff}').trim().lines().map(str::trim).collect();
 
@@ -61,7 +61,7 @@ fn in_line<'a>(line: &'a str, command: &[String]) -> &'a str {
     }
 }
 
-/// `404 Not Found`, `12 kB` and `1 234` have the same shape.
+/// Returns true if the text after a number names a file, unlike in `404 Not Found` or `12 kB`.
 fn is_file_name(name: &str, command: &[String]) -> bool {
     if is_argument_of_wc(name, command) {
         return true;

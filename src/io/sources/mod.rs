@@ -1,4 +1,4 @@
-//! The sources of the user's own metrics. Each is one file that implements [`SampleSource`].
+//! The sources of custom metrics. Each is one file that implements [`SampleSource`].
 
 mod command;
 mod layout;
@@ -18,7 +18,7 @@ use crate::util::text::clean;
 /// How long a source may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Larger values are mistakes, and would overflow the number of droplets.
+/// The largest valid value. Larger ones are mistakes, and would overflow the droplet count.
 const MAX_VALUE: f64 = 1e15;
 
 /// How much of an unexpected answer is shown.

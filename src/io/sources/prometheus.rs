@@ -23,7 +23,7 @@ const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
 const TENANT_HEADER: &str = "X-Scope-OrgID";
 
-/// The starts of DigitalOcean's tokens.
+/// The prefixes of DigitalOcean's tokens, which must never be sent to another server.
 const TOKEN_PREFIXES: [&str; 3] = ["dop_v1_", "doo_v1_", "dor_v1_"];
 
 pub struct Prometheus {
@@ -44,7 +44,7 @@ impl Prometheus {
         Self { url, query, credentials_file, access, client: OnceLock::new() }
     }
 
-    /// Creates the client at the first call that can.
+    /// Returns the HTTP client. It is built on first use, and again after a failed attempt.
     async fn client(&self) -> Result<&Client, SourceError> {
         if let Some(client) = self.client.get() {
             return Ok(client);
@@ -111,7 +111,7 @@ impl Prometheus {
         let cause =
             if error.is_timeout() { "timed out".to_owned() } else { innermost_cause(error) };
 
-        // The TLS library has no type that survives the wrapping of its error.
+        // The type of the TLS error is lost when it is wrapped, so only its text identifies it.
         let advice = if cause.contains("UnknownIssuer") {
             ". Name the certificate of its authority as ca_file"
         } else if cause.contains("CaUsedAsEndEntity") {
