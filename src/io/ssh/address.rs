@@ -17,8 +17,8 @@ pub enum AddressChoice {
 }
 
 impl AddressChoice {
-    /// Returns the address for a machine that has the `local` ones. It is parsed, so `ssh` cannot
-    /// take it for an option.
+    /// Returns the address at which a machine with the `local` addresses reaches a droplet. The
+    /// result is a parsed IP address, so `ssh` cannot take it for an option.
     pub(super) fn choose(self, droplet: &Droplet, local: &[Ipv4Addr]) -> Option<IpAddr> {
         let private = droplet.addresses.iter().find(|address| !address.public);
         let is_near = private.is_some_and(|private| is_in_subnet(local, private));

@@ -12,7 +12,7 @@ use crate::model::cluster::Droplet;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ssh {
     pub user: String,
-    /// Which of their addresses is used.
+    /// Which of a droplet's addresses is used.
     pub address: AddressChoice,
     /// The value of `XDG_RUNTIME_DIR`.
     pub runtime_folder: Option<String>,
@@ -78,8 +78,8 @@ fn program() -> Command {
     command
 }
 
-/// Returns the output of `ssh -G`. If the configuration is invalid, that is empty, and a connection
-/// fails with the reason.
+/// Returns the output of `ssh -G`. It is empty if the user's configuration is invalid, in which
+/// case the connection itself will report the mistake.
 pub(super) fn print_configuration(arguments: &[&str]) -> Result<String, SshError> {
     let output = program()
         .args(arguments)

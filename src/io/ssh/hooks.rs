@@ -84,7 +84,7 @@ impl Ssh {
         match end.result {
             Ok(()) => Ok(false),
             Err(HookError::Failed { code: Some(FOUND), .. }) => Ok(true),
-            // The question takes no time, so the connection is to blame.
+            // The search finishes almost instantly, so a timeout means a broken connection.
             Err(HookError::TimedOut) => Err(HookError::ConnectionLost),
             Err(HookError::Failed { code: Some(_), .. }) => {
                 Err(HookError::CannotRun("the processes on the droplet cannot be read".to_owned()))

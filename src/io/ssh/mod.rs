@@ -3,8 +3,8 @@
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a
 //! place for shared connections. `process` runs a command on a droplet, `output` reads from it with
 //! limits, and `proof` shows that it has ended. `streams` keeps one running on each droplet, and
-//! `retry` decides when it may connect again. `hooks` runs the programs of the configuration, and
-//! `route` writes one for other tools.
+//! `retry` decides when it may connect again. `hooks` runs the configured commands, and `route`
+//! writes an SSH configuration for other tools.
 
 mod address;
 mod client;
@@ -39,7 +39,7 @@ pub const SSH_FAILED: i32 = 255;
 /// Why a command did not run on a droplet, or did not finish.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SshError {
-    /// The droplet has to be powered on.
+    /// The droplet is powered off.
     #[error("powered off")]
     Off,
     /// The droplet is not ready yet.
@@ -48,7 +48,7 @@ pub enum SshError {
     /// The configuration asks for a kind of address that the droplet lacks.
     #[error("no suitable IP address. Check the setting ssh_address")]
     NoAddress,
-    /// OpenSSH has to be installed.
+    /// `ssh` could not be started, usually because OpenSSH is not installed.
     #[error("cannot run ssh: {0}. Check that OpenSSH is installed")]
     Start(String),
     /// One side does not accept the key of the other. Repeated attempts may get this machine

@@ -17,9 +17,9 @@ const END_BYTES: usize = 8 * 1024;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Captured {
     bytes: Vec<u8>,
-    /// The last of the skipped bytes.
+    /// The last bytes of an output that was too long to keep.
     end: Vec<u8>,
-    /// How much more there was.
+    /// How many bytes followed the part that was kept.
     pub skipped_bytes: usize,
 }
 
@@ -29,7 +29,7 @@ impl Captured {
         String::from_utf8_lossy(&self.bytes).lines().map(|line| escape(line).into_owned()).collect()
     }
 
-    /// Returns its last lines.
+    /// Returns the last few kilobytes of the output.
     pub(super) fn end(&self) -> String {
         let known = [&self.bytes[..], &self.end].concat();
         String::from_utf8_lossy(&known[known.len().saturating_sub(END_BYTES / 2)..]).into_owned()
@@ -43,15 +43,15 @@ impl Captured {
         self.end.drain(..self.end.len().saturating_sub(END_BYTES));
     }
 
-    /// Removes the start, if a text marks its end.
+    /// Removes everything up to and including the first occurrence of `text`, if there is one.
     pub(super) fn remove_through(&mut self, text: &str) {
         if let Some(at) = self.bytes.windows(text.len()).position(|part| part == text.as_bytes()) {
             self.edit(|known| drop(known.drain(..at + text.len())));
         }
     }
 
-    /// Removes what `ssh` has said about a lost connection. It ends its own lines with a carriage
-    /// return.
+    /// Removes the messages that `ssh` appends after a lost connection. They are recognised by the
+    /// carriage return at the end of each line.
     pub(super) fn remove_messages_of_ssh(&mut self) {
         self.edit(|known| {
             while let Some(rest) = known.strip_suffix(b"\r\n") {
@@ -61,7 +61,7 @@ impl Captured {
         });
     }
 
-    /// Changes the bytes that are known.
+    /// Applies a change to the kept start and end of the output, as if they were one buffer.
     fn edit<T>(&mut self, change: impl FnOnce(&mut Vec<u8>) -> T) -> T {
         let mut known = [&self.bytes[..], &self.end].concat();
         let result = change(&mut known);
@@ -70,8 +70,8 @@ impl Captured {
         result
     }
 
-    /// Removes the last part that `parse` recognises at the start of some bytes. It returns the
-    /// length and the meaning of that part.
+    /// Removes the last part of the output that `parse` recognises, and returns its value. `parse`
+    /// gets the output from some position on, and returns the length and value of a match there.
     pub(super) fn take_last<T>(
         &mut self,
         parse: impl Fn(&[u8]) -> Option<(usize, T)>,
@@ -106,7 +106,7 @@ impl LineReader {
 
     /// Like [`Self::next`], but does not wait for the end of a line that is longer than this.
     pub(crate) async fn next_part(&mut self, enough_bytes: usize) -> Option<String> {
-        // A flood must leave time for the other droplets.
+        // Yield now and then, so that a flood of output does not starve the other droplets.
         consume_budget().await;
         loop {
             let bytes = self.input.fill_buf().await.unwrap_or_default();
@@ -148,7 +148,7 @@ impl LineReader {
     }
 }
 
-/// The standard library's search compares many bytes at once, which matters for a million lines.
+/// Finds the first newline with the standard library's search, which is fast enough for huge logs.
 fn find_newline(bytes: &[u8]) -> Option<usize> {
     let length = std::io::BufRead::skip_until(&mut &*bytes, b'\n').ok()?;
     bytes[..length].ends_with(b"\n").then(|| length - 1)

@@ -16,8 +16,8 @@ use super::proof::{self, RemoteRequest};
 use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
 use crate::model::cluster::Droplet;
 
-/// Connections that have not logged in yet. From 10 on, `sshd` drops some, and all of them may pass
-/// the same jump host.
+/// Limits the logins that are in progress. From 10 on, `sshd` drops some, and all of them may pass
+/// through the same jump host.
 static STARTING: Semaphore = Semaphore::const_new(8);
 
 /// The longest time for a login. The timeout of `ssh` itself ends with the key exchange.
@@ -37,7 +37,7 @@ const NO_PROOF: &str =
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum StartError {
     Failed(SshError),
-    /// None was attempted, because an earlier one has failed.
+    /// No login was attempted, because an earlier one has failed.
     Paused(SshError),
     /// The login has worked, but the dispatcher has refused the request with this message.
     NotAllowed(String),
@@ -76,7 +76,7 @@ pub struct RemoteProcess {
 /// What a command has written, and how it ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteResult {
-    /// Its exit code, if it has finished.
+    /// The command's exit code, or the reason why there is none.
     pub exit: Result<i32, SshError>,
     pub stdout: Captured,
     pub stderr: Captured,
@@ -94,8 +94,8 @@ impl Ssh {
         Ok(self.log_in(droplet, after_ready(command).into()).await?)
     }
 
-    /// Starts a request that prints [`READY`] first. Only a dispatcher's refusal leads to its
-    /// fallback, which is less safe.
+    /// Logs in and starts a request, which must print [`READY`] first. The request's fallback is
+    /// less safe, so it is only sent if the dispatcher refuses the request.
     pub(super) async fn log_in(
         &self,
         droplet: &Droplet,
@@ -130,7 +130,7 @@ impl Ssh {
         self.run_until(droplet, &command, future::pending()).await
     }
 
-    /// Fails if the key does not allow a command. That is not run.
+    /// Checks that the key allows a command, without running the command.
     pub(crate) async fn try_key(
         &self,
         droplet: &Droplet,
@@ -197,7 +197,7 @@ impl RemoteProcess {
         }
     }
 
-    /// Writes to its input. If that is closed, its output ends, too.
+    /// Writes to the command's input. Errors are ignored, because the output then ends too.
     pub(crate) async fn send(&mut self, text: &str) {
         if let Some(input) = &mut self.child.stdin {
             let _ = input.write_all(text.as_bytes()).await;
@@ -213,7 +213,7 @@ impl RemoteProcess {
     ) -> RemoteResult {
         let mut writing = JoinSet::new();
         if let Some(mut pipe) = self.child.stdin.take() {
-            // A command may end without reading all of it.
+            // A command may exit without reading all of its input.
             writing.spawn(async move { pipe.write_all(&input).await });
         }
 
@@ -284,7 +284,7 @@ pub(super) fn after_ready(command: &str) -> String {
     format!("echo {READY}\n{command}")
 }
 
-/// `ssh` has one exit code for all failures, so only its message tells them apart.
+/// Classifies a failed login by the message of `ssh`, which has one exit code for all failures.
 fn explain_failed_login(lines: &[String]) -> SshError {
     let mentions = |text| lines.iter().any(|line| line.contains(text));
 

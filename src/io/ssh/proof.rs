@@ -10,24 +10,24 @@ use crate::model::cluster::Nonce;
 /// Starts the line that has the exit code.
 pub(super) const EXIT: &str = "dropscale-exit ";
 
-/// The user's shell is a child, so that `exit` and `exec` cannot skip the proof. The command is in
-/// a variable, so that `pgrep -f` does not find it here. That shell's startup files can print, so
-/// it is the one that reports the login. Nothing else is started, since its failure could go
-/// unnoticed: the end of the line comes from `IFS`.
+/// The script that runs a command and prints its exit code. The user's shell is a child process, so
+/// that `exit` and `exec` cannot skip the proof. The command is in a variable, so that `pgrep -f`
+/// does not match this script. The child reports the login, after its startup files have printed.
+/// The newline comes from `IFS`, because the failure of a helper program could go unnoticed.
 const RUN: &str = concat!(
     "echo dropscale-ready >&2; ",
     r#""${SHELL:-sh}" -c "echo dropscale-ready$IFS$DROPSCALE_COMMAND"; "#,
     "echo dropscale-exit $?",
 );
 
-/// The form of 0.3.0. If `printenv` fails, it runs nothing and reports success.
+/// The script that 0.3.0 sent. If `printenv` fails, it runs nothing and reports success.
 const RELEASED_RUN: &str = concat!(
     r#""${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; "#,
     "echo dropscale-exit $?",
 );
 
-/// Looks for a mark among the arguments of all processes. Its exit code is [`FOUND`], or 0 if it
-/// could have seen one.
+/// The script that searches the arguments of all processes for a mark. It reports [`FOUND`] if one
+/// has the mark, 0 if none has, and 1 if `/proc` cannot be read.
 const FIND: &str = concat!(
     r#"echo dropscale-ready; code=1; [ -r /proc/$$/cmdline ] && code=0; "#,
     r#"for file in /proc/[0-9]*/cmdline; do words=; "#,
@@ -45,8 +45,8 @@ pub(super) struct RemoteRequest {
 }
 
 impl RemoteRequest {
-    /// Runs a line in the user's shell, and then prints the proof. The mark stays among its
-    /// arguments until then.
+    /// Builds a request that runs a line in the user's shell, and then prints the proof. The mark
+    /// stays among the wrapper's arguments while the line runs.
     pub fn run(line: &str, mark: Option<&Nonce>) -> Self {
         let script = match mark {
             Some(mark) => wrap(line, &[RUN, "sh", &format!("dropscale-mark-{mark}")]),
@@ -55,7 +55,7 @@ impl RemoteRequest {
         Self { script, fallback: Some(wrap(line, &[RELEASED_RUN])) }
     }
 
-    /// Only asks whether a key may run a line.
+    /// Builds a request that checks whether the key may run a line, without running it.
     pub fn trial(line: &str) -> Self {
         wrap(line, &["echo dropscale-ready; echo dropscale-exit 0"]).into()
     }
@@ -79,8 +79,8 @@ fn wrap(line: &str, script_and_arguments: &[&str]) -> String {
     format!("exec {}", join_for_any_shell(&words))
 }
 
-/// Removes the proof from an output, and returns its exit code. What the command has left in the
-/// background can print after it.
+/// Removes the proof from an output, and returns its exit code. The proof may not be the last line,
+/// because background processes of the command can print after it.
 pub(super) fn take_exit_code(stdout: &mut Captured) -> Option<i32> {
     stdout.take_last(|bytes| {
         let rest = bytes.strip_prefix(EXIT.as_bytes())?;

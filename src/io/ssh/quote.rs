@@ -11,7 +11,7 @@ pub fn join_for_any_shell(words: &[impl AsRef<str>]) -> String {
     words.iter().map(|word| quote(word.as_ref())).collect::<Vec<_>>().join(" ")
 }
 
-/// Even in single quotes, fish interprets `\` and tcsh `!`.
+/// Quotes one word. `\` and `!` are escaped, as fish and tcsh interpret them even in single quotes.
 fn quote(word: &str) -> String {
     if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+".contains(c))
     {

@@ -1,5 +1,5 @@
-//! Pauses between logins. They belong to the process, because firewalls count the attempts of all
-//! its hooks and streams together.
+//! Pauses between logins. The whole process shares them, because firewalls count the attempts of
+//! all its hooks and streams together.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,14 +13,14 @@ use super::proof::RemoteRequest;
 use super::{RemoteProcess, Ssh, SshError};
 use crate::model::cluster::{Droplet, DropletId};
 
-/// `ufw limit` refuses the sixth connection in 30 seconds. Hooks and streams each make one attempt
-/// after this pause.
+/// The pause after a failed connection. Hooks and streams each make one attempt after it, which
+/// stays below `ufw limit`: that refuses the sixth connection in 30 seconds.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(16);
-/// fail2ban bans a machine after five refused logins in ten minutes.
+/// The most refused logins that are safe. fail2ban bans a machine after five in ten minutes.
 const MAX_REFUSALS: usize = 4;
 const REFUSALS_COUNT_FOR: Duration = Duration::from_secs(610);
-/// A new droplet may get its key late. Hooks spread their attempts over the time that it has for
-/// that, and streams stay out of the way.
+/// The pauses after refused logins. A new droplet may get its key late, so hooks spread their few
+/// attempts over that time, and streams wait longer to leave those attempts to the hooks.
 const HOOK_PAUSES_AFTER_REFUSAL_S: [u64; MAX_REFUSALS - 1] = [15, 45, 90];
 const STREAM_PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(300);
 /// The first delay before a stream starts again. It doubles up to the longest one.
@@ -38,14 +38,14 @@ pub fn retry_logins() {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Scaling depends on it.
+    /// A login for a hook, which scaling depends on.
     Hook,
-    /// Logs and live values.
+    /// A login for logs or live metrics.
     Stream,
 }
 
-/// The failed logins of each user on each droplet. They are locked during a login, so that the next
-/// one shares the connection.
+/// The failed logins of each user on each droplet. An entry is locked during a login, so that the
+/// next login waits and can share the connection.
 #[derive(Debug, Default)]
 pub struct LoginPauses(Mutex<Accounts>);
 
@@ -82,7 +82,7 @@ impl LoginPauses {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Awaits a login. During the pause after a failure, returns that failure instead.
+    /// Attempts a login. During the pause after a failure, returns that failure instead.
     pub async fn attempt<T>(
         &self,
         (droplet, user): (DropletId, &str),
@@ -197,7 +197,6 @@ pub struct Reconnect {
 }
 
 impl Reconnect {
-    /// Waits until the next attempt.
     pub async fn wait(&mut self) {
         let has_lasted = self.last_attempt.is_none_or(|at| at.elapsed() > LONGEST_RETRY);
         self.delay = if has_lasted { FIRST_RETRY } else { (self.delay * 2).min(LONGEST_RETRY) };

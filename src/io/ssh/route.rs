@@ -8,7 +8,7 @@ use super::client::{host_key_options, print_configuration};
 use super::{Ssh, SshError};
 use crate::model::cluster::Droplet;
 
-/// The settings that say what a session does, and not how it gets there. Some may contain a secret.
+/// Settings that are not copied, because they do not affect the route and may contain a secret.
 const NOT_OF_ROUTE: [&str; 12] = [
     "host",
     "remotecommand",
@@ -27,14 +27,14 @@ const NOT_OF_ROUTE: [&str; 12] = [
 /// `ssh -G` prints these paths without the quotes that they may need.
 const PATHS: [&str; 4] = ["identityfile", "certificatefile", "identityagent", "controlpath"];
 
-/// Ends a chain of jump hosts that never reaches one without another.
+/// The most jump hosts that are followed, in case the user's configuration has an endless chain.
 const MAX_JUMP_HOSTS: usize = 100;
 
 /// The text of a configuration file.
 #[derive(Debug, Default)]
 pub struct Routes {
     droplets: String,
-    /// The name of each jump host in the file, by how the user has written it.
+    /// The generated name of each jump host, by its name in the user's configuration.
     jump_names: BTreeMap<String, String>,
     jump_hosts: String,
     /// Whether `ssh` could not read the user's configuration.
@@ -111,8 +111,8 @@ impl Routes {
         }
     }
 
-    /// Adds a jump host, and returns its name. That is a new one, so that no droplet and none of
-    /// the user's hosts has it.
+    /// Adds a jump host, and returns its name. The name is generated, so that it cannot collide
+    /// with a droplet or with one of the user's hosts.
     fn jump_host(&mut self, hop: &str) -> Result<String, SshError> {
         if let Some(name) = self.jump_names.get(hop) {
             return Ok(name.clone());

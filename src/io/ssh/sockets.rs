@@ -6,8 +6,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 
 use rustix::process::geteuid;
 
-/// The path of a socket has at most 103 bytes. That includes the droplet's ID, the user, and 17
-/// bytes that `ssh` adds.
+/// The longest path of a usable runtime folder. A socket's path has at most 103 bytes, including
+/// the droplet's ID, the user, and 17 bytes that `ssh` adds.
 const MAX_PARENT_BYTES: usize = 24;
 
 /// Creates the folder in the user's runtime folder, or in `/tmp`. Returns `None` if others could
@@ -31,7 +31,7 @@ fn is_usable(path: &str) -> bool {
 fn create_in(parent: &str) -> Option<String> {
     let user = geteuid().as_raw();
     let path = format!("{parent}/dropscale-{user}");
-    // It usually exists, and is checked either way.
+    // The folder usually exists already, and is checked either way.
     let _ = DirBuilder::new().mode(0o700).create(&path);
     let found = fs::symlink_metadata(&path).ok()?;
     let is_private = found.is_dir() && found.uid() == user && found.mode() & 0o777 == 0o700;

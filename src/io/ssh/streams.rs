@@ -12,7 +12,7 @@ use crate::model::cluster::{Droplet, DropletId};
 /// The most droplets that are read at once.
 pub const MAX_STREAMS: usize = 50;
 
-/// The tasks. They stop when this is dropped.
+/// One task for each droplet that is being read. The tasks stop when this is dropped.
 #[derive(Default)]
 pub struct Streams {
     started: BTreeMap<DropletId, AbortHandle>,
@@ -20,8 +20,8 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Reads the first running droplets, and stops all others. `start` also gets the number of
-    /// droplets that are read. Returns how many are beyond the limit.
+    /// Keeps a task for the first running droplets, up to the limit, and stops all other tasks.
+    /// `start` also gets the number of droplets that are read. Returns how many were left out.
     pub fn set<'a>(
         &mut self,
         droplets: impl IntoIterator<Item = &'a Droplet>,
