@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::util::text::{is_utf8, locale};
 
-/// A stopped tmux server must not prevent the start.
+/// How long to wait for an answer, so that a stopped tmux server cannot block the start.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -21,7 +21,7 @@ pub struct OuterTerminal {
 }
 
 impl OuterTerminal {
-    /// Starts a program only inside tmux or screen.
+    /// Detects the outer terminal. This only runs a command inside tmux or screen.
     pub fn ask(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name| variable(name).is_some_and(|value| !value.is_empty());
         if is_set("TMUX") {
@@ -64,7 +64,7 @@ impl OuterTerminal {
     }
 }
 
-/// Returns true behind tmux or screen. Only `TERM` tells after `ssh` or `sudo`.
+/// Returns true inside tmux or screen. After `ssh` or `sudo`, only `TERM` still shows that.
 pub fn is_multiplexed(variable: impl Fn(&str) -> Option<String>) -> bool {
     let is_set = |name| variable(name).is_some_and(|value| !value.is_empty());
     let term = variable("TERM").unwrap_or_default();
