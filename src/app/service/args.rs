@@ -36,7 +36,7 @@ pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
             "write 127.0.0.1:{port} for this machine only, or 0.0.0.0:{port} for all"
         ));
     }
-    // A name can have an IPv6 address too, which fewer programs try first.
+    // A name can have both kinds of address. Prefer IPv4, which more clients try first.
     let address = text.to_socket_addrs().ok().and_then(Iterator::min);
     address.ok_or_else(|| "expected an address of this machine, such as 127.0.0.1:9184".to_owned())
 }

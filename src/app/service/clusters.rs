@@ -26,7 +26,7 @@ use crate::model::findings::Notice;
 /// How long operations may take to release their locks when the service stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Data is outdated if this many refreshes failed, and at least after `MIN_OUTDATED`.
+/// Data is outdated after this many refresh intervals, but never sooner than `MIN_OUTDATED`.
 const OUTDATED_REFRESHES: u32 = 4;
 const MIN_OUTDATED: Duration = Duration::from_secs(300);
 
@@ -38,7 +38,7 @@ pub struct Running {
     pub handle: Handle,
     /// Held by the HTTP request that scales this cluster.
     pub scaling: Mutex<()>,
-    /// What the live samples have shown lately, with `record = true`.
+    /// The recent anomalies in the live metrics, which are only found with `record = true`.
     pub anomalies: Option<RecentAnomalies>,
     reviews: watch::Receiver<Reviews>,
     outdated_after: Duration,
@@ -214,7 +214,7 @@ impl<'a> Clusters<'a> {
         }
     }
 
-    /// Returns `None` if recording is off.
+    /// Starts recording the cluster, and returns its recent anomalies. `None` if recording is off.
     fn start_recording(&self, config: &Config, handle: &Handle) -> Option<RecentAnomalies> {
         let recorder = self.session.recorder.as_ref()?;
         tokio::spawn(record_state(Arc::clone(recorder), handle.state.clone()));

@@ -1,6 +1,6 @@
-//! Tells `info --check` which file the service reads. `systemctl reload` runs that first with the
-//! default file, but an override of the unit may name another one, and the service hides its
-//! command line from other processes.
+//! Records which configuration file the service uses, for `info --check`. `systemctl reload` first
+//! runs that command with the default file, but an override of the unit may name another one, and
+//! the service hides its command line from other processes.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -16,7 +16,8 @@ fn file(environment: &Environment) -> Option<PathBuf> {
     Some(Path::new(state_folder).join("config-in-use"))
 }
 
-/// Does nothing without systemd. If it fails, a reload checks the file that the unit names.
+/// Records the path of the configuration, if systemd runs this process. If that fails, a reload
+/// checks the file that the unit names.
 pub fn publish(config: &Config, environment: &Environment) {
     let Some(file) = file(environment) else { return };
     let Some(config_file) = &config.file else { return };

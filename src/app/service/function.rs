@@ -51,7 +51,7 @@ pub fn parameters(query: &str, body: &[u8]) -> Parameters {
 pub struct Function {
     client: Arc<Client>,
     token_origin: String,
-    /// What each cluster's last request returned, and when.
+    /// The API's last response about the droplets of each cluster, by the cluster's name.
     droplets: Mutex<HashMap<String, CachedDroplets>>,
 }
 
@@ -172,7 +172,7 @@ fn find<'a>(clusters: &'a [Arc<Running>], name: Option<&str>) -> Result<&'a Runn
 async fn scale(running: &Running, kind: Kind) -> Value {
     let mut states = running.handle.state.clone();
     let before = Arc::clone(&states.borrow_and_update());
-    // Two requests at the same time could not tell their results apart.
+    // Only one request may scale at a time, because two could not tell their results apart.
     let guard = running.scaling.try_lock();
     if guard.is_err() || before.clusters[0].is_operating() {
         let refusal = Refusal::InFlight { host: None, lock_expires_in: None };

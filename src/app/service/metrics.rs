@@ -14,12 +14,12 @@ use crate::model::findings::Notice;
 use crate::model::policy::{CapacityEstimate, Refusal};
 
 struct LabelledValue {
-    /// The name and the text of each label. A family leaves out that of the cluster.
+    /// The name and value of each label. The label `cluster` is added when the page is rendered.
     labels: Vec<(&'static str, String)>,
     value: f64,
 }
 
-/// A metric and where it comes from.
+/// A Prometheus metric, with the function that reads its values from an `S`.
 struct Family<S> {
     name: &'static str,
     help: &'static str,
@@ -147,7 +147,7 @@ const CURRENT: [Family<ClusterState>; 18] = [
     ),
 ];
 
-/// It is absent if the last data is too old, too.
+/// The number of problems in a cluster. It is absent if the last data is too old.
 const PROBLEMS: Family<usize> = family(
     "dropscale_problems",
     "Warnings and errors among the findings of `dropscale status`.",

@@ -105,12 +105,12 @@ pub async fn run(
 
 struct Service<'a> {
     session: &'a Session,
-    /// The configuration that applies. The session keeps the one from the start.
+    /// The current configuration. `session` keeps the one that the service started with.
     config: Config,
     file: ConfigFile<'a>,
     clusters: Clusters<'a>,
     notifier: Notifier,
-    /// By the name of the cluster.
+    /// The alerts of each cluster, by the cluster's name.
     alerts: HashMap<String, Alerts>,
     heartbeat: Heartbeat,
 }
@@ -187,7 +187,7 @@ impl<'a> Service<'a> {
         self.send_heartbeats();
     }
 
-    /// Unlike a reload, a mere change of the file does not change which droplets are managed.
+    /// Applies an edited file. Changing the account or the managed droplets takes a reload.
     async fn apply_changed_file(&mut self) {
         let Some(mut loaded) = self.file.read(&self.clusters, &mut self.notifier).await else {
             return;
@@ -301,7 +301,7 @@ impl ConfigFile<'_> {
     }
 
     fn notify_of_validity(&self, clusters: &Clusters<'_>, notifier: &Notifier) {
-        // The mistakes stay in the log, since they can quote a secret.
+        // The notification leaves the mistakes to the log, since they can quote a secret.
         const INVALID: &str = "the configuration is invalid. dropscale goes on with the old one, \
                                but cannot be restarted. See its log";
         const VALID: &str = "The configuration is valid again";

@@ -1,4 +1,4 @@
-//! What a receiver gets.
+//! The content of a notification, and its JSON form for webhooks.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::util::text::clean;
 /// A message to a user.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Notification {
-    /// Identifies it, because a receiver can get it twice if its response was lost.
+    /// An ID for detecting duplicates. A notification is sent again if the response was lost.
     pub id: String,
     /// The time, by the server's clock.
     pub at: Timestamp,
@@ -23,7 +23,7 @@ pub struct Notification {
     pub present: String,
     /// When the first problem was noticed, if this notification reports the end of the last one.
     pub ends_incident: Option<Timestamp>,
-    /// Whether its event also means that the cluster cannot be scaled.
+    /// Whether the event also means that the cluster cannot be scaled.
     pub prevents_scaling: bool,
 }
 

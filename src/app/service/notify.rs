@@ -12,10 +12,9 @@ use super::notification::Notification;
 use super::send::{SendError, send};
 use crate::config::{AlertEvent, Receiver, Subscription};
 
-/// Notifications that wait for their first attempt. Further ones are dropped.
+/// How many notifications can wait for their first attempt. Further ones are dropped.
 const MAX_WAITING: usize = 100;
 
-/// The time between two heartbeats.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The delay before the first retry. It doubles with each further one.
@@ -55,7 +54,7 @@ impl Queued {
 }
 
 impl Notifier {
-    /// Starts a task for each receiver on the current runtime. They end with this value.
+    /// Starts a task for each receiver on the current runtime. They end when this is dropped.
     pub fn start(config: &[Subscription]) -> Self {
         let mut notifier =
             Self { subscribers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
@@ -77,8 +76,8 @@ impl Notifier {
         }
     }
 
-    /// Sends a heartbeat each minute, so that an outside service notices when this one dies. Call
-    /// it more often.
+    /// Sends a heartbeat if a minute has passed since the last one, so that an outside service
+    /// notices when this one dies. Call it every few seconds.
     pub fn send_heartbeat(&mut self) {
         if self.last_heartbeat.is_some_and(|at| at.elapsed() < HEARTBEAT_INTERVAL) {
             return;
@@ -111,8 +110,8 @@ impl Notifier {
         }
     }
 
-    /// A refused token or an errored load balancer also means that the cluster cannot be scaled. A
-    /// receiver that only asks for `cannot_scale` gets it, and its end, under that name.
+    /// Renames a refused token or a failed load balancer to `cannot_scale`, which they imply, for a
+    /// receiver that only subscribes to that event. The same goes for their `recovered`.
     fn adapt(&self, notification: &Notification, receiver: &Receiver) -> Notification {
         let mut adapted = notification.clone();
         let problem = adapted.resolved.as_mut().unwrap_or(&mut adapted.event);
@@ -125,7 +124,7 @@ impl Notifier {
         adapted
     }
 
-    /// Several subscriptions can name the same receiver.
+    /// Returns true if any of the subscriptions that name this receiver includes the event.
     fn is_subscribed(&self, receiver: &Receiver, event: AlertEvent) -> bool {
         let mut subscriptions = self.subscribers.iter().map(|subscriber| &subscriber.subscription);
         subscriptions.any(|it| it.receiver == *receiver && it.events.contains(&event))

@@ -19,10 +19,10 @@ use crate::util::hang::unless_hanging;
 /// How long a receiver may take for a notification.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A receiver that asks for a longer pause is tried again after this time.
+/// The longest pause that a receiver can request with `Retry-After`.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
 
-/// The variables that a command gets, and the fields of the document that they have.
+/// The environment variables that a command gets, each with the JSON field that fills it.
 const VARIABLES: [(&str, &str); 6] = [
     ("DROPSCALE_ID", "id"),
     ("DROPSCALE_TIME", "time"),
@@ -38,10 +38,10 @@ pub(super) enum SendError {
     /// The receiver will never accept this notification.
     #[error("{0}")]
     Rejected(String),
-    /// It may accept it later.
+    /// The receiver may accept the notification later.
     #[error("{0}")]
     Temporary(String),
-    /// It asks to be sent nothing for this long.
+    /// The receiver has asked for a pause, during which it is sent nothing.
     #[error("{text}, asks to wait {}", format_duration(*.pause))]
     Busy { text: String, pause: Duration },
 }
@@ -118,7 +118,7 @@ async fn request(url: &SecretUrl, body: Option<String>) -> Result<(), SendError>
     Err(http_error(response.status(), headers.retry_after))
 }
 
-/// Building a client reads the system's certificates, which can hang.
+/// Builds an HTTP client with a timeout, because reading the system's certificates can hang.
 async fn build_client(url: &Url) -> Result<Client, SendError> {
     let is_local = url.host_str().is_some_and(is_loopback);
     let is_encrypted = url.scheme() == "https";

@@ -1,5 +1,5 @@
-//! The HTTP server of `--listen`. Clients can read on this machine; everything else needs the
-//! secret.
+//! The HTTP server of `--listen`. Clients on this machine can read without the secret. Everything
+//! else needs it.
 //!
 //! `/metrics` and `/healthz` are for monitoring. Every other path is the function's URL.
 
@@ -37,7 +37,7 @@ use crate::config::{read_text, warn_if_readable};
 use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::Client;
 
-/// Each further connection replaces the oldest one.
+/// The most open connections. A further one replaces the oldest, preferably one without the secret.
 const MAX_CONNECTIONS: usize = 64;
 
 /// How long a client may take to send its request.
@@ -136,13 +136,12 @@ impl Listener {
 }
 
 impl Server {
-    /// Serves until the process ends.
     async fn serve(self, listener: TcpListener) {
         let server = Arc::new(self);
         let mut connections: Vec<HttpConnection> = Vec::new();
         loop {
             let Ok((stream, _)) = listener.accept().await else {
-                // There may be file descriptors again after a moment.
+                // The process may be out of file descriptors, so wait a moment before trying again.
                 sleep(Duration::from_millis(50)).await;
                 continue;
             };
@@ -218,17 +217,17 @@ impl Server {
         }
     }
 
-    /// Returns the response to a client that may not even read.
+    /// Returns a refusal if the client is not even allowed to read.
     fn refuse(&self, request: &Parts, secret: SentSecret) -> Option<Response<Full<Bytes>>> {
-        // The health reveals no more than the names of clusters, and load balancers ask for it by
-        // any name.
+        // `/healthz` is open to all: it only reveals the names of clusters, and load balancers
+        // request it under any host name.
         if secret == SentSecret::Right || request.uri.path() == "/healthz" {
             return None;
         }
         if self.is_public || is_forwarded(request) || secret == SentSecret::Wrong {
             return Some(unauthorized());
         }
-        // A web page could otherwise reach this address through a domain name of its own.
+        // Otherwise a web page could reach this address by DNS rebinding.
         if !has_local_host(request) {
             let advice = "Use an IP address or localhost in the URL, or send the secret\n";
             return Some(text(StatusCode::FORBIDDEN, advice));
@@ -266,7 +265,7 @@ impl Server {
     }
 }
 
-/// A body that is too slow or too long counts as empty.
+/// Reads the body of a request. A body that is too slow or too long counts as empty.
 async fn read_body(body: Incoming) -> Bytes {
     match timeout(REQUEST_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await {
         Ok(Ok(collected)) => collected.to_bytes(),

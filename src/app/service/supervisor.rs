@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::signals::Signals;
 
-/// How often an unchanged state is repeated. The watchdog must wait for longer.
+/// How often an unchanged state is sent again. The timeout of systemd's watchdog must be longer.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
 const SOCKET: &str = "NOTIFY_SOCKET";
@@ -21,7 +21,7 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 pub struct ReloadRequests(Option<Signal>);
 
 impl ReloadRequests {
-    /// Starts listening. The signal no longer counts as one of `signals`.
+    /// Starts listening for SIGHUP and takes it out of `signals`, unless this runs on a terminal.
     pub fn listen(signals: &mut Signals) -> Result<Self, Failure> {
         let is_on_terminal = std::env::var_os(SOCKET).is_none() && File::open("/dev/tty").is_ok();
         if is_on_terminal {

@@ -29,19 +29,20 @@ const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows
 const AFTER_PROBE: &str =
     "The errors began during a test of the learned limit, which autoscaling has ended";
 
-/// Longer than other delays, because the end of an outage only shows at the next attempt.
+/// How long metrics must be missing before an alert. It is longer than the other delays, because
+/// the end of an outage only shows at the next fetch.
 const UNREAD_DELAY: Duration = Duration::from_secs(600);
 
-/// An event that goes on, as its alarm would describe it.
+/// An ongoing event, with the details for its notification.
 #[derive(Default)]
 pub(super) struct CurrentAlert {
     pub text: String,
     pub cause: Option<LikelyCause>,
-    /// Whether it is known to have lasted, so that it is reported at once.
+    /// Whether the event is known to have lasted, so that it is reported without a delay.
     pub has_lasted: bool,
-    /// For how long it is known to have gone on.
+    /// How long the event is known to have been going on.
     pub age: Duration,
-    /// The problems of single droplets that it is about.
+    /// The problems of single droplets that the event is about.
     pub findings: Vec<Finding>,
     pub facts: HashSet<Fact>,
     pub errors: Option<ErrorReport>,
@@ -49,7 +50,7 @@ pub(super) struct CurrentAlert {
     pub reminder: Option<Duration>,
 }
 
-/// Something that is worth another alarm if the earlier ones have not said it.
+/// A detail that justifies another notification if no earlier one has mentioned it.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) enum Fact {
     /// Where to look for the cause of errors.
@@ -81,7 +82,7 @@ impl CurrentAlert {
         }
     }
 
-    /// Returns what the machine needs to know, given what has been sent.
+    /// Returns the input for the alert's state machine. `sent` is the last alarm that was sent.
     pub fn reading(&self, sent: &Self) -> Reading {
         let news_after = if !self.facts.is_subset(&sent.facts) {
             Some(Duration::ZERO)
@@ -107,8 +108,8 @@ pub(super) struct CurrentAlerts {
 }
 
 impl CurrentAlerts {
-    /// `known_release` is the number of the last release that was seen, and `unread_for` says for how
-    /// long metrics that decisions depend on have been missing.
+    /// Finds a cluster's ongoing events. `known_release` is the number of the last release seen,
+    /// and `unread_for` is how long the metrics that decisions depend on have been missing.
     pub fn find(
         cluster: &ClusterState,
         problems: &ProblemList,
@@ -133,8 +134,8 @@ impl CurrentAlerts {
             }
         }
 
-        // A certificate is a problem for weeks, and one message is easily forgotten. The list has the
-        // most urgent one first.
+        // A certificate problem lasts for weeks, so it gets reminders. The most urgent problem
+        // comes first in the list, and sets their interval.
         for problem in problems.iter().filter(|it| it.kind == NoticeKind::Certificate) {
             let alert = alerts.append(AlertEvent::CertificateExpiring, &problem.text());
             alert.reminder.get_or_insert(if problem.level == Level::Error { DAY } else { DAY * 7 });
@@ -142,7 +143,7 @@ impl CurrentAlerts {
         alerts
     }
 
-    /// The first alert for a key takes precedence, and is returned.
+    /// Adds an alert unless its key already has one. Returns the alert that the key has now.
     pub fn add(&mut self, key: AlertKey, alert: impl Into<CurrentAlert>) -> &mut CurrentAlert {
         self.alerts.entry(key).or_insert(alert.into())
     }
@@ -206,7 +207,7 @@ impl CurrentAlerts {
         };
 
         alert.has_lasted = problems.iter().any(Notice::is_about_errors);
-        // Errors only go on from their third sample.
+        // Errors only count from their third sample, so they started at least two samples ago.
         alert.age = cluster.spec.timing.metrics_step * 2;
         alert.facts.extend(alert.cause.as_ref().and_then(|it| it.kind.place()).map(Fact::Cause));
         if let Some(FindingKind::ServerErrors { percent, .. }) = errors.finding_kind()
@@ -242,7 +243,7 @@ impl CurrentAlerts {
         }
     }
 
-    /// Adds work that fails or hangs, also if no change is due.
+    /// Adds an alert for an operation that fails or hangs, even if no scaling is due.
     fn add_failure(&mut self, notice: &Notice, cluster: &ClusterState) {
         let text = notice.lasting_text();
         if notice.kind == NoticeKind::OverdueCreation {
@@ -366,13 +367,13 @@ impl CurrentAlerts {
                     let alert = CurrentAlert::with_cause(text, cluster.cause());
                     self.add(AlertKey::of(AlertEvent::AtMaximum), alert);
                 }
-                // The diagnosis has said why no clone is added.
+                // The `NO_HELP` alert already explains why no clone is added.
                 Refusal::MassFailure(_) if self.alerts.contains_key(&NO_HELP) => {}
                 Refusal::BackingOff { .. } if do_clones_fail(refusal, cluster) => {
                     let text = format!("{refusal}. {SEE_HISTORY}");
                     self.add_notice(NoticeKind::Failure(Work::Addition), text.into());
                 }
-                // The outage is reported when it has lasted, whether or not it holds up a removal.
+                // Missing metrics get their own alert after a delay, even if they block a removal.
                 Refusal::Incomplete { problem: Problem::MetricsUnread { .. } } => {}
                 _ if refusal.needs_attention() => {
                     self.add(CANNOT_SCALE, cluster.explain(refusal).to_string());
@@ -407,8 +408,8 @@ fn is_lasting(record: &FailureRecord, cluster: &ClusterState) -> bool {
     is_needed && record.has_long_wait(observation.at)
 }
 
-/// Returns true for the backoff of additions that have failed without a failing request, or on a
-/// version that records no cause. All other failures have a notice.
+/// Returns true if the refusal is the backoff after failed additions, and no notice covers it. That
+/// happens if no request failed, or if an older version recorded no cause.
 fn do_clones_fail(refusal: &Refusal, cluster: &ClusterState) -> bool {
     let Some(observation) = &cluster.observation else { return false };
     let record = observation.current_failure(Work::Addition, &cluster.spec.timing);
@@ -417,8 +418,8 @@ fn do_clones_fail(refusal: &Refusal, cluster: &ClusterState) -> bool {
     !has_notice && backoff.as_ref() == Some(refusal)
 }
 
-/// Returns true if a release only waits after requests that have not been failing for long. Its
-/// backoff can outlast the fault.
+/// Returns true if a release is only backing off after requests that failed briefly. That needs no
+/// alert, because the backoff can outlast the failure.
 fn may_pass(finding: &Finding, cluster: &ClusterState) -> bool {
     let FindingKind::Release(ReleaseFinding::Blocked(blockage)) = &finding.kind else {
         return false;
@@ -432,8 +433,8 @@ fn may_pass(finding: &Finding, cluster: &ClusterState) -> bool {
         && records.any(|record| record.attempt.reply.is_some() && !is_lasting(&record, cluster))
 }
 
-/// Returns true for a doubt about `clone.check` while the queue workers have only just started to
-/// fail it. Each of them is reported anyway.
+/// Returns true if queue workers have failed `clone.check` together so briefly that they may be
+/// rebooting. The mass failure then needs no alert, because each droplet is reported anyway.
 fn may_be_reboot(finding: &Finding, cluster: &ClusterState) -> bool {
     let Some(observation) = &cluster.observation else { return false };
     if !matches!(finding.kind, FindingKind::MassFailure(_)) || !cluster.spec.has_own_checks() {

@@ -1,5 +1,5 @@
-//! Whether an alert is really over, and the words for its end. A problem also disappears while nothing
-//! checks it, so its end needs evidence.
+//! Decides whether an alert is really over, and words its end. A problem also disappears while
+//! nothing checks it, so its end needs evidence.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(super) fn read_absence(key: AlertKey, alert: &Alert, cluster: &ClusterState)
     }
 
     let is_firing = alert.machine.is_firing();
-    // An operation that follows a short outage must not make that look like a long one.
+    // A pending alert must not linger during an operation, or a short outage would look long.
     let needs_proof = !is_firing && [CANNOT_SCALE, NO_HELP, MISSING_METRICS].contains(&key);
     let is_undecided = alert.machine.was_seen() && !needs_proof && may_continue(key, cluster);
     let has_failing_droplet = is_firing
@@ -63,7 +63,7 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
 
     let Some(observation) = &cluster.observation else { return false };
     match (key.event, key.subject) {
-        // A droplet that leaves is no longer checked, and a likely cause takes over failing checks.
+        // A draining droplet is no longer checked, and an unhealthy one may be in a shared alert.
         (AlertEvent::DiskFull | AlertEvent::DropletFailing, Subject::Droplet(id)) => {
             let Some(member) = observation.member(id) else { return false };
             let fails_check = key.event == AlertEvent::DropletFailing
@@ -83,7 +83,7 @@ fn may_continue(key: AlertKey, cluster: &ClusterState) -> bool {
     }
 }
 
-/// Returns true until the droplet of a finding is well, gone or out of the load balancer.
+/// Returns true until the droplet of a finding is healthy, deleted or out of the load balancer.
 fn still_fails(finding: &Finding, cluster: &ClusterState) -> bool {
     let Some(observation) = &cluster.observation else { return false };
     let member = finding.droplet.and_then(|id| observation.member(id));

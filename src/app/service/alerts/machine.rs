@@ -1,5 +1,5 @@
-//! The states of one alert. The machine has no clock and knows no event: [`Terms`] say how patient it
-//! is, and a [`Reading`] says what the cluster shows.
+//! The state machine of one alert. It has no clock and is the same for all events: [`Terms`] hold
+//! the delays, and a [`Reading`] says what the cluster shows.
 
 use std::time::Duration;
 
@@ -29,14 +29,14 @@ pub(super) enum Reading {
     GoesOn {
         /// Whether the event is known to have lasted, so that it needs no delay.
         has_lasted: bool,
-        /// Set if there is news, which is sent once the last alarm is this old.
+        /// Set if there is news or a reminder, which is sent once the last alarm is this old.
         news_after: Option<Duration>,
     },
-    /// The event is hidden, but probably goes on. That keeps an alert open, and sends none.
+    /// The event is not visible, but probably continues. An open alert stays open, and none starts.
     Lingers,
     /// Nothing can be measured, so this time counts neither for nor against the end.
     Unknown,
-    /// The event does not go on, but this is a bad moment to say so.
+    /// The event is not found, but the newest data is too doubtful to report its end now.
     Blip,
     Gone,
 }
@@ -101,7 +101,7 @@ impl Machine {
         None
     }
 
-    /// Handles an event that goes on.
+    /// Returns the message that is due for an ongoing event, if any, and updates the state.
     fn raise(&mut self, has_lasted: bool, has_news: bool, terms: Terms) -> Option<Message> {
         let now = self.read_at;
         let since = match self.state {

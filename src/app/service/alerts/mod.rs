@@ -23,8 +23,8 @@ use crate::control::worker::{ClusterState, ConnectionState};
 use crate::model::cluster::{DropletId, elapsed, short_list};
 use crate::model::findings::{BaseState, Notice, NoticeKind};
 
-/// Errors that have returned once are over after this time, so that a crash loop does not send a
-/// message every few minutes.
+/// How long server errors must stay away after a relapse before their end is reported. Otherwise a
+/// crash loop would send a message every few minutes.
 const CALM_AFTER_RELAPSE: Duration = Duration::from_secs(1800);
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -34,7 +34,7 @@ const SERVER_ERRORS: AlertKey = AlertKey::of(AlertEvent::ServerErrors);
 const TRAFFIC_LOST: AlertKey = AlertKey::of(AlertEvent::TrafficLost);
 const FAILING_CHECKS: AlertKey = AlertKey::of(AlertEvent::DropletFailing);
 const LOST_BASE: AlertKey = AlertKey { subject: Subject::LostBase, ..FAILING_CHECKS };
-/// More droplets do not help.
+/// The alert that adding droplets does not help.
 const NO_HELP: AlertKey = AlertKey { subject: Subject::Notice(NoticeKind::Trial), ..CANNOT_SCALE };
 const MISSING_METRICS: AlertKey = AlertKey { subject: Subject::Metrics, ..CANNOT_SCALE };
 
@@ -44,7 +44,7 @@ struct AlertKey {
     subject: Subject,
 }
 
-/// Each subject of an event has an alert of its own, so that one which lasts for days hides no other.
+/// What an alert is about. Each subject has its own alert, so a long-lasting one hides no other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Cluster,
@@ -67,14 +67,15 @@ impl AlertKey {
         let patient = Terms { delay: CALM, relapse_delay: CALM, ..usual };
 
         match self.event {
-            // Only three samples in a row start this alert, and "resolved" must not stay the last word.
+            // Only three bad samples in a row start this alert. A relapse is sent without a minimum
+            // interval, so that "resolved" is not the last message while errors continue.
             AlertEvent::ServerErrors => Terms {
                 delay: Duration::MAX,
                 relapse_calm: CALM_AFTER_RELAPSE,
                 interval: at_once,
                 ..usual
             },
-            // The API is unavailable for a moment now and then, and new droplets have no metrics yet.
+            // These often clear soon: the API has brief outages, and new droplets lack metrics.
             AlertEvent::CannotScale | AlertEvent::ReleaseProblem => patient,
             _ if self == LOST_BASE => Terms { interval: at_once, ..patient },
             _ => usual,
@@ -87,10 +88,10 @@ struct Alert {
     machine: Machine,
     /// The last alarm, with the facts of all alarms since the last end.
     sent: CurrentAlert,
-    /// Whether receivers wait for a `recovered`. It can be held back, and an expired alert has none.
+    /// Whether a `recovered` is still to be sent. It can be delayed, and an expired alert has none.
     owes_end: bool,
     began_at: Timestamp,
-    /// When the event last went on, and when it last went on or lingered.
+    /// When the event was last found. `seen_at` also counts the times at which it only lingered.
     confirmed_at: Timestamp,
     seen_at: Timestamp,
 }
@@ -123,7 +124,7 @@ impl Alert {
 pub struct Alerts {
     known: BTreeMap<AlertKey, Alert>,
     started_at: Option<Timestamp>,
-    /// Since when some problem of an incident has been open.
+    /// When the first alert of the current incident was sent.
     incident_since: Option<Timestamp>,
     certificates: Vec<Notice>,
     /// The highest number of a release so far, or 0. `None` until the cluster has been read.
@@ -141,7 +142,7 @@ impl Alerts {
         self.certificates = problems;
     }
 
-    /// Returns what is new. Call it every few seconds.
+    /// Returns the notifications that are due. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         self.started_at.get_or_insert(now);
         let current = self.find_current(cluster, now);
@@ -188,7 +189,7 @@ impl Alerts {
         current
     }
 
-    /// Gives each alert its reading. Returns one alarm for each event that has any.
+    /// Advances each alert's state machine. Returns the due alarms, combined into one per event.
     fn advance(
         &mut self,
         mut current: CurrentAlerts,
@@ -232,7 +233,7 @@ impl Alerts {
         let is_scaling_prevented = self.is_scaling_prevented();
         let mut ended = BTreeMap::<AlertEvent, Vec<(AlertKey, &Alert)>>::new();
         for (key, alert) in &mut self.known {
-            // A pager has one incident for all causes, which only the end of the last may close.
+            // A pager has one incident for all causes of `cannot_scale`, so wait until all end.
             let must_wait = key.event == AlertEvent::CannotScale && is_scaling_prevented;
             if alert.owes_end && !alert.machine.is_firing() && !must_wait {
                 alert.owes_end = false;
@@ -261,7 +262,7 @@ impl Alerts {
         self.unread_since.is_some() || self.known.iter().any(goes_on)
     }
 
-    /// Returns true if a receiver that only asks for `cannot_scale` gets this under that name.
+    /// Returns true if subscribers of only `cannot_scale` get this notification under that name.
     fn stands_for_cannot_scale(&self, notification: &Notification) -> bool {
         let Some(resolved) = notification.resolved else {
             return self.implies_cannot_scale(notification.event);

@@ -1,5 +1,5 @@
-//! Outages can outlast the evidence that started their alert. Such an alert stays open until visitors
-//! are served again. After a day it expires without `recovered`, because the new state may be meant.
+//! Keeps an alert open until visitors are served again, because an outage can outlast its evidence.
+//! After a day the alert expires without `recovered`, since the new state may be intended.
 
 use std::time::Duration;
 
@@ -13,26 +13,27 @@ use crate::control::worker::{ClusterState, Evaluation};
 use crate::model::cluster::{Member, Responses, elapsed};
 use crate::model::policy::{Harm, LostTraffic};
 
-/// An overloaded droplet passes its check again within this many steps of the metrics.
+/// An overloaded droplet passes its check again within this many metric samples.
 const LONGEST_TURN_STEPS: u32 = 3;
 
-/// These end whenever autoscaling tries something else or gives up, or a droplet gets a rest, which
-/// resolves nothing.
+/// The alerts that stay open while visitors see errors or slow responses. Their events disappear
+/// when autoscaling changes course or a droplet briefly recovers, although nothing is resolved.
 const ALERTS_OF_SUFFERING: [AlertKey; 3] =
     [NO_HELP, FAILING_CHECKS, AlertKey::of(AlertEvent::AtMaximum)];
 
-/// No trouble becomes usual sooner. A shorter one has really ended, on a site where bots always fail.
+/// How long trouble must last before the diagnosis could mistake it for normal. If the diagnosis
+/// drops it sooner, it has really ended, even if errors remain, such as those of bots.
 const USUAL_AFTER: Duration = Duration::from_secs(6 * 3600);
 
 pub(super) struct Fall {
     traffic: LostTraffic,
     text: String,
     noticed_at: Timestamp,
-    /// When it was noticed, if it is news after an earlier fall.
+    /// When this fall was noticed, if it follows an earlier one and so needs another notification.
     further_at: Option<Timestamp>,
 }
 
-/// What visitors suffered when the diagnosis last called that unusual.
+/// The errors or delays that visitors saw when the diagnosis last found them unusual.
 #[derive(Clone, Copy)]
 pub(super) struct Suffering {
     since: Timestamp,
@@ -40,7 +41,7 @@ pub(super) struct Suffering {
 }
 
 impl Suffering {
-    /// Returns true if the newest responses are at least half as bad.
+    /// Returns true if the newest responses are still at least half as bad as the recorded harm.
     fn goes_on(self, newest: &Responses) -> bool {
         match self.harm {
             Harm::Errors { percent, .. } | Harm::UnusualErrors { percent, .. } => {
@@ -76,8 +77,8 @@ impl Alerts {
         if is_explained && self.suffering.is_some() {
             let longest_turn = cluster.spec.timing.metrics_step * LONGEST_TURN_STEPS;
             for member in checked {
-                // A droplet that passes its check for a turn has not recovered, and one that fails for
-                // longer has a problem of its own.
+                // A droplet that briefly passes its check has not recovered. One that keeps failing
+                // for longer than `longest_turn` has a problem of its own, and keeps its alert.
                 current.lingering.insert(key_of(member));
                 if member.failing_since.is_none_or(|at| elapsed(at, observation.at) < longest_turn)
                 {

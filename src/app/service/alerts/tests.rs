@@ -10,7 +10,7 @@ use crate::model::findings::{Finding, FindingKind};
 use crate::model::policy::NEWS_INTERVAL;
 use crate::tui::fixtures::{Fixture, now};
 
-/// Reports what is sent over an hour, in minutes.
+/// Returns the notifications of an hour, each with the minute in which it is sent.
 fn sent(states: impl Fn(u64) -> ClusterState) -> Vec<(u64, &'static str)> {
     let mut alerts = Alerts::default();
     let at = |minute: u64| now() + Duration::from_secs(minute * 60);
@@ -258,7 +258,7 @@ fn one_mistake_in_the_setup_does_not_hide_another() {
     let mut sent = Vec::new();
     for minute in 0..30 {
         let mut problems = vec![snapshot.clone()];
-        // The second one comes and goes.
+        // The problem with the load balancer comes and goes.
         if minute >= 10 && minute % 2 == 0 {
             problems.push(balancer.clone());
         }
