@@ -1,10 +1,21 @@
 //! The second row while a clone that a person has taken out is neither back nor deleted.
 
+use std::time::Duration;
+
+use jiff::Timestamp;
+
 use super::Viewpoint;
 use super::row::{Part, Priority, Row};
-use crate::model::cluster::{Remedy, Role};
+use crate::control::scaling::{Kind, Outcome};
+use crate::control::worker::{Event, EventKind};
+use crate::model::cluster::{Remedy, Role, elapsed};
 use crate::model::findings::{Finding, FindingKind};
+use crate::tui::format::age;
+use crate::tui::view::Context;
 use crate::util::amount::dollars;
+
+/// A shorter time is left out, because it would change every few seconds.
+const LEAST_TIME_OUT: Duration = Duration::from_secs(60);
 
 /// Returns `None` if no clone is out. A base droplet is often out on purpose.
 pub fn describe(viewpoint: Viewpoint<'_>) -> Option<Row> {
@@ -20,7 +31,7 @@ pub fn describe(viewpoint: Viewpoint<'_>) -> Option<Row> {
     let clone = selected.or(clones.first())?;
 
     let (text, costs) = match clones.len() {
-        1 => (format!("{} is still out", clone.name), "costs"),
+        1 => (describe_only_clone(clone, context), "costs"),
         count => (format!("{count} clones are still out"), "cost"),
     };
     let mut row = Row::new(Part::new(Priority::Always, text));
@@ -37,4 +48,31 @@ pub fn describe(viewpoint: Viewpoint<'_>) -> Option<Row> {
     let keys: Vec<_> = remedies.iter().filter_map(|remedy| context.key_for(remedy)).collect();
     row.add_right(viewpoint.offer(&keys, &row).unwrap_or_default());
     Some(row)
+}
+
+fn describe_only_clone(clone: &Finding, context: &Context) -> String {
+    match taken_out_at(clone, context).map(|at| elapsed(at, context.now)) {
+        Some(time) if time >= LEAST_TIME_OUT => {
+            format!("{} has been out for {}", clone.name, age(time))
+        }
+        _ => format!("{} is still out", clone.name),
+    }
+}
+
+/// Returns since when the only clone that is out has been out at least. The tags don't name their
+/// droplet and expire after some hours. From then on, only the process that took it out knows.
+fn taken_out_at(clone: &Finding, context: &Context) -> Option<Timestamp> {
+    let cluster = context.cluster;
+    let take_outs = cluster.observation.as_ref()?.take_outs(&cluster.spec);
+    if let Some(newest) = take_outs.iter().rfind(|take_out| !take_out.is_of_base) {
+        return Some(newest.at);
+    }
+
+    let is_take_out = |event: &&Event| match &event.kind {
+        EventKind::OperationEnded { kind, droplet, outcome: Outcome::Done(_) } => {
+            kind.id() == Kind::Detach && *droplet == clone.droplet
+        }
+        _ => false,
+    };
+    Some(cluster.events.iter().rfind(is_take_out)?.at)
 }

@@ -9,7 +9,7 @@ use dropscale::cluster::{
 use dropscale::control::worker::ConfirmedReplacement;
 use dropscale::findings::findings;
 use dropscale::policy::decide;
-use dropscale::scaling::OperationKind;
+use dropscale::scaling::{OperationKind, Outcome};
 
 use super::headline::with_targets;
 use super::*;
@@ -242,6 +242,35 @@ fn a_clone_that_nobody_misses_is_only_deleted_after_two_separate_answers() {
     screen.expect("Not confirmed: this is a second question");
     wait(&mut screen);
     assert_eq!(screen.keys("y"), replace(deletion()));
+}
+
+#[test]
+fn the_headline_says_for_how_long_a_clone_has_been_out() {
+    let with_tag = |hours_ago: i64, suffix: &str| {
+        let mut screen = after(take_out);
+        let at = fixtures::now().as_second() - hours_ago * 3600;
+        observe(&mut screen, |seen| {
+            seen.members[0].droplet.tags.push(format!("dropscale-out:web:{at}{suffix}"));
+        });
+        screen
+    };
+    with_tag(3, "").expect("web002 has been out for 3h, and costs $6/mo");
+    with_tag(3, "").expect("A puts it back, C deletes it");
+    with_tag(3, ":base").expect("web002 is still out");
+
+    let mut screen = with_tag(50, "");
+    screen.expect("web002 is still out");
+    screen.update(|state| {
+        let kind = EventKind::OperationEnded {
+            kind: OperationKind::DETACH,
+            droplet: Some(clone(2)),
+            outcome: Outcome::Done("web002 no longer gets requests".to_owned()),
+        };
+        let at = fixtures::now() - Duration::from_secs(50 * 3600);
+        state.clusters[0].events =
+            Arc::new(vec![dropscale::worker::Event { id: 0, at, kind, count: 1 }]);
+    });
+    screen.expect("web002 has been out for 2d");
 }
 
 #[test]
