@@ -79,10 +79,30 @@ impl<'a> Context<'a> {
         if awaited == Some(id) || RunningOperation::find(self).is_some_and(has_droplet) {
             return true;
         }
+        if self.may_be_worked_on_elsewhere(id) {
+            return true;
+        }
 
         // While its successor is added, only a hold shows that a clone is being replaced.
         let Some(clone) = self.member(id).filter(|it| it.role == Role::Clone) else { return false };
         SeriesHold::of_droplet(&clone.droplet, &self.cluster.spec).any(|it| it.applies(self.now))
+    }
+
+    /// Returns true if another machine may be bringing this droplet back. `power-on` and `attach`
+    /// mark no droplet, so their lock counts for every droplet that does not serve.
+    fn may_be_worked_on_elsewhere(&self, id: DropletId) -> bool {
+        let Some(observation) = &self.cluster.observation else { return false };
+        let Some(member) = observation.member(id) else { return false };
+        if self.cluster.running().is_some() || RunningOperation::find(self).is_none() {
+            return false;
+        }
+        if observation.activity().is_some() {
+            return member.is_rolling();
+        }
+
+        let has_other_purpose = observation.releasing.is_some()
+            || observation.is_autoscaling_adding(&self.cluster.spec);
+        !has_other_purpose && !member.serves()
     }
 
     /// Says what the key that replaces a clone would do to this one.

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use dropscale::cluster::{
-    DETACHED_TAG, DropletStatus, Health, Member, Membership, Metric, PROTECT_TAG, Reading,
-    TemporaryLimits,
+    DETACHED_TAG, DropletStatus, Health, Lock, Member, Membership, Metric, Nonce, PROTECT_TAG,
+    Reading, TemporaryLimits,
 };
 use dropscale::control::worker::ConfirmedReplacement;
 use dropscale::findings::findings;
@@ -175,6 +175,36 @@ fn nothing_is_advised_for_a_droplet_that_an_operation_works_on() {
         screen.expect("web002 fails");
         screen.expect_absent("replace");
     }
+}
+
+fn lock_elsewhere(screen: &mut Screen) {
+    observe(screen, |seen| {
+        seen.locks = vec![Lock::new(seen.at, Nonce::new(7)).with_host("bastion")];
+    });
+}
+
+#[test]
+fn nothing_is_advised_for_a_droplet_that_another_machine_may_be_bringing_back() {
+    for fault in [crash, fail_check, lose_balancer, take_out] {
+        let mut screen = after(fault);
+        assert_ne!(screen.app.advised_keys(), []);
+        lock_elsewhere(&mut screen);
+        screen.expect("bastion is working on this cluster");
+        assert_eq!(screen.app.advised_keys(), []);
+        screen.keys("w");
+        screen.expect_absent("(select web002)");
+    }
+}
+
+#[test]
+fn advice_stays_while_another_machine_works_on_another_droplet() {
+    let mut screen = after(crash);
+    lock_elsewhere(&mut screen);
+    observe(&mut screen, |seen| seen.members[3].droplet.tags.push("dropscale-rolling".to_owned()));
+    assert_eq!(screen.app.advised_keys(), [("P".to_owned(), Some(clone(2)))]);
+
+    observe(&mut screen, |seen| seen.members[2].droplet.tags.push("dropscale-rolling".to_owned()));
+    assert_eq!(screen.app.advised_keys(), []);
 }
 
 #[test]
