@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{
-    Image, Lock, Membership, Nonce, Release, ReleaseRecord, ReleaseState, Version,
+    Image, Lock, Membership, Nonce, OperationTag, Release, ReleaseRecord, ReleaseState, Version,
 };
 use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::Command;
@@ -155,6 +155,30 @@ fn going_back_first_offers_to_retire_the_base_droplet() {
     screen.expect("takes the place");
     screen.expect("Do not delete it: its");
     screen.expect("tags hold the state of the cluster");
+}
+
+#[test]
+fn only_a_rollback_goes_before_the_canary_of_a_release() {
+    let during_canary = |keys: &str| {
+        let mut screen = after_release(ReleaseState::Trial, "");
+        screen.update_observation(|seen| {
+            let lock = Lock::new(seen.at, Nonce::new(7)).with_host("bastion");
+            let pending = OperationTag { at: seen.at, nonce: lock.nonce.for_clone(0) }.pending();
+            let replaced = seen.members[1].droplet.id;
+            let canary = seen.members.last_mut().unwrap();
+            canary.droplet.tags.push(pending);
+            canary.replaces = Some(replaced);
+            seen.releasing = Some(2);
+            seen.locks = vec![lock];
+        });
+        screen.keys(keys);
+        screen
+    };
+    during_canary("t").expect("This goes first, as soon as the release can step aside.");
+
+    let detach = during_canary("D");
+    detach.expect("It waits for the operation that is adding");
+    detach.expect_absent("goes first");
 }
 
 #[test]
