@@ -82,7 +82,7 @@ impl Processors {
             }
         }
 
-        let full_load = line.load_at(full_percent);
+        let full_load = line.load_at(full_percent).min(proportional_load(full_percent, &usages));
         let idle_percent = line.percent_at(0.0);
         (full_load >= LEAST_LOAD).then_some(Self { full_load, idle_percent, busiest })
     }
@@ -151,6 +151,14 @@ fn usual_line(usages: &[Usage]) -> Option<CpuLine> {
         return Some(CpuLine { busy: recent, idle_percent: None });
     }
     line
+}
+
+/// Returns the load at a CPU usage if the usage of the busiest sample were all due to its requests.
+/// Cheap requests, such as those of a crawler, flatten the line, which then promises far too much.
+fn proportional_load(percent: f64, usages: &[Usage]) -> f64 {
+    let points = usages.iter().map(|usage| usage.usual);
+    let busiest = points.max_by(|left, right| left.load.total_cmp(&right.load));
+    busiest.map_or(f64::INFINITY, |busiest| busiest.load * percent / busiest.percent)
 }
 
 /// The usage lags behind requests that fall, so the load of the step before may explain it too.
