@@ -2,6 +2,7 @@
 //! busiest one sets the limit.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use jiff::Timestamp;
 
@@ -21,6 +22,9 @@ const RECENT_SAMPLES: usize = 3;
 
 /// A droplet may be booting or warming up for this many steps.
 const SETTLING_STEPS: u32 = 4;
+
+/// A droplet that was taken out may still be counted for this many steps.
+const LINGERING_STEPS: u32 = 3;
 
 /// Requests have become more work if the last samples exceed the line by this factor.
 const HEAVIER: f64 = 1.1;
@@ -48,12 +52,11 @@ impl Processors {
         evidence: Evidence<'_>,
         stolen_percents: &BTreeMap<DropletId, f64>,
     ) -> Option<Self> {
-        // Requests that fail or wait are less work than those that are served.
-        let troubles = &diagnosis.visitors.troubled_periods;
+        let incidents = incident_periods(diagnosis, evidence);
         let history = evidence.observation.history.iter();
         let serving: Vec<&Member> = evidence.observation.serving().collect();
         let usages: Vec<Usage> = history
-            .filter(|sample| !troubles.iter().any(|period| period.contains(&sample.at)))
+            .filter(|sample| !incidents.iter().any(|period| period.contains(&sample.at)))
             .filter_map(|sample| Usage::read(sample, &serving, evidence))
             .collect();
 
@@ -86,6 +89,21 @@ impl Processors {
         let idle_percent = line.percent_at(0.0);
         (full_load >= LEAST_LOAD).then_some(Self { full_load, idle_percent, busiest })
     }
+}
+
+/// Returns the periods whose samples don't show the usual work. Requests that fail or wait are less
+/// work than those that are served. After a droplet was taken out, its health results linger, so the
+/// others seem to need more CPU for the same share.
+fn incident_periods(
+    diagnosis: &LoadDiagnosis,
+    evidence: Evidence<'_>,
+) -> Vec<RangeInclusive<Timestamp>> {
+    let mut periods = diagnosis.visitors.troubled_periods.clone();
+    let lingering_time = evidence.policy.metrics_step * LINGERING_STEPS;
+    for take_out in evidence.observation.take_outs(evidence.spec) {
+        periods.push(take_out.at..=take_out.at + lingering_time);
+    }
+    periods
 }
 
 /// The CPU usage during one step, as if all droplets had the size of the smallest.
