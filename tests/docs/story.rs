@@ -214,3 +214,36 @@ async fn the_mark_for_the_next_droplet_stays_while_the_droplets_do() {
         screens.iter().filter_map(|screen| mark.captures(screen)?[1].parse().ok()).collect();
     assert!(marks.last().unwrap() - marks.first().unwrap() < 40, "{marks:?}");
 }
+
+/// Returns the traffic and the capacity in the title of the chart, and the serving droplets.
+fn read_capacity(screen: &str) -> Option<[u32; 3]> {
+    let title = "(?s)Requests ([0-9]+)/s, capacity about ([0-9]+)/s.* ([0-9]+) serving[ ,]";
+    let found = Regex::new(title).unwrap().captures(screen)?;
+    Some([1, 2, 3].map(|group| found[group].parse().unwrap()))
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn beside_a_crawler_the_capacity_is_neither_far_too_high_nor_below_the_traffic() {
+    let screens = play(DEFAULT_SEED, &[(FIRST_KEY_S, "W")], FIRST_KEY_S + 100).await;
+    assert!(read_capacity(screens.last().unwrap()).is_some());
+    for screen in screens.iter().skip(usize::try_from(FIRST_KEY_S).unwrap()) {
+        if let Some([rate, total, _]) = read_capacity(screen) {
+            // 95% more traffic makes requests fail.
+            assert!(rate <= total && total * 100 < rate * 195, "{screen}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_failing_droplet_leaves_the_capacity_of_the_others_as_it_was() {
+    for delay_s in [6, 7, 8, 20] {
+        let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + delay_s, "wDyi")];
+        let screens = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 50).await;
+        let since_fault = screens.iter().skip(usize::try_from(FIRST_KEY_S).unwrap() - 1);
+        let figures = since_fault.filter_map(|screen| read_capacity(screen));
+        let loads: Vec<u32> = figures.map(|[_, total, serving]| total / serving).collect();
+        assert!(loads.iter().all(|load| load.abs_diff(loads[0]) <= 4), "{delay_s}s: {loads:?}");
+    }
+}

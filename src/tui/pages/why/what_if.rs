@@ -14,7 +14,9 @@ use crate::tui::widgets::fit_span;
 const WIDE: u16 = 46;
 
 pub fn panel(context: &Context, width: u16) -> Panel {
-    let Some(capacity) = context.capacity() else { return Panel::default() };
+    let Some(capacity) = context.capacity().filter(|it| !it.is_outdated()) else {
+        return Panel::default();
+    };
     let theme = context.theme();
     // Unmanaged droplets can take a cluster beyond its maximum.
     let max = context.cluster.policy.max.max(capacity.serving);

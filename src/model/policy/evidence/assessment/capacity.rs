@@ -112,10 +112,18 @@ impl CapacityEstimate {
         if droplets > 0.0 { (self.full_load * droplets).min(self.shared_rate) } else { 0.0 }
     }
 
-    /// Returns the total, unless it would promise room while visitors suffer.
+    /// Returns true if visitors are fine with clearly more traffic than the processors should take.
+    /// After a jump of cheap requests, the estimate needs a few samples to follow.
+    pub fn is_outdated(&self) -> bool {
+        !self.do_visitors_suffer
+            && self.source(self.serving) == CapacitySource::Cpu
+            && self.traffic.rate > self.total() * CLEARLY_MORE
+    }
+
+    /// Returns the total, unless it is outdated, or would promise room while visitors suffer.
     pub fn credible_total(&self) -> Option<f64> {
         let is_refuted = self.do_visitors_suffer && self.total() * TIGHT_SHARE > self.traffic.rate;
-        if is_refuted { None } else { Some(self.total()) }
+        if is_refuted || self.is_outdated() { None } else { Some(self.total()) }
     }
 
     pub fn source(&self, droplets: usize) -> CapacitySource {

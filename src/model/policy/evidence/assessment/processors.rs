@@ -164,7 +164,9 @@ fn usual_line(usages: &[Usage]) -> Option<CpuLine> {
 
     let recent = CpuPoint::median(last(&points, RECENT_SAMPLES))?;
     let line = CpuLine::fit(points.clone()).filter(|line| is_telling(&line.busy));
-    let is_outdated = line.is_none_or(|line| have_requests_become_heavier(&points, line));
+    let is_outdated = line.is_none_or(|line| {
+        have_requests_become_heavier(&points, line) || is_beyond_line(recent, line)
+    });
     if is_outdated && is_telling(&recent) {
         return Some(CpuLine { busy: recent, idle_percent: None });
     }
@@ -185,6 +187,11 @@ fn have_requests_become_heavier(points: &[CpuPoint], line: CpuLine) -> bool {
     let heavier = pairs
         .filter(|pair| pair[1].percent > line.percent_at(pair[0].load.max(pair[1].load)) * HEAVIER);
     heavier.count() > RECENT_SAMPLES / 2
+}
+
+/// Returns true if more requests than before need clearly less CPU than the line expects.
+fn is_beyond_line(recent: CpuPoint, line: CpuLine) -> bool {
+    recent.load > line.busy.load * JUMP && recent.percent * JUMP < line.percent_at(recent.load)
 }
 
 /// Returns how busy the others are when this droplet is full, if it is busier than they are.
