@@ -17,6 +17,7 @@ use crate::model::cluster::{
     Busy, Metric, Remedy, elapsed, format_duration, format_time_left, last,
 };
 use crate::model::findings::CauseKind;
+use crate::model::policy::levels::FULL_PERCENT;
 use crate::model::policy::{
     CapacitySource, Decision, Reason, Refusal, Ruler, ScalingAction, format_requests,
 };
@@ -330,7 +331,8 @@ fn is_beyond_cpu_target(rate: f64, decision: &Decision, context: &Context) -> bo
     let follows_target = targets.len() == 1
         && capacity.source(capacity.serving) == CapacitySource::Cpu
         && !decision.has_full_forecast();
-    follows_target && rate / capacity.total() * 100.0 > target_percent * MetricLimits::TOLERANCE
+    follows_target
+        && rate / capacity.total() * FULL_PERCENT > target_percent * MetricLimits::TOLERANCE
 }
 
 /// Describes the obstacles that the first row does not have.
