@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use dropscale::recording::{Incident, closing_headline};
 use jiff::Timestamp;
@@ -33,6 +34,8 @@ const WHO: &str = "((?:all )?[0-9]+ droplets|web[-a-z0-9]+(?:(?:, | and )web[-a-
 const TIME: &str = "([0-9]+ (?:second|minute)s?|2h(?: [0-9]+m)?)";
 const FAILED: &str = "(failed its health check|failed their health checks|went off)";
 
+static NEW_NAME: LazyLock<Regex> = LazyLock::new(|| Regex::new("([Aa]|[Tt]he) new web").unwrap());
+
 /// How often each form of a claim was checked.
 pub type Tally = BTreeMap<&'static str, usize>;
 
@@ -50,6 +53,8 @@ pub fn check(truth: &Truth, morning: &mut Morning, tally: &mut Tally) -> Vec<Str
 
     let mut faults = missed_outages(truth, &morning.incidents);
     for (headline, period) in headlines {
+        // A name stands for any droplet that has had it.
+        let headline = NEW_NAME.replace_all(&headline, "web");
         let mut checker = Checker { truth, tally, period, starts: Vec::new() };
         for (index, sentence) in headline.trim_end_matches('.').split(". ").enumerate() {
             let is_true =

@@ -388,6 +388,19 @@ async fn a_flapping_droplet() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_clone_with_the_name_of_a_deleted_one_is_called_new() {
+    let night = Night::start("").await;
+    night.change("web001", 4, |world, id| world.set_errors(id, true)).await;
+    night.change("web002", 14, World::delete_by_hand).await;
+    night.change("web001", 8, |world, id| world.set_errors(id, false)).await;
+
+    let headlines = night.morning().await.headlines();
+    assert!(headlines.contains("added a new web002"), "{headlines}");
+    assert!(headlines.contains(". web002 was deleted"), "{headlines}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_gap() {
     let mut night = Night::start("").await;
     night.stop_service().await;

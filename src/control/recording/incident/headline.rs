@@ -85,7 +85,7 @@ impl Story<'_> {
             let taken_out = self.taken_out_at_end();
             if !taken_out.is_empty() {
                 let were = if taken_out.len() > 1 { "were" } else { "was" };
-                let who = names(&taken_out).text;
+                let who = self.names(&taken_out, "the").text;
                 sentences.push(format!("The errors ended after {who} {were} taken out"));
                 late_departures.retain(|departure| {
                     let is_named =
@@ -174,7 +174,11 @@ impl Story<'_> {
         let mut clauses = Vec::new();
         for ((order, fate), group) in groups {
             let lanes: Vec<&Lane> = group.iter().map(|departure| departure.lane).collect();
-            clauses.push(Clause { order, at: group[0].at, phrase: describe_fate(fate, &lanes) });
+            clauses.push(Clause {
+                order,
+                at: group[0].at,
+                phrase: self.describe_fate(fate, &lanes),
+            });
         }
         clauses
     }
@@ -281,7 +285,7 @@ impl Story<'_> {
         for fate in [Fate::Deleted, Fate::OutOfService] {
             let lanes = lanes_with_fate(departures, fate);
             if !lanes.is_empty() {
-                sentences.push(describe_fate(fate, &lanes).sentence());
+                sentences.push(self.describe_fate(fate, &lanes).sentence());
             }
         }
         sentences
@@ -296,13 +300,50 @@ impl Story<'_> {
 
         let mut actions = Vec::new();
         if !self.response.added.is_empty() {
-            actions.push(format!("added {}", names(&self.response.added).text));
+            actions.push(format!("added {}", self.names(&self.response.added, "a").text));
         }
         let removed = lanes_with_fate(departures, Fate::Removed);
         if !removed.is_empty() {
-            actions.push(format!("removed {}", names(&removed).text));
+            actions.push(format!("removed {}", self.names(&removed, "the").text));
         }
         actions
+    }
+
+    /// Names some droplets. One that has the name of an earlier droplet of the story is called new,
+    /// after this article.
+    fn names(&self, lanes: &[&Lane], article: &str) -> Phrase {
+        let mut names = Vec::new();
+        for lane in lanes {
+            let name = &lane.droplet.name;
+            if self.has_predecessor(lane) {
+                names.push(format!("{article} new {name}"));
+            } else {
+                names.push(name.clone());
+            }
+        }
+
+        let phrase = phrase::names(&names);
+        let starts_with_article = lanes.first().is_some_and(|first| self.has_predecessor(first));
+        if starts_with_article { Phrase::plain(phrase.text) } else { phrase }
+    }
+
+    /// Returns true if the story tells of an older droplet with the same name.
+    fn has_predecessor(&self, lane: &Lane) -> bool {
+        self.response.departures.iter().any(|departure| {
+            let other = &departure.lane.droplet;
+            other.name == lane.droplet.name && other.created_at < lane.droplet.created_at
+        })
+    }
+
+    fn describe_fate(&self, fate: Fate, lanes: &[&Lane]) -> Phrase {
+        let is_added =
+            |lane: &&Lane| self.response.added.iter().any(|it| it.droplet.id == lane.droplet.id);
+        let who = self.names(lanes, if lanes.iter().any(is_added) { "the" } else { "a" });
+        match fate {
+            Fate::Removed => Phrase::plain(format!("dropscale removed {}", who.text)),
+            Fate::Deleted => who.with(if lanes.len() > 1 { "were deleted" } else { "was deleted" }),
+            Fate::OutOfService => who.with("stopped serving"),
+        }
     }
 
     /// Says what the title leaves open about errors.
@@ -411,17 +452,4 @@ fn in_order(clauses: &[Clause]) -> Vec<String> {
         sentences.push(format!("{lead} {}", texts.join(", and ")));
     }
     sentences
-}
-
-fn names(lanes: &[&Lane]) -> Phrase {
-    phrase::names(&lanes.iter().map(|lane| lane.droplet.name.clone()).collect::<Vec<_>>())
-}
-
-fn describe_fate(fate: Fate, lanes: &[&Lane]) -> Phrase {
-    let who = names(lanes);
-    match fate {
-        Fate::Removed => Phrase::plain(format!("dropscale removed {}", who.text)),
-        Fate::Deleted => who.with(if lanes.len() > 1 { "were deleted" } else { "was deleted" }),
-        Fate::OutOfService => who.with("stopped serving"),
-    }
 }
