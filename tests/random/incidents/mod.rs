@@ -401,6 +401,23 @@ async fn a_clone_with_the_name_of_a_deleted_one_is_called_new() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_title_of_an_incident_counts_the_droplets_that_its_story_names() {
+    let night = Night::start("").await;
+    night.record_programs();
+    night.pass(1).await;
+    night.change("web002", 2, World::toggle_runaway).await;
+    night.change("web-base", 7, |world, _| world.set_load_factor(1.4)).await;
+    night.change("web002", 8, |world, id| world.set_errors(id, true)).await;
+    night.change("web002", 8, |world, id| world.set_errors(id, false)).await;
+
+    let morning = night.morning().await;
+    let Incident { story, added, .. } = morning.incidents.last().unwrap();
+    let names = story.split(". ").find_map(|sentence| sentence.strip_prefix("dropscale added "));
+    assert_eq!(*added, names.unwrap_or_default().matches("web").count(), "{story}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_gap() {
     let mut night = Night::start("").await;
     night.stop_service().await;

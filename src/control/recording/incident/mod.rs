@@ -68,7 +68,7 @@ pub struct Incident {
     /// What happened, the earliest first.
     pub steps: Vec<IncidentStep>,
     pub is_ongoing: bool,
-    /// How many droplets were created, taken out and deleted within `period`.
+    /// How many droplets were added, taken out and deleted. `story` is about the same ones.
     pub added: usize,
     pub taken_out: usize,
     pub removed: usize,
@@ -311,9 +311,9 @@ fn describe(story: &Story) -> Incident {
         droplets: response.suspects.iter().copied().map(DropletId).collect(),
         steps,
         is_ongoing,
-        added: response::count_created(facts, [start, end]),
+        added: response.added.len(),
         taken_out: response::count_taken_out(facts, [start, end]),
-        removed: response::count_deleted(facts, [start, end]),
+        removed: response.count_deleted_since(start),
         changes,
         tolerance_s: (facts.step_s / 8).max(1),
     }

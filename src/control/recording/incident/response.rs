@@ -101,6 +101,11 @@ impl<'a> Response<'a> {
         Self { suspects, added, departures, is_idle }
     }
 
+    pub fn count_deleted_since(&self, start: i64) -> usize {
+        let deletions = self.departures.iter().filter(|it| it.fate != Fate::OutOfService);
+        deletions.filter(|deletion| deletion.at >= start).count()
+    }
+
     /// Returns when each deleted suspect was first missed.
     pub fn deletions(&self) -> impl Iterator<Item = (i64, Option<u64>)> {
         let lanes = self
@@ -125,22 +130,6 @@ fn added<'a>(
         .filter(|lane| (start..=end).contains(&lane.droplet.created_at))
         .filter(|lane| operations.adding.contain(lane.droplet.created_at))
         .collect()
-}
-
-pub fn count_created(facts: &RecordedFacts, [start, end]: [i64; 2]) -> usize {
-    let lanes = facts.playback.lanes.iter();
-    lanes.filter(|lane| (start..=end + 1).contains(&lane.droplet.created_at)).count()
-}
-
-/// Counts the droplets whose removal started within a period.
-pub fn count_deleted(facts: &RecordedFacts, [start, end]: [i64; 2]) -> usize {
-    let removal_start = |lane: &Lane| {
-        let gone_at = lane.gone_by?.as_second();
-        let left_at = left_service_at(lane).filter(|at| gone_at - at <= LAG_STEPS * facts.step_s);
-        Some(left_at.unwrap_or(gone_at))
-    };
-    let starts = facts.playback.lanes.iter().filter_map(removal_start);
-    starts.filter(|at| (start..=end + 1).contains(at)).count()
 }
 
 fn departures<'a>(
