@@ -144,7 +144,7 @@ impl Comparison<'_> {
         let mut lines = Vec::new();
         for Entry { at, name, symbol, text, host } in entries {
             let time = at.map(|at| self.short_time(at)).unwrap_or_default();
-            let host = if host.is_empty() { host } else { format!("  from {host}") };
+            let host = if host.is_empty() { host } else { format!("  on host {host}") };
             lines.push(Line::from(vec![
                 Span::styled(format!("{time:<6} "), theme.label),
                 format!("{:<width$}  ", fit_name(&name, width)).bold(),

@@ -176,6 +176,6 @@ impl Comparison<'_> {
             return release_clock(&self.context);
         }
         // The record has the minutes rounded up.
-        Some(format!("within {}", format_minutes(self.record.minutes?.max(1).into())))
+        Some(format!("took about {} in total", format_minutes(self.record.minutes?.max(1).into())))
     }
 }
