@@ -385,6 +385,18 @@ fn the_overview_stays_live_after_the_page() {
 }
 
 #[test]
+fn a_visit_to_the_page_changes_no_column_of_the_overview() {
+    for (width, height) in [(80, 24), (120, 36)] {
+        let titles = |mut screen: Screen| {
+            screen.press(KeyCode::Esc);
+            screen.resize(width, height);
+            screen.text().lines().find(|row| row.contains("NAME")).unwrap().to_owned()
+        };
+        assert_eq!(titles(page(4, |_| {})), titles(Screen::new(Fixture::new(4))));
+    }
+}
+
+#[test]
 fn the_usual_keys_work_on_the_selected_droplet() {
     let mut screen = Screen::new(Fixture::new(6));
     screen.keys("jp");

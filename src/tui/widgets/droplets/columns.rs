@@ -180,8 +180,9 @@ impl DropletTable<'_> {
         }
     }
 
+    /// Only the setting counts, so that a visit to the Live tab changes no column.
     fn is_live(&self) -> bool {
-        self.context.live.is_some_and(Live::has_samples)
+        self.context.options.is_live && self.context.live.is_some_and(Live::has_samples)
     }
 
     /// Returns the status, the metrics, the busiest program, age and price.
