@@ -195,3 +195,15 @@ fn the_age_of_the_data_changes_once_a_minute() {
         assert_eq!([0, 20, 65].map(|seconds| after(seconds, size)), ["1m", "1m", "2m"]);
     }
 }
+
+#[test]
+fn in_a_large_terminal_the_charts_of_why_and_release_take_the_spare_rows() {
+    for key in ["w", "R"] {
+        let mut screen = Screen::with(Fixture::new(4).build(), fixtures::options(), (200, 60));
+        screen.keys(key);
+        let text = screen.text();
+        let rows: Vec<&str> = text.lines().collect();
+        assert!(rows.iter().position(|row| row.starts_with('╰')).unwrap() > 30, "{text}");
+        assert!(rows[58].starts_with('╰'), "{text}");
+    }
+}

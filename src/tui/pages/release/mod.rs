@@ -40,6 +40,10 @@ const WIDE: u16 = 110;
 /// The rows of the charts at least.
 const MIN_CHART: u16 = 6;
 
+/// On a tall page, the charts take all but this many rows.
+const MAX_ROWS_BELOW_CHARTS: u16 = 25;
+const MAX_LOG_LINES: u16 = 10;
+
 const BORDER_ROWS: u16 = 2;
 
 pub struct ReleasePage;
@@ -245,7 +249,7 @@ impl<'a> Comparison<'a> {
     }
 
     fn best_evidence(&self, page: Rect) -> Option<EvidencePanel> {
-        if let Some(logs) = self.final_logs(page.height / 4) {
+        if let Some(logs) = self.final_logs((page.height / 4).min(MAX_LOG_LINES)) {
             return Some(logs);
         }
         if let Some(failure) = self.failed_step(indented(page).width.saturating_sub(2)) {
@@ -336,7 +340,11 @@ impl Areas {
 
 /// Returns the height of the charts, which depends on nothing but the terminal.
 fn chart_rows(page: Rect) -> u16 {
-    if page.height < 2 * MIN_CHART { 0 } else { (page.height * 2 / 5 - 1).max(MIN_CHART) }
+    if page.height < 2 * MIN_CHART {
+        return 0;
+    }
+    let usual_rows = (page.height * 2 / 5 - 1).max(MIN_CHART);
+    usual_rows.max(page.height.saturating_sub(MAX_ROWS_BELOW_CHARTS))
 }
 
 /// In a small terminal, earlier releases get no rows, because the droplets matter more.

@@ -40,6 +40,12 @@ const MIN_CHART: u16 = 7;
 const MIN_HEIGHT_WITH_CHART: u16 = 16;
 const MIN_HEIGHT_WITH_TALL_CHART: u16 = 28;
 
+/// On a tall page, the chart takes all but this many rows.
+const MAX_PANEL_ROWS: u16 = 26;
+
+const BORDER_ROWS: u16 = 2;
+const MIN_CHANGES: u16 = 3;
+
 #[derive(Default)]
 pub struct WhyPage {
     scroll: u16,
@@ -65,7 +71,7 @@ impl Panel {
     fn placed(self, x: u16, y: u16, width: u16) -> Self {
         let text_width = width.saturating_sub(AROUND_TEXT);
         let lines: Vec<Line> = self.lines.iter().flat_map(|line| wrap(line, text_width)).collect();
-        let place = Rect::new(x, y, width, rows_of(&lines).saturating_add(2));
+        let place = Rect::new(x, y, width, rows_of(&lines).saturating_add(BORDER_ROWS));
         Self { place, lines, ..self }
     }
 }
@@ -113,8 +119,15 @@ fn arrange(context: &Context, Rect { width, height, .. }: Rect) -> Vec<Panel> {
     }
 
     let left_width = if width >= WIDE { half } else { width };
-    let changes = last_changes(context, (height / 8).max(3), text_width(left_width));
+    let free_rows = height.saturating_sub(total_height(&panels) + BORDER_ROWS);
+    let changes = last_changes(context, free_rows.max(MIN_CHANGES), text_width(left_width));
     add_row(&mut panels, [changes, costs::panel(context)], left_width, width);
+
+    // The last row of panels reaches the end of the page.
+    let bottom = total_height(&panels);
+    for panel in panels.iter_mut().filter(|panel| panel.place.bottom() == bottom) {
+        panel.place.height += height.saturating_sub(bottom);
+    }
     panels
 }
 
@@ -214,13 +227,14 @@ impl View for WhyPage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let reason = Vec::from_iter(describe_reason(context).map(Line::from));
-        let panels = arrange(context, area);
         let reason_rows = if area.width >= WIDE { 1 } else { 2 };
         let below = draw_notes(frame, area, context, reason_rows, &reason);
 
         // The panels scroll if they need more than the chart leaves.
         let chart_rows = match area.height {
-            MIN_HEIGHT_WITH_TALL_CHART.. => below.height / 3,
+            MIN_HEIGHT_WITH_TALL_CHART.. => {
+                (below.height / 3).max(below.height.saturating_sub(MAX_PANEL_ROWS))
+            }
             MIN_HEIGHT_WITH_CHART.. => MIN_CHART,
             _ => 0,
         };
@@ -231,6 +245,6 @@ impl View for WhyPage {
             let values = Charts::new(context).draw(frame, chart, subject);
             self.cursor.place(context, values);
         }
-        self.draw_panels(frame, rest, context, panels);
+        self.draw_panels(frame, rest, context, arrange(context, rest));
     }
 }
