@@ -44,7 +44,10 @@ impl App {
             &Tab::ABOVE_CLUSTERS
         };
         let detail = self.page().and_then(|page| page.view.title(&context));
-        Location { tabs: level.iter().copied().filter(exists).collect(), tab, detail }
+        let has_headline = self.page().is_some_and(|page| !page.view.shows_operation(&context));
+        let has_current_headline = has_headline && !context.is_paused;
+        let tabs = level.iter().copied().filter(exists).collect();
+        Location { tabs, tab, detail, has_current_headline }
     }
 
     pub(super) fn selected_droplet(&self) -> Option<DropletId> {

@@ -36,6 +36,8 @@ pub struct Location {
     pub tab: Tab,
     /// What is open in front of the tab.
     pub detail: Option<String>,
+    /// Whether the headline below says how the cluster is now.
+    pub has_current_headline: bool,
 }
 
 /// How the tabs are written, from the widest form to the narrowest.
@@ -90,7 +92,7 @@ pub fn draw_header(
     links.extend(tab_links(context, location, form));
 
     let room = usize::from(area.width).saturating_sub(total_width(&links));
-    let States { health, mode, overflow } = fit_states(context, room, is_narrow);
+    let States { health, mode, overflow } = fit_states(context, location, room, is_narrow);
     let mut spare = room.saturating_sub(health.width() + mode.width());
     let mut left = Line::from(health);
     let mut right = Line::from(mode);
@@ -146,7 +148,7 @@ struct States {
 }
 
 /// Returns the longest forms that fit with a gap between them. No word is cut.
-fn fit_states(context: &Context, room: usize, is_narrow: bool) -> States {
+fn fit_states(context: &Context, location: &Location, room: usize, is_narrow: bool) -> States {
     let theme = context.theme();
     let indented = |span: Span<'static>| Span::styled(format!(" {}", span.content), span.style);
     let mut status = Status::of_cluster(context);
@@ -162,11 +164,11 @@ fn fit_states(context: &Context, room: usize, is_narrow: bool) -> States {
     let tight_usual = without_padding(&usual);
     let tight = without_padding(&bare);
 
-    // If all is well, the headline says so anyway, and a symbol without its word would be a riddle.
+    // If all is well, the headline usually says so, and a symbol without its word would be a riddle.
     let nothing = Span::default();
     let forms = if status.level == Level::Done {
         [
-            [&long, &usual],
+            [if location.has_current_headline { &nothing } else { &long }, &usual],
             [&nothing, &usual],
             [&nothing, &tight_usual],
             [&nothing, &bare],
