@@ -43,10 +43,7 @@ pub fn describe_trouble(viewpoint: Viewpoint<'_>, news: &mut Vec<News>) -> Optio
         return Some(Lead { row, is_reason: false });
     }
 
-    if news.is_empty() {
-        return None;
-    }
-    let worst = news.remove(0);
+    let worst = news.remove(news.iter().position(|it| !it.is_past_rejection())?);
     Some(Lead { row: describe_news(&worst, viewpoint), is_reason: worst.is_reason })
 }
 
@@ -56,7 +53,7 @@ pub fn start(level: Level, words: &str, context: &Context) -> Row {
     Row::titled(format!("{} {words}", status.symbol), status.style(context.theme()))
 }
 
-fn describe_news(news: &News, viewpoint: Viewpoint<'_>) -> Row {
+pub fn describe_news(news: &News, viewpoint: Viewpoint<'_>) -> Row {
     let context = viewpoint.context;
     let (symbol, style) = context.theme().level(news.level);
     let line = |text: &Advice| {

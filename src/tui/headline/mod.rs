@@ -73,7 +73,12 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     let mut news = News::beside_harm(viewpoint);
 
     let lead = health::describe_trouble(viewpoint, &mut news);
-    let action = Action::describe(viewpoint, lead.as_ref());
+    let mut action = Action::describe(viewpoint, lead.as_ref());
+    if lead.is_none()
+        && let Some(index) = news.iter().position(News::is_past_rejection)
+    {
+        action = action.with_rejection(&news.remove(index), viewpoint);
+    }
     let mut first = match lead {
         Some(lead) => lead.row,
         None => health::describe_calm(viewpoint, action.quotes_load || viewpoint.tab == Tab::Why),
@@ -110,6 +115,10 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
 impl Viewpoint<'_> {
     fn second_width(&self) -> usize {
         usize::from(self.width).saturating_sub(INDENT.len())
+    }
+
+    fn of_second_row(self) -> Self {
+        Self { width: u16::try_from(self.second_width()).unwrap_or(self.width), ..self }
     }
 
     fn way_to_why(&self, effect: &str, priority: Priority) -> Part {

@@ -91,6 +91,11 @@ impl News {
         news
     }
 
+    /// Returns true for a rejection whose rollback has ended. It says nothing about the health.
+    pub(super) fn is_past_rejection(&self) -> bool {
+        self.subject == Subject::Rejection && self.level < Level::Error
+    }
+
     pub fn line(&self, context: &Context) -> Line<'static> {
         let (symbol, style) = context.theme().level(self.level);
         let mut line = self.words(&self.message, context);

@@ -216,6 +216,19 @@ fn a_release_and_its_reasons_are_drawn_at_any_size() {
 }
 
 #[test]
+fn after_a_rollback_the_health_comes_before_the_rejection() {
+    let mut screen = after_release(ReleaseState::Rejected, "5xx-10-670");
+    screen.update_observation(|seen| seen.members[0].droplet.image = seen.snapshot.clone());
+    for (width, height) in [(80, 24), (120, 36)] {
+        screen.resize(width, height);
+        let text = screen.text();
+        let rows: Vec<&str> = text.lines().map(str::trim).collect();
+        assert!(rows[1].starts_with("● Healthy  3 droplets"), "{text}");
+        assert!(rows[2].starts_with("! web-next was rejected"), "{text}");
+    }
+}
+
+#[test]
 fn errors_that_outlast_a_rollback_are_shown_with_it() {
     let mut screen = after_release(ReleaseState::Rejected, "5xx-10-670");
     screen.expect_absent("was rolled back");
