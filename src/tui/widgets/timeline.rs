@@ -100,11 +100,7 @@ impl<'a> Strip<'a> {
         match self.subject {
             ChartSubject::Droplets => theme.capacity,
             ChartSubject::Total(_) => theme.calm,
-            ChartSubject::Metric(metric) => {
-                let limits = MetricLimits::new(metric, &context.cluster.policy);
-                let style = theme.zone(limits.zone(value));
-                if metric == Metric::Errors && style == theme.busy { theme.error } else { style }
-            }
+            ChartSubject::Metric(metric) => value::style(context, metric, value, false),
         }
     }
 
@@ -123,10 +119,10 @@ impl<'a> Strip<'a> {
             }
         };
 
-        // The whole column of an error is red, so that a low chart shows it, too.
-        let shows_errors = self.subject == ChartSubject::Metric(Metric::Errors);
-        let style = &|index: usize, height| match values[index] {
-            Some(value) if shows_errors => self.style(value, context),
+        let style = &|index: usize, height| match (self.subject, values[index]) {
+            (ChartSubject::Metric(metric), Some(value)) => {
+                value::area_style(context, metric, value, height)
+            }
             _ => self.style(height, context),
         };
         graph.draw(frame.buffer_mut(), &Curve { values: &values, top, style });

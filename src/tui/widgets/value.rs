@@ -7,11 +7,11 @@ use ratatui::text::Span;
 use super::live::gauge_style;
 use crate::control::worker::ClusterState;
 use crate::io::live::{Gauge, Silence};
-use crate::model::cluster::{Member, Metric, Sample, Series, elapsed};
+use crate::model::cluster::{Busy, Member, Metric, Sample, Series, elapsed};
 use crate::model::policy::Harm;
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
-use crate::tui::theme::MetricLimits;
+use crate::tui::theme::{MetricLimits, Zone};
 use crate::tui::view::Context;
 
 /// The value of a metric, if it is known.
@@ -124,7 +124,26 @@ pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> St
     {
         return gauge_style(context.theme(), gauge, value);
     }
-    context.theme().zone(MetricLimits::new(metric, &context.cluster.policy).zone(value))
+    let theme = context.theme();
+    match (metric, MetricLimits::new(metric, &context.cluster.policy).zone(value)) {
+        (Metric::Errors, Zone::Calm) => theme.text,
+        (Metric::Errors, _) => theme.error,
+        (_, zone) => theme.zone(zone),
+    }
+}
+
+/// Returns the style of a cell at some height, in the column of a value.
+pub fn area_style(context: &Context, metric: Metric, value: f64, height: f64) -> Style {
+    /// A lower share of errors is shown as 0.0%.
+    const LEAST_ERROR_PERCENT: f64 = 0.05;
+
+    let theme = context.theme();
+    if metric == Metric::Errors {
+        return if value < LEAST_ERROR_PERCENT { theme.border } else { theme.error };
+    }
+    // If low values are busy, colouring by height would make every column warm below.
+    let level = if metric.busy() == Busy::High { height } else { value };
+    theme.zone(MetricLimits::new(metric, &context.cluster.policy).zone(level))
 }
 
 /// Returns the history of a metric for the cluster, or for one of its droplets.

@@ -356,3 +356,28 @@ fn the_help_lists_the_filter_and_opens_the_commands() {
     screen.keys(":range 12h");
     screen.expect("Show the last 12h");
 }
+
+#[test]
+fn errors_are_red_on_every_tab_and_none_are_a_quiet_baseline() {
+    // Charts use other shades of a built-in colour.
+    let mut options = fixtures::options();
+    options.theme.error = ratatui::style::Color::Rgb(250, 0, 0).into();
+    let theme = &options.theme;
+    for key in ["", "e", "R"] {
+        let colours = |percent: f64| {
+            let mut screen = Screen::with(Fixture::new(3).build(), options.clone(), (200, 60));
+            screen.update(|state| {
+                let history = Arc::make_mut(&mut state.clusters[0].history);
+                let errors = history.cluster.get_mut(&Metric::Errors).unwrap();
+                *errors =
+                    Series::new(errors.samples().iter().map(|it| Sample { value: percent, ..*it }));
+            });
+            screen.keys(key);
+            let is_area = |symbol: &str| symbol.chars().all(|c| ('⠁'..='⣿').contains(&c));
+            let area = screen.buffer().content.iter().filter(|cell| is_area(cell.symbol()));
+            area.map(|cell| Some(cell.fg)).collect::<Vec<_>>()
+        };
+        assert!(colours(0.5).contains(&theme.error.fg), "{key}");
+        assert!(colours(0.0).contains(&theme.border.fg), "{key}");
+    }
+}

@@ -195,12 +195,7 @@ impl<'a> Charts<'a> {
         guides.retain(|guide| guide.value < top && !is_misleading(guide.value));
 
         let style = &|index: usize, height| {
-            // If low values are busy, colouring by height would make every column warm below.
-            let value = match metric.busy() {
-                Busy::High => height,
-                Busy::Low => values[index].unwrap_or(height),
-            };
-            self.context.theme().zone(limits.zone(value))
+            value::area_style(self.context, metric, values[index].unwrap_or(height), height)
         };
 
         // The border explains a single guide if it has the room. Otherwise a name interrupts the line.
