@@ -6,7 +6,7 @@ use ratatui::layout::{Margin, Rect};
 use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::{Line, Span};
 
-use super::graph::{Curve, Graph};
+use super::graph::{Curve, GUIDE, Graph};
 use super::{note, panel};
 use crate::tui::Theme;
 use crate::tui::format::fit;
@@ -14,9 +14,6 @@ use crate::tui::view::Context;
 
 /// The columns of the scale, with a space after it.
 const SCALE_WIDTH: u16 = 5;
-
-/// A dotted line across the chart.
-const GUIDE: &str = "╌";
 
 /// The columns of the border that a title leaves.
 const AROUND_TITLE: usize = 4;
@@ -49,26 +46,38 @@ impl<'a> Chart<'a> {
         self.graph.capacity().into()
     }
 
-    /// Draws the panel, with a dotted line at each of the `guides`.
+    /// Draws the panel and an area, with a dotted line at each of the `guides`.
     pub fn draw(&self, frame: &mut Frame, heading: Heading, curve: &Curve, guides: &[f64]) {
+        self.draw_background(frame, heading, curve.values, curve.top, guides);
+        self.graph.draw(frame.buffer_mut(), curve);
+    }
+
+    /// Draws all but the values.
+    pub fn draw_background(
+        &self,
+        frame: &mut Frame,
+        heading: Heading,
+        values: &[Option<f64>],
+        top: f64,
+        guides: &[f64],
+    ) {
         self.draw_border(frame, heading);
         if self.graph.area.is_empty() {
             return;
         }
-        if curve.values.iter().all(Option::is_none) {
+        if values.iter().all(Option::is_none) {
             let inner = self.area.inner(Margin::new(1, 1));
             frame.render_widget(Line::styled("no data", self.theme.label).centered(), inner);
             return;
         }
 
-        self.draw_scale(frame, curve.top, curve.top);
-        for guide in guides.iter().filter(|guide| **guide < curve.top) {
-            let y = self.draw_scale(frame, *guide, curve.top);
+        self.draw_scale(frame, top, top);
+        for guide in guides.iter().filter(|guide| **guide < top) {
+            let y = self.draw_scale(frame, *guide, top);
             let row = Rect { y, height: 1, ..self.graph.area };
             let dotted = Span::styled(GUIDE.repeat(row.width.into()), self.theme.border);
             frame.render_widget(dotted, row);
         }
-        self.graph.draw(frame.buffer_mut(), curve);
     }
 
     pub fn is_in_lowest_row(&self, value: f64, top: f64) -> bool {

@@ -11,6 +11,9 @@ use crate::tui::Options;
 use crate::tui::theme::colors::Shades;
 use ratatui::text::Span;
 
+/// A dotted line across a chart.
+pub const GUIDE: &str = "╌";
+
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// The bits of a braille character with 0 to 4 dots from the bottom, on its left and on its right
@@ -220,7 +223,7 @@ impl Graph {
             let y = self.area.bottom() - 1 - u16::try_from(row).unwrap_or(0);
             let Some(cell) = buffer.cell_mut((x, y)) else { continue };
             let drawn = cell.symbol().chars().next().unwrap_or(' ');
-            if drawn == ' ' {
+            if matches!(cell.symbol(), " " | GUIDE) {
                 cell.reset();
                 cell.set_char(symbol).set_style(style);
             } else if is_braille(drawn) {
@@ -229,35 +232,37 @@ impl Graph {
         }
     }
 
-    /// Writes a name beside the values between two indices, which reach a share of the height. If
-    /// there is no free place, it covers their top, provided that they are wide enough.
-    pub fn label_peak(
-        self,
-        buffer: &mut Buffer,
-        [first, last]: [usize; 2],
-        share: f64,
-        name: &Span,
-    ) {
-        let width = u16::try_from(name.width()).unwrap_or(u16::MAX);
-        let [left, right] = [first, last].map(|index| self.x_of(index));
-        let peak_y = self.y_of(share);
-        let is_inside = |place: &Rect| self.area.intersection(*place) == *place;
+    /// Writes the count of each step above its line, or else below it, or else into a long one. If
+    /// two counts would touch, the newer one is shown.
+    pub fn label_counts(self, buffer: &mut Buffer, counts: &[Option<f64>], top: f64, style: Style) {
+        let mut end = counts.len();
+        let mut free_until = self.area.right();
+        for step in counts.chunk_by(|left, right| left == right).rev() {
+            let [first, last] = [end - step.len(), end - 1];
+            end = first;
+            let Some(count) = step[0] else { continue };
 
-        let mut places = Vec::new();
-        for y in [peak_y, peak_y.saturating_sub(1)] {
-            for x in [left.saturating_sub(width), right + 1] {
-                places.push(Rect::new(x, y, width, 1));
+            let label = Span::styled(format!("{count:.0}"), style);
+            let width = u16::try_from(label.width()).unwrap_or(u16::MAX);
+            let middle = self.x_of(first.midpoint(last)).saturating_sub(width / 2);
+            let x = middle.min(self.area.right().saturating_sub(width));
+            let line_y = self.y_of(count / top);
+            let is_long = self.x_of(last) - self.x_of(first) > width;
+
+            let is_free = |place: &Rect| {
+                if place.right() > free_until || self.area.intersection(*place) != *place {
+                    return false;
+                }
+                if place.y == line_y {
+                    return is_long;
+                }
+                place.positions().all(|at| buffer[at].symbol() == " ")
+            };
+            let rows = [line_y.saturating_sub(1), line_y + 1, line_y];
+            if let Some(place) = rows.map(|y| Rect::new(x, y, width, 1)).into_iter().find(is_free) {
+                buffer.set_span(place.x, place.y, &label, width);
+                free_until = place.x.saturating_sub(1);
             }
-        }
-        let over_end = Rect::new((right + 1).saturating_sub(width), peak_y, width, 1);
-        places.push(Rect { y: peak_y.saturating_sub(1), ..over_end });
-
-        let is_free = |place: &Rect| place.positions().all(|at| buffer[at].symbol() == " ");
-        let free = places.into_iter().filter(is_inside).find(is_free);
-        let covering = Some(over_end).filter(|place| place.x >= left && is_inside(place));
-        if let Some(place) = free.or(covering) {
-            buffer.set_style(place, Style::reset());
-            buffer.set_span(place.x, place.y, name, width);
         }
     }
 

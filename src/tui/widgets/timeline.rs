@@ -119,6 +119,12 @@ impl<'a> Strip<'a> {
             }
         };
 
+        if self.subject == ChartSubject::Droplets {
+            let style = context.theme().capacity;
+            graph.draw_steps(frame.buffer_mut(), &values, top, style);
+            graph.label_counts(frame.buffer_mut(), &values, top, style);
+            return;
+        }
         let style = &|index: usize, height| match (self.subject, values[index]) {
             (ChartSubject::Metric(metric), Some(value)) => {
                 value::area_style(context, metric, value, height)

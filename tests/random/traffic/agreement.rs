@@ -360,8 +360,8 @@ fn the_droplets_that_a_forecast_plans_for_are_not_too_few() {
     let day = Day::new(6, 72.0, 2);
     let end = end_without_scaling(&day);
     end.screen("w").expect("the forecast needs 6 droplets");
-    end.screen("").expect_absent("too few");
+    end.screen("w").expect("Too few     never");
     end.screen("d").expect("this load needs 6 droplets");
 
-    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("").expect("too few");
+    end_without_scaling(&day.by(Rule::Cpu, Driver::Service)).screen("w").expect("Too few     for");
 }

@@ -17,26 +17,19 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Screen, clone, run};
 
 #[test]
-fn a_shortage_is_named_at_its_time_in_the_chart() {
-    let find = |name: &str, cpu: [f64; 2]| {
-        let mut screen = Screen::new(Fixture::new(3));
-        screen.update(|state| {
-            let cluster = &mut state.clusters[0];
-            Arc::make_mut(&mut cluster.policy).targets.insert(Metric::Cpu, 50.0);
-            let times =
-                [1200, 30].map(|ago| fixtures::now() - jiff::SignedDuration::from_secs(ago));
-            let samples = times.into_iter().zip(cpu).map(|(at, value)| Sample { at, value });
-            Arc::make_mut(&mut cluster.history).cluster.insert(Metric::Cpu, Series::new(samples));
-        });
+fn the_droplets_are_a_line_of_steps_with_their_counts_between_the_limits() {
+    let screen = Screen::new(Fixture::new(4).max(7));
+    let text = screen.text();
+    let right_halves = text.lines().map(|row| row.chars().skip(60).collect::<String>());
+    let below_title = right_halves.skip_while(|row| !row.starts_with("╭ Droplets 4")).skip(1);
+    let rows: Vec<String> = below_title.take_while(|row| row.starts_with('│')).collect();
 
-        let text = screen.text();
-        let mut charts = text.lines().skip(4);
-        charts.find_map(|row| Some(row[..row.find(name)?].chars().count()))
-    };
-
-    assert_eq!(find("too few", [20.0, 20.0]), None);
-    assert_eq!(find("were", [20.0, 90.0]), None);
-    assert!(find("were too few", [90.0, 20.0]).unwrap() < find("too few", [20.0, 90.0]).unwrap());
+    let has_limit = |scale: &str| rows.iter().any(|row| row.starts_with(&format!("│{scale:>4} ╌")));
+    assert!(has_limit("7") && has_limit("1"), "{text}");
+    let beside_scale = rows.iter().flat_map(|row| row.chars().skip(6));
+    let drawn: String = beside_scale.collect();
+    assert_eq!(drawn.matches(char::is_numeric).collect::<String>(), "4433", "{text}");
+    assert!(!drawn.contains('⣿'), "{text}");
 }
 
 #[test]

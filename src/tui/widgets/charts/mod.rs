@@ -13,8 +13,7 @@ use self::guide::Guide;
 use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, highest};
 use super::{Period, RunningOperation, Value, end_with, value};
-use crate::model::cluster::{Busy, Member, Metric, Sample, Series};
-use crate::model::policy::droplets_as_planned;
+use crate::model::cluster::{Busy, Member, Metric, Series};
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::autoscaling::format_end;
 use crate::tui::status::stale_for;
@@ -23,6 +22,9 @@ use crate::tui::view::{Context, Target};
 
 /// The columns from one time to the next at least.
 const MIN_TIME_DISTANCE: usize = 11;
+
+/// Above this multiple of the highest value, a limit would flatten the values.
+const MAX_LIMIT_FACTOR: f64 = 3.0;
 
 /// What a chart shows of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -245,35 +247,26 @@ impl<'a> Charts<'a> {
         self.finish(frame, chart, Heading { name, value, note }, &curve, &[]);
     }
 
-    /// Draws the number of serving droplets, and above it those that were missing.
+    /// Draws the number of serving droplets as a line of steps, between the limits.
     fn droplets(&self, frame: &mut Frame, chart: &Chart) {
         let cluster = self.context.cluster;
-        let theme = self.context.theme();
+        let style = self.context.theme().capacity;
         let count = cluster.observation.as_ref().map(|observation| observation.serving().count());
         let history = self.period.counts(&cluster.history.serving, chart.capacity());
-        let serving = end_with(history, count.map(|count| count as f64));
-        let values = &self.with_shortage(&serving);
+        let counts = &end_with(history, count.map(|count| count as f64));
 
-        let value = self.at_cursor(Span::styled(self.describe_count(count), theme.capacity).bold());
+        let value = self.at_cursor(Span::styled(self.describe_count(count), style).bold());
         let heading = self.count_heading(chart, value);
 
-        let style = &|index: usize, height| {
-            let is_missing = serving[index].is_none_or(|count| height > count);
-            if is_missing { theme.warning } else { theme.capacity }
-        };
-        let curve = Curve { values, top: round_up(highest(values) + 0.5).ceil(), style };
-        self.finish(frame, chart, heading, &curve, &[]);
+        let most = highest(counts);
+        let mut limits = vec![cluster.policy.min as f64, cluster.policy.max as f64];
+        limits.retain(|limit| *limit > 0.0 && *limit <= most * MAX_LIMIT_FACTOR);
+        let top = limits.iter().copied().fold(most, f64::max) + 1.0;
 
-        // The name stands at the newest shortage, so that it is clear when that was.
-        let is_short = |index: &usize| values[*index] != serving[*index];
-        if let Some(last) = (0..values.len()).rfind(is_short) {
-            let first = (0..=last).rev().take_while(is_short).last().unwrap_or(last);
-            let share = highest(&values[first..=last]) / curve.top;
-            let words =
-                if self.ends_now && last + 1 == values.len() { "too few" } else { "were too few" };
-            let name = Span::styled(words, theme.warning);
-            chart.graph.label_peak(frame.buffer_mut(), [first, last], share, &name);
-        }
+        chart.draw_background(frame, heading, counts, top, &limits);
+        chart.graph.draw_steps(frame.buffer_mut(), counts, top, style);
+        chart.graph.label_counts(frame.buffer_mut(), counts, top, style);
+        self.draw_times(frame, chart, counts);
     }
 
     /// Returns the number of serving droplets at the cursor, or else the current one.
@@ -306,32 +299,6 @@ impl<'a> Charts<'a> {
         let shortest = Line::styled(format!("{}-{}", policy.min, policy.max), label);
         let note = notes.into_iter().find(|note| chart.fits(&heading, note)).unwrap_or(shortest);
         Heading { note, ..heading }
-    }
-
-    /// Returns how many droplets would have kept a sample at its target, or 0 if there were enough.
-    fn needed(&self, metric: Metric, sample: Sample) -> Option<Sample> {
-        let serving = value::serving_at(self.context.cluster, sample.at)?;
-        let needed =
-            droplets_as_planned(&self.context.cluster.policy, metric, sample.value, serving)?;
-        Some(Sample {
-            value: if needed > serving * MetricLimits::TOLERANCE { needed.ceil() } else { 0.0 },
-            ..sample
-        })
-    }
-
-    /// Raises the numbers of droplets to those that would have kept the metrics at their targets.
-    fn with_shortage(&self, serving: &[Option<f64>]) -> Vec<Option<f64>> {
-        let policy = &self.context.cluster.policy;
-        let mut raised = serving.to_vec();
-        for metric in policy.targets.keys() {
-            let Some(series) = value::series(self.context.cluster, *metric, None) else { continue };
-            let needs = series.samples().iter().filter_map(|sample| self.needed(*metric, *sample));
-            let peaks = self.period.peaks(&Series::new(needs), serving.len(), Busy::High);
-            for (raised, needed) in raised.iter_mut().zip(peaks) {
-                *raised = raised.map(|count| count.max(needed.unwrap_or(0.0)));
-            }
-        }
-        raised
     }
 
     /// Returns the current value, or the one that was measured at the cursor.
@@ -374,7 +341,11 @@ impl<'a> Charts<'a> {
         guides: &[f64],
     ) {
         chart.draw(frame, heading, curve, guides);
-        if curve.values.iter().all(Option::is_none) {
+        self.draw_times(frame, chart, curve.values);
+    }
+
+    fn draw_times(&self, frame: &mut Frame, chart: &Chart, values: &[Option<f64>]) {
+        if values.iter().all(Option::is_none) {
             return;
         }
 

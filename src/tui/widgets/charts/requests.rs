@@ -4,22 +4,19 @@ use ratatui::Frame;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use super::Charts;
+use super::{Charts, MAX_LIMIT_FACTOR};
 use crate::model::cluster::{Busy, Metric};
 use crate::model::policy::{CapacityEstimate, format_estimate, format_rate};
 use crate::tui::widgets::chart::round_up;
 use crate::tui::widgets::graph::highest;
 use crate::tui::widgets::{Chart, Curve, Heading, end_with, value};
 
-/// Above this multiple of the highest traffic, the line would flatten the traffic.
-const MAX_LINE_FACTOR: f64 = 3.0;
-
 impl Charts<'_> {
     pub(super) fn requests(&self, frame: &mut Frame, chart: &Chart, capacity: &CapacityEstimate) {
         let theme = self.context.theme();
         let series = value::total(self.context.cluster, Metric::Requests);
         let rates = self.period.values(&series, chart.capacity(), Busy::High);
-        let limits = self.limits(chart, capacity, highest(&rates) * MAX_LINE_FACTOR);
+        let limits = self.limits(chart, capacity, highest(&rates) * MAX_LIMIT_FACTOR);
         let top = round_up(highest(&rates).max(highest(&limits)).max(1.0) * 1.05);
 
         let now = Span::styled(format_rate(capacity.traffic.rate), theme.calm).bold();
