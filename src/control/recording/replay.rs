@@ -2,6 +2,7 @@
 //! its deleted droplets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use jiff::Timestamp;
 
@@ -24,7 +25,7 @@ pub struct Playback {
     pub covered: Vec<[Timestamp; 2]>,
     /// The recorded periods in which the health of some droplet was unknown, in seconds.
     pub unchecked: Vec<[i64; 2]>,
-    /// The means over all droplets, if any was deleted.
+    /// The means over the droplets in the load balancer, if any was deleted or outside it.
     pub means: BTreeMap<Metric, Series>,
     /// The errors, the response time and all requests of the load balancer.
     pub traffic: BTreeMap<Metric, Series>,
@@ -56,6 +57,14 @@ impl Lane {
             .max()
     }
 
+    fn was_outside(&self) -> bool {
+        self.spans.iter().any(|(_, state)| *state == LaneState::Outside)
+    }
+
+    fn is_outside_at(&self, at: Timestamp) -> bool {
+        self.condition(at, at + Duration::from_secs(1)) == Some(LaneState::Outside)
+    }
+
     /// Notes that the droplet was seen in a state, which may continue its last span.
     fn add_span(&mut self, [start, end]: [Timestamp; 2], state: LaneState) {
         self.gone_by = None;
@@ -77,11 +86,11 @@ impl Playback {
         final_logs.stable_sort_by_key(|logs| logs.at);
 
         let lanes = lanes(recording);
-        let has_deleted = lanes.iter().any(|lane| lane.gone_by.is_some());
+        let has_absent = lanes.iter().any(|lane| lane.gone_by.is_some() || lane.was_outside());
         let mut means = BTreeMap::new();
         for (&metric, series) in &history.cluster {
-            if has_deleted && metric.scope() == Scope::Droplet {
-                means.insert(metric, mean(metric, series, recording, history));
+            if has_absent && metric.scope() == Scope::Droplet {
+                means.insert(metric, mean(metric, series, &lanes, recording, history));
             }
         }
 
@@ -196,10 +205,12 @@ fn add_refreshes(lanes: &mut BTreeMap<u64, Lane>, recording: &RecordedPeriod) {
     }
 }
 
-/// Returns the mean at the times of `known`, with the droplets that only the recording has.
+/// Returns the mean at the times of `known`, with the droplets that only the recording has, and
+/// without those that were outside the load balancer.
 fn mean(
     metric: Metric,
     known: &Series,
+    lanes: &[Lane],
     recording: &RecordedPeriod,
     history: &PastMetrics,
 ) -> Series {
@@ -208,8 +219,10 @@ fn mean(
 
     let mut totals: Vec<Total> =
         known.samples().iter().map(|sample| Total { at: sample.at, sum: 0.0, count: 0 }).collect();
+    let lanes: BTreeMap<u64, &Lane> = lanes.iter().map(|lane| (lane.droplet.id, lane)).collect();
     for id in ids {
-        DropletValues::new(id, metric, recording, history).add_to(&mut totals);
+        let lane = lanes.get(&id).copied();
+        DropletValues::new(id, metric, recording, history).add_to(&mut totals, lane);
     }
 
     totals.retain(|total| total.count > 0);
@@ -248,11 +261,12 @@ impl<'a> DropletValues<'a> {
         }
     }
 
-    fn add_to(&self, totals: &mut [Total]) {
+    fn add_to(&self, totals: &mut [Total], lane: Option<&Lane>) {
         let Some([first_at, last_at]) = self.period() else { return };
         let start = totals.partition_point(|total| total.at < first_at);
         for total in totals[start..].iter_mut().take_while(|total| total.at <= last_at) {
-            if let Some(value) = self.at(total.at) {
+            let is_outside = lane.is_some_and(|lane| lane.is_outside_at(total.at));
+            if !is_outside && let Some(value) = self.at(total.at) {
                 total.sum += value;
                 total.count += 1;
             }

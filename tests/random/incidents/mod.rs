@@ -418,6 +418,24 @@ async fn the_title_of_an_incident_counts_the_droplets_that_its_story_names() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_recorded_mean_leaves_out_a_droplet_that_is_out() {
+    let night = Night::start("").await;
+    let clone = night.world.with(|world| world.droplets().nth(1).unwrap().id);
+    night.request(Change::Detach(dropscale::cluster::DropletId(clone))).await;
+    night.change("web002", 30, World::delete_by_hand).await;
+
+    let mut screen = night.morning().await.screen;
+    let mut cpu_after = |keys: &str| -> u8 {
+        screen.keys(keys);
+        let text = screen.text();
+        text.split_once("╭ CPU ").unwrap().1.split_once('%').unwrap().0.parse().unwrap()
+    };
+    let [now, earlier] = ["ic", "hhhhhhhhhh"].map(&mut cpu_after);
+    assert!(now.abs_diff(earlier) <= 3, "{}", screen.text());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_gap() {
     let mut night = Night::start("").await;
     night.stop_service().await;
