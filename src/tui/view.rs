@@ -116,8 +116,7 @@ pub trait View {
 
     /// The logs that belong to what it shows.
     fn log_scope(&self, context: &Context) -> LogScope {
-        let moment = context.past().and_then(Live::moment).or(context.settings.cursor);
-        LogScope { droplet: self.selection(), moment, ..LogScope::default() }
+        LogScope { droplet: self.selection(), moment: context.moment(), ..LogScope::default() }
     }
 
     /// The moment whose recorded programs it shows.
@@ -216,6 +215,11 @@ impl<'a> Context<'a> {
     /// Returns the live samples if an earlier moment is shown.
     pub fn past(&self) -> Option<&'a Live> {
         self.live.filter(|live| live.timeline.is_past())
+    }
+
+    /// Returns the earlier moment to which the live samples or the cursor have been moved.
+    pub(crate) fn moment(&self) -> Option<Timestamp> {
+        self.past().and_then(Live::moment).or(self.settings.cursor)
     }
 
     /// Returns a droplet of the cluster. In the past, it may have been removed since.

@@ -8,11 +8,11 @@ use super::{Viewpoint, harm};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Advice, Metric};
 use crate::model::findings::Level;
-use crate::model::policy::{Fit, ScalingAction};
+use crate::model::policy::ScalingAction;
 use crate::tui::status::Status;
+use crate::tui::status::figures::Figures;
 use crate::tui::status::health::outdated_for;
 use crate::tui::view::Context;
-use crate::tui::widgets::Value;
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
@@ -81,8 +81,8 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
     let context = viewpoint.context;
     let status = Status::of_cluster_without_problems(context);
     let mut row = start(status.level, &capitalize(&status.text), context);
-    let Some(observation) = &context.cluster.observation else { return row };
-    let serving = observation.serving().count();
+    let figures = Figures::now(context);
+    let serving = figures.serving().unwrap_or(0);
     if serving == 0 {
         return row;
     }
@@ -93,10 +93,10 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
     } else {
         format!("{serving} serving")
     };
-    let cpu = Value::of_cluster(context, Metric::Cpu);
+    let cpu = figures.mean(Metric::Cpu);
     if !is_load_quoted
         && cpu.is_current
-        && !is_of_other_count(serving, context)
+        && (cpu.is_live || !is_of_other_count(serving, context))
         && let Some(percent) = cpu.get()
     {
         droplets = format!("{droplets} at {} CPU", Metric::Cpu.format(percent));
@@ -108,32 +108,15 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
         // Room for more traffic would contradict a title such as "Too few droplets".
         return row;
     }
-    // After a jump of cheap requests, the estimate can lag behind a cluster that copes well.
-    if let Some(capacity) = context.capacity()
-        && capacity.fit(capacity.traffic.rate, capacity.serving) != Fit::Overloaded
-        && !is_overtaken(capacity.total() / capacity.traffic.rate, context)
-    {
-        row.continue_with(Priority::High, format!(", with {}", capacity.describe_spare_room()));
+    if let Some(room) = figures.describe_room() {
+        row.continue_with(Priority::High, format!(", with {room}"));
     }
     row
 }
 
 /// Returns true if the CPU usage was measured before droplets joined or left.
 fn is_of_other_count(serving: usize, context: &Context) -> bool {
-    if Value::live_mean(context, Metric::Cpu).is_some() {
-        return false;
-    }
     let Some(observation) = &context.cluster.observation else { return false };
     let newest = observation.history.iter().rfind(|it| it.values.contains_key(&Metric::Cpu));
     newest.is_some_and(|sample| (sample.serving - serving as f64).abs() >= 0.5)
-}
-
-/// Returns true if the live CPU usage already rules out this many times the traffic. The load
-/// balancer's count is older.
-fn is_overtaken(factor: f64, context: &Context) -> bool {
-    /// A part of the CPU usage does not grow with the traffic.
-    const TOLERANCE: f64 = 1.2;
-
-    let live_percent = Value::live_mean(context, Metric::Cpu).and_then(|cpu| cpu.get());
-    live_percent.is_some_and(|percent| percent * factor > 100.0 * TOLERANCE)
 }

@@ -41,6 +41,15 @@ impl LargeChart {
         Self { metric, cursor: TimeCursor::default() }
     }
 
+    fn subject(&self, context: &Context) -> ChartSubject {
+        let is_decisive = context.cluster.policy.metrics().any(|metric| metric == self.metric);
+        if self.metric.is_total() && !is_decisive {
+            ChartSubject::Total(self.metric)
+        } else {
+            ChartSubject::Metric(self.metric)
+        }
+    }
+
     fn next_metric(&mut self, context: &Context, step: usize) {
         let metrics = metrics(context);
         let here = metrics.iter().position(|metric| *metric == self.metric).unwrap_or(0);
@@ -71,15 +80,17 @@ impl View for LargeChart {
             KeyAction::Up => self.next_metric(context, metrics(context).len().saturating_sub(1)),
             KeyAction::Down => self.next_metric(context, 1),
             action if action.is_navigation() => {
-                return Some(vec![Effect::SetCursor(self.cursor.moved(action, context))]);
+                let at = self.cursor.moved(action, self.subject(context), context);
+                return Some(vec![Effect::SetCursor(at)]);
             }
             _ => return None,
         }
         Some(Vec::new())
     }
 
-    fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
-        if let Target::Time(at) = target { vec![Effect::SetCursor(Some(at))] } else { Vec::new() }
+    fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
+        let Target::Time(at) = target else { return Vec::new() };
+        vec![Effect::SetCursor(Some(self.cursor.peak_near(at, self.subject(context), context)))]
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
@@ -102,13 +113,7 @@ impl View for LargeChart {
             Layout::vertical([Constraint::Fill(1), Constraint::Length(serving)]).areas(area);
 
         let charts = Charts::new(context);
-        let is_decisive = context.cluster.policy.metrics().any(|metric| metric == self.metric);
-        let subject = if self.metric.is_total() && !is_decisive {
-            ChartSubject::Total(self.metric)
-        } else {
-            ChartSubject::Metric(self.metric)
-        };
-        let values = charts.draw(frame, chart, subject);
+        let values = charts.draw(frame, chart, self.subject(context));
         if has_room_for_droplets {
             charts.draw(frame, capacity, ChartSubject::Droplets);
         }

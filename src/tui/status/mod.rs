@@ -3,6 +3,7 @@
 pub(super) mod assessed;
 pub(super) mod autoscaling;
 pub(super) mod connecting;
+pub(super) mod figures;
 pub(super) mod health;
 pub(super) mod removal;
 pub(super) mod waiting;

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use ratatui::layout::Rect;
 
-use super::Period;
+use super::{ChartSubject, Period};
 use crate::config::keymap::KeyAction;
 use crate::tui::view::{Context, Target};
 
@@ -17,8 +17,13 @@ pub struct TimeCursor {
 }
 
 impl TimeCursor {
-    /// Returns the time to which a key moves it.
-    pub fn moved(self, action: KeyAction, context: &Context) -> Option<Timestamp> {
+    /// Returns the time to which a key moves it in the chart of a subject.
+    pub fn moved(
+        self,
+        action: KeyAction,
+        subject: ChartSubject,
+        context: &Context,
+    ) -> Option<Timestamp> {
         let period = Period::new(context);
         // The present is one past the last column. It has no start, so moving there removes the
         // cursor.
@@ -35,7 +40,12 @@ impl TimeCursor {
             KeyAction::First => 0,
             _ => present,
         };
-        period.start_of(column, self.columns)
+        Some(self.peak_near(period.start_of(column, self.columns)?, subject, context))
+    }
+
+    /// Returns the time of the peak that the chart of a subject shows in the column of a moment.
+    pub fn peak_near(self, at: Timestamp, subject: ChartSubject, context: &Context) -> Timestamp {
+        subject.peak_near(at, Period::new(context), self.columns, context)
     }
 
     /// Makes the times of a chart clickable, and notes how many there are.

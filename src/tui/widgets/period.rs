@@ -79,6 +79,24 @@ impl Period {
         Timestamp::from_millisecond(number.saturating_mul(length)).ok()
     }
 
+    /// Returns the time of the busiest sample in the column of a moment, or else that moment. A
+    /// cursor that stands there shows the peak that is drawn.
+    pub fn peak_near(
+        self,
+        at: Timestamp,
+        columns: usize,
+        series: &Series,
+        busy: Busy,
+    ) -> Timestamp {
+        let length = self.column_ms(columns);
+        let column = |at: Timestamp| at.as_millisecond().div_euclid(length);
+        let within = series.samples().iter().filter(|sample| column(sample.at) == column(at));
+        let by_value = |left: &&Sample, right: &&Sample| left.value.total_cmp(&right.value);
+        let peak =
+            if busy == Busy::High { within.max_by(by_value) } else { within.min_by(by_value) };
+        peak.map_or(at, |sample| sample.at)
+    }
+
     /// Returns at most this many round times in the period.
     pub fn ticks(self, count: usize, zone: &TimeZone) -> Vec<Timestamp> {
         const MINUTES: [i64; 13] = [1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720, 1440, 2880];
@@ -185,6 +203,16 @@ impl Period {
     }
 }
 
+/// Returns the value of the sample that covers a moment. A sample is the mean of the time before it.
+pub fn value_at(series: &Series, at: Timestamp) -> Option<f64> {
+    if let Some(value) = series.at(at) {
+        return Some(value);
+    }
+    let samples = series.samples();
+    let (earlier, later) = samples.split_at(samples.partition_point(|sample| sample.at < at));
+    Period::estimate(earlier, later, at.as_millisecond(), |_, after, _| after.value)
+}
+
 fn step_covering(duration: Duration) -> Option<Duration> {
     STEPS.into_iter().map(Duration::from_secs).find(|step| *step >= duration)
 }
@@ -275,6 +303,19 @@ mod tests {
         ]);
         let expected = [0.0, 1.0, 2.0, 3.0, 4.0, 3.0, 2.0, 1.0, 1.0, 2.0].map(Some);
         assert_eq!(period(6_599).values(&series, 10, Busy::High), expected);
+    }
+
+    #[test]
+    fn a_cursor_finds_the_peak_of_its_column_and_the_sample_that_covers_it() {
+        let series = series(&[(6_000, 1.0), (6_020, 9.0), (6_040, 2.0), (6_060, 4.0)]);
+        let peak_near = |second, busy| period(6_599).peak_near(at(second), 10, &series, busy);
+        assert_eq!(peak_near(6_000, Busy::High), at(6_020));
+        assert_eq!(peak_near(6_059, Busy::Low), at(6_000));
+        assert_eq!(peak_near(6_300, Busy::High), at(6_300));
+
+        let values =
+            [5_000, 6_010, 6_020, 6_070, 6_500].map(|second| value_at(&series, at(second)));
+        assert_eq!(values, [None, Some(9.0), Some(9.0), Some(4.0), None]);
     }
 
     #[test]

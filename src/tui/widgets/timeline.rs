@@ -16,6 +16,7 @@ use super::lanes::{GAP, LaneRow, LaneRows};
 use super::{ChartSubject, Period, note, panel, value};
 use crate::model::cluster::{Busy, DropletId, Metric, Series, elapsed, format_duration};
 use crate::tui::format::{UNKNOWN, fit};
+use crate::tui::status::figures::Figures;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 
@@ -52,18 +53,7 @@ struct Strip<'a> {
 impl<'a> Strip<'a> {
     /// Returns `None` if there are no samples.
     fn new(subject: ChartSubject, context: &Context<'a>) -> Option<Self> {
-        let cluster = context.cluster;
-        let series = match subject {
-            ChartSubject::Droplets => Cow::Borrowed(&cluster.history.serving),
-            ChartSubject::Total(metric) => match recorded_series(context, metric) {
-                Some(recorded) if metric == Metric::Requests => Cow::Borrowed(recorded),
-                _ => Cow::Owned(value::total(cluster, metric)),
-            },
-            ChartSubject::Metric(metric) => match recorded_series(context, metric) {
-                Some(recorded) => Cow::Borrowed(recorded),
-                None => Cow::Borrowed(value::series(cluster, metric, None)?),
-            },
-        };
+        let series = subject.series(context)?;
         if series.is_empty() {
             return None;
         }
@@ -79,13 +69,12 @@ impl<'a> Strip<'a> {
         Some(Self { name, series, subject })
     }
 
-    /// Returns the value that was measured in the column of a moment.
-    fn value_at(&self, at: Timestamp, period: Period, columns: usize) -> Option<f64> {
-        let peaks = match self.subject {
-            ChartSubject::Droplets => period.counts(&self.series, columns),
-            _ => period.peaks(&self.series, columns, Busy::High),
-        };
-        peaks[period.column_of(at, columns)?]
+    fn value(&self, figures: Figures) -> Option<f64> {
+        match self.subject {
+            ChartSubject::Droplets => figures.serving().map(|count| count as f64),
+            ChartSubject::Total(metric) => figures.total(metric).get(),
+            ChartSubject::Metric(metric) => figures.mean(metric).get(),
+        }
     }
 
     fn format(&self, value: f64) -> String {
@@ -213,6 +202,12 @@ impl Timeline {
         }
     }
 
+    /// Returns the time of the most errors in the column of a moment, or else that moment.
+    pub fn worst_near(&self, at: Timestamp, context: &Context) -> Timestamp {
+        let errors = ChartSubject::Metric(Metric::Errors);
+        errors.peak_near(at, self.period(context), self.columns, context)
+    }
+
     /// Returns how much of the room it can use.
     pub fn height(&self, context: &Context, room: u16) -> u16 {
         let lanes = LaneRows::new(context, self.period(context)).count().min(MAX_LANES);
@@ -303,8 +298,7 @@ impl Timeline {
         let graph_area = beside_label(area, label_width);
 
         let name = Span::styled(fit(strip.name, usize::from(label_width) - 1), theme.label);
-        let moment = self.cursor.unwrap_or(period.end);
-        let number = match strip.value_at(moment, period, graph_area.width.into()) {
+        let number = match strip.value(Figures::at(context, self.cursor)) {
             Some(value) => Span::styled(strip.format(value), strip.style(value, context)),
             None => Span::styled(UNKNOWN, theme.label),
         };
@@ -400,7 +394,7 @@ fn draw_time(frame: &mut Frame, values: Rect, x: u16, text: &Span) {
 /// Returns the charts that have a source, the most important first.
 fn strips<'a>(context: &Context<'a>, has_lanes: bool) -> Vec<Strip<'a>> {
     let mut subjects = Vec::new();
-    if recorded_series(context, Metric::Requests).is_some() {
+    if context.recorded.is_some_and(|past| past.replay.traffic.contains_key(&Metric::Requests)) {
         subjects.push(ChartSubject::Total(Metric::Requests));
     } else {
         subjects.extend(ChartSubject::traffic(context));
@@ -415,9 +409,4 @@ fn strips<'a>(context: &Context<'a>, has_lanes: bool) -> Vec<Strip<'a>> {
         subjects.extend([ChartSubject::Droplets, errors, response_time, cpu]);
     }
     subjects.into_iter().filter_map(|subject| Strip::new(subject, context)).collect()
-}
-
-fn recorded_series<'a>(context: &Context<'a>, metric: Metric) -> Option<&'a Series> {
-    let replay = &context.recorded?.replay;
-    replay.traffic.get(&metric).or(replay.means.get(&metric))
 }

@@ -1,5 +1,7 @@
 //! The current value of a metric.
 
+use std::borrow::Cow;
+
 use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
@@ -7,7 +9,7 @@ use ratatui::text::Span;
 use super::live::gauge_style;
 use crate::control::worker::ClusterState;
 use crate::io::live::{Gauge, Silence};
-use crate::model::cluster::{Busy, Member, Metric, Sample, Series, elapsed};
+use crate::model::cluster::{Busy, Member, Metric, Sample, Scope, Series, elapsed};
 use crate::model::policy::Harm;
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
@@ -21,7 +23,7 @@ pub struct Value {
     number: Option<f64>,
     /// False if newer data should have arrived by now.
     pub is_current: bool,
-    is_live: bool,
+    pub is_live: bool,
 }
 
 impl Value {
@@ -43,7 +45,11 @@ impl Value {
         }
     }
 
-    /// Returns the value that the cluster's chart shows.
+    pub fn measured(metric: Metric, number: Option<f64>) -> Self {
+        Self { metric, number, is_current: true, is_live: false }
+    }
+
+    /// Returns the present value of the cluster.
     pub fn of_cluster(context: &Context, metric: Metric) -> Self {
         let from_api = Self::new(context, metric, None);
         if !from_api.is_current {
@@ -68,10 +74,10 @@ impl Value {
         }
     }
 
-    /// Returns the mean of the live values of the serving droplets, while there are any.
+    /// Returns the mean of the live values of the serving droplets, while they show the present.
     pub fn live_mean(context: &Context, metric: Metric) -> Option<Self> {
         // The chart of disks shows the fullest one.
-        if metric == Metric::Disk {
+        if metric == Metric::Disk || context.past().is_some() {
             return None;
         }
         let timeline = &context.live?.timeline;
@@ -156,6 +162,32 @@ pub fn series<'a>(
         Some(member) => cluster.history.droplets.get(&member.droplet.id)?.get(&metric),
         None => cluster.history.cluster.get(&metric),
     }
+}
+
+/// Returns the history of a metric for the serving droplets. The API's samples include droplets that
+/// were out, and lack deleted ones. The recording corrects that, or else the samples of decisions do.
+pub fn means<'a>(context: &Context<'a>, metric: Metric) -> Option<Cow<'a, Series>> {
+    let replay = context.recorded.map(|past| &past.replay);
+    let recorded = replay.and_then(|replay| replay.means.get(&metric));
+    let mut means = Cow::Borrowed(recorded.or_else(|| series(context.cluster, metric, None))?);
+    if metric.scope() != Scope::Droplet {
+        return Some(means);
+    }
+
+    let mut corrections = Vec::new();
+    for load in context.cluster.observation.iter().flat_map(|seen| &seen.history) {
+        let is_recorded = recorded.is_some() && replay.is_some_and(|it| it.covers(load.at));
+        if !is_recorded
+            && means.at(load.at).is_some()
+            && let Some(mean) = load.values.get(&metric)
+        {
+            corrections.push(Sample { at: load.at, value: mean.value });
+        }
+    }
+    if !corrections.is_empty() {
+        means.to_mut().merge(corrections);
+    }
+    Some(means)
 }
 
 /// Returns the number of droplets that served at a time.

@@ -321,7 +321,8 @@ fn the_past_has_the_droplets_and_the_logs_of_that_moment() {
     screen.expect_absent("web003");
     screen.keys(" h");
     screen.press(KeyCode::PageUp);
-    screen.expect("○ removed");
+    screen.expect("now removed");
+    assert_eq!(screen.text().matches("● serving").count(), 4, "{}", screen.text());
     screen.expect("convert 56%");
     let [Task::ReadLogs(Some(request))] = &screen.keys("T")[..] else { panic!("no logs") };
     assert_eq!(request.query.end, LogEnd::At("2025-11-24T11:59:33Z".parse().unwrap()));

@@ -374,3 +374,17 @@ fn errors_are_red_on_every_tab_and_none_are_a_quiet_baseline() {
         assert!(colours(0.0).contains(&theme.border.fg), "{key}");
     }
 }
+
+#[test]
+fn the_chart_of_a_mean_leaves_out_a_droplet_that_did_not_serve() {
+    let mut state = super::headline::with_targets(Fixture::new(3), &[(52.0, 150.0); 8]);
+    let cluster = &mut state.clusters[0];
+    let loads = &cluster.observation.as_ref().unwrap().history;
+    let of_all_droplets = loads.iter().map(|load| Sample { at: load.at, value: 46.0 });
+    Arc::make_mut(&mut cluster.history).cluster.insert(Metric::Cpu, Series::new(of_all_droplets));
+
+    let mut screen = Screen::with(state, fixtures::options(), (120, 36));
+    screen.keys("c");
+    screen.press(KeyCode::PageUp);
+    screen.expect("╭ CPU 52% at ");
+}

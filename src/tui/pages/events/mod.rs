@@ -396,7 +396,8 @@ impl View for EventsPage {
             KeyAction::Left | KeyAction::Right => {
                 let cursor =
                     self.timeline.moved(self.cursor(context), action == KeyAction::Right, context);
-                Some(self.move_cursor(cursor, context))
+                let worst = cursor.map(|at| self.timeline.worst_near(at, context));
+                Some(self.move_cursor(worst, context))
             }
             _ => {
                 let has_moved = self.selection.handle_key(action, &ids);
@@ -409,7 +410,9 @@ impl View for EventsPage {
         match target {
             Target::Row(id) if self.selection.select(id) => self.open_selected(context),
             Target::Row(_) => self.follow_selection(context),
-            Target::Time(at) => self.move_cursor(Some(at), context),
+            Target::Time(at) => {
+                self.move_cursor(Some(self.timeline.worst_near(at, context)), context)
+            }
             _ => Vec::new(),
         }
     }

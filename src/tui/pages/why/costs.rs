@@ -106,10 +106,8 @@ fn needed_droplets(context: &Context) -> Series {
     let policy = &context.cluster.policy;
     let mut needed = BTreeMap::new();
     for metric in policy.targets.keys() {
-        // The API forgets the metrics of deleted droplets.
-        let recorded = context.recorded.and_then(|past| past.replay.means.get(metric));
-        let series = recorded.or_else(|| value::series(context.cluster, *metric, None));
-        for sample in series.into_iter().flat_map(Series::samples) {
+        let Some(means) = value::means(context, *metric) else { continue };
+        for sample in means.samples() {
             if let Some(serving) = value::serving_at(context.cluster, sample.at)
                 && let Some(count) = droplets_as_planned(policy, *metric, sample.value, serving)
             {

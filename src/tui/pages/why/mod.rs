@@ -76,6 +76,10 @@ impl Panel {
     }
 }
 
+fn chart_subject(context: &Context) -> ChartSubject {
+    ChartSubject::traffic(context).unwrap_or(ChartSubject::Droplets)
+}
+
 fn problem_list(context: &Context) -> Panel {
     let mut lines = Vec::new();
     if let Some((level, error)) = connection_problem(context.cluster) {
@@ -204,14 +208,16 @@ impl View for WhyPage {
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         if matches!(action, KeyAction::Left | KeyAction::Right) {
-            return Some(vec![Effect::SetCursor(self.cursor.moved(action, context))]);
+            let at = self.cursor.moved(action, chart_subject(context), context);
+            return Some(vec![Effect::SetCursor(at)]);
         }
         self.scroll = scrolled(self.scroll, action, PAGE_ROWS)?;
         Some(Vec::new())
     }
 
-    fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
-        if let Target::Time(at) = target { vec![Effect::SetCursor(Some(at))] } else { Vec::new() }
+    fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
+        let Target::Time(at) = target else { return Vec::new() };
+        vec![Effect::SetCursor(Some(self.cursor.peak_near(at, chart_subject(context), context)))]
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
@@ -241,8 +247,7 @@ impl View for WhyPage {
         let [chart, rest] =
             Layout::vertical([Constraint::Length(chart_rows), Constraint::Fill(1)]).areas(below);
         if !chart.is_empty() {
-            let subject = ChartSubject::traffic(context).unwrap_or(ChartSubject::Droplets);
-            let values = Charts::new(context).draw(frame, chart, subject);
+            let values = Charts::new(context).draw(frame, chart, chart_subject(context));
             self.cursor.place(context, values);
         }
         self.draw_panels(frame, rest, context, arrange(context, rest));

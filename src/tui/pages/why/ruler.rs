@@ -13,6 +13,7 @@ use crate::model::policy::{
 };
 use crate::tui::format::clock;
 use crate::tui::status::autoscaling::format_end;
+use crate::tui::status::figures::Figures;
 use crate::tui::view::Context;
 use crate::util::amount::plural;
 
@@ -28,8 +29,8 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     let Some(ruler) = context.cluster.ruler() else {
         return Panel::default();
     };
-    let capacity =
-        context.capacity().filter(|it| ruler.metric.is_none() && it.credible_total().is_some());
+    let figures = Figures::now(context);
+    let capacity = figures.capacity().filter(|_| ruler.metric.is_none());
 
     let highest =
         [ruler.removal.mark, ruler.addition.mark].into_iter().flatten().fold(ruler.now, f64::max);
@@ -46,7 +47,8 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
         (None, Some(capacity)) => describe_source(&capacity),
         (None, None) => "requests".to_owned(),
     };
-    Panel { note, ..Panel::new(&plural(decision.serving, "droplet"), lines) }
+    let title = plural(figures.serving().unwrap_or(decision.serving), "droplet");
+    Panel { note, ..Panel::new(&title, lines) }
 }
 
 fn describe_source(capacity: &CapacityEstimate) -> String {

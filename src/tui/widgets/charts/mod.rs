@@ -3,6 +3,8 @@
 mod guide;
 mod requests;
 
+use std::borrow::Cow;
+
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -12,10 +14,11 @@ use ratatui::text::{Line, Span};
 use self::guide::Guide;
 use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, highest};
-use super::{Period, RunningOperation, Value, end_with, value};
+use super::{Period, RunningOperation, Value, end_with, value, value_at};
 use crate::model::cluster::{Busy, Member, Metric, Series};
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::autoscaling::format_end;
+use crate::tui::status::figures::Figures;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
@@ -52,6 +55,31 @@ impl ChartSubject {
         }
         is_known(Metric::OutboundBandwidth).then_some(Self::Metric(Metric::OutboundBandwidth))
     }
+
+    /// Returns its history, from the recording if that has more.
+    pub(super) fn series<'a>(self, context: &Context<'a>) -> Option<Cow<'a, Series>> {
+        let recorded = |metric| context.recorded?.replay.traffic.get(&metric).map(Cow::Borrowed);
+        match self {
+            Self::Droplets => Some(Cow::Borrowed(&context.cluster.history.serving)),
+            Self::Total(metric) => {
+                recorded(metric).or_else(|| Some(Cow::Owned(value::total(context.cluster, metric))))
+            }
+            Self::Metric(metric) if metric.is_total() => value::means(context, metric),
+            Self::Metric(metric) => recorded(metric).or_else(|| value::means(context, metric)),
+        }
+    }
+
+    /// Returns the time of its peak in the column of a moment, or else that moment.
+    pub(super) fn peak_near(
+        self,
+        at: Timestamp,
+        period: Period,
+        columns: usize,
+        context: &Context,
+    ) -> Timestamp {
+        let busy = if let Self::Metric(metric) = self { metric.busy() } else { Busy::High };
+        self.series(context).map_or(at, |series| period.peak_near(at, columns, &series, busy))
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -66,8 +94,8 @@ struct Marked {
 pub struct Charts<'a> {
     context: &'a Context<'a>,
     period: Period,
-    /// The time whose values are shown instead of the current ones.
-    cursor: Option<Timestamp>,
+    /// The values in the titles. Those of the past have a cursor.
+    figures: Figures<'a>,
     /// A part of the period that is marked, with its name.
     marked: Option<Marked>,
     ends_now: bool,
@@ -82,7 +110,7 @@ impl<'a> Charts<'a> {
         Self {
             context,
             period: Period::new(context),
-            cursor: context.settings.cursor,
+            figures: Figures::at(context, context.moment()),
             marked: None,
             ends_now,
             note: "",
@@ -126,33 +154,31 @@ impl<'a> Charts<'a> {
     pub fn metric(&self, frame: &mut Frame, area: Rect, metric: Metric, member: Option<&Member>) {
         let context = self.context;
         let chart = Chart::new(area, context);
-        let mut series = value::series(context.cluster, metric, member);
-        let mut current = Value::new(context, metric, member);
-        let mut note = self.note;
-
-        if member.is_none() {
-            // The API forgets the metrics of deleted droplets, but the recording keeps them.
-            if let Some(past) = context.recorded
-                && let Some(recorded) = past.replay.means.get(&metric)
-            {
-                series = Some(recorded);
+        let (series, current) = match member {
+            Some(_) => (
+                value::series(context.cluster, metric, member).map(Cow::Borrowed),
+                Value::new(context, metric, member),
+            ),
+            None => (value::means(context, metric), Figures::now(context).mean(metric)),
+        };
+        let shown = match (self.figures.moment, member) {
+            (None, _) => current,
+            (Some(_), None) => self.figures.mean(metric),
+            (Some(at), Some(_)) => {
+                Value::measured(metric, series.as_ref().and_then(|series| value_at(series, at)))
             }
-            // The rows of the droplets show live values then.
-            if self.ends_now
-                && let Some(live) = Value::live_mean(context, metric)
-            {
-                current = live;
-                note = "live";
-            }
-        }
+        };
 
         let heading = Heading {
             name: metric.title(),
-            value: self.value(&chart, series, metric, current.span(context)),
-            note: Line::styled(note, context.theme().label),
+            value: self.at_cursor(shown.span(context)),
+            note: Line::styled(
+                if shown.is_live { "live" } else { self.note },
+                context.theme().label,
+            ),
         };
         let values = match series {
-            Some(series) => self.period.values(series, chart.capacity(), metric.busy()),
+            Some(series) => self.period.values(&series, chart.capacity(), metric.busy()),
             None => Vec::new(),
         };
         self.draw_metric(frame, &chart, metric, heading, &end_with(values, current.get()));
@@ -235,10 +261,8 @@ impl<'a> Charts<'a> {
 
         let calm = self.context.theme().calm;
         let series = value::total(context.cluster, metric);
-        let current =
-            Value::new(context, metric, None).replace(series.last().map(|sample| sample.value));
         let name = if metric == Metric::Requests { "Requests" } else { metric.key() };
-        let value = self.value(chart, Some(&series), metric, current.span_in(context, calm));
+        let value = self.at_cursor(self.figures.total(metric).span_in(context, calm));
 
         let values = &self.period.values(&series, chart.capacity(), Busy::High);
         let curve =
@@ -251,11 +275,11 @@ impl<'a> Charts<'a> {
     fn droplets(&self, frame: &mut Frame, chart: &Chart) {
         let cluster = self.context.cluster;
         let style = self.context.theme().capacity;
-        let count = cluster.observation.as_ref().map(|observation| observation.serving().count());
+        let count = Figures::now(self.context).serving();
         let history = self.period.counts(&cluster.history.serving, chart.capacity());
         let counts = &end_with(history, count.map(|count| count as f64));
 
-        let value = self.at_cursor(Span::styled(self.describe_count(count), style).bold());
+        let value = self.at_cursor(Span::styled(self.describe_count(), style).bold());
         let heading = self.count_heading(chart, value);
 
         let most = highest(counts);
@@ -270,13 +294,12 @@ impl<'a> Charts<'a> {
     }
 
     /// Returns the number of serving droplets at the cursor, or else the current one.
-    fn describe_count(&self, current: Option<usize>) -> String {
+    fn describe_count(&self) -> String {
         let cluster = self.context.cluster;
-        if let Some(at) = self.cursor {
-            let count = value::serving_at(cluster, at);
-            return count.map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}"));
+        let Some(count) = self.figures.serving() else { return UNKNOWN.to_owned() };
+        if self.figures.moment.is_some() {
+            return count.to_string();
         }
-        let Some(count) = current else { return UNKNOWN.to_owned() };
 
         // During an outage, the number is outdated.
         let sign = if stale_for(cluster, self.context.now).is_some() { "~" } else { "" };
@@ -301,27 +324,8 @@ impl<'a> Charts<'a> {
         Heading { note, ..heading }
     }
 
-    /// Returns the current value, or the one that was measured at the cursor.
-    fn value(
-        &self,
-        chart: &Chart,
-        series: Option<&Series>,
-        metric: Metric,
-        current: Span<'static>,
-    ) -> Line<'static> {
-        let Some(at) = self.cursor else { return current.into() };
-        let columns = chart.graph.area.width.into();
-        let peak = match (series, self.period.column_of(at, columns)) {
-            (Some(series), Some(column)) => {
-                self.period.peaks(series, columns, metric.busy())[column]
-            }
-            _ => None,
-        };
-        self.at_cursor(number(peak, metric))
-    }
-
     fn at_cursor(&self, value: Span<'static>) -> Line<'static> {
-        let Some(at) = self.cursor else { return value.into() };
+        let Some(at) = self.figures.moment else { return value.into() };
         let time = Span::styled(format!(" at {}", self.time(at)), self.context.theme().warning);
         Line::from(vec![value, time])
     }
@@ -355,7 +359,7 @@ impl<'a> Charts<'a> {
         {
             chart.draw_span(frame, [index_of(start).unwrap_or(0), last], name);
         }
-        if let Some(index) = self.cursor.and_then(index_of) {
+        if let Some(index) = self.figures.moment.and_then(index_of) {
             chart.draw_cursor(frame, index);
         }
 

@@ -7,6 +7,7 @@ use ratatui::text::{Line, Span};
 use super::{Charts, MAX_LIMIT_FACTOR};
 use crate::model::cluster::{Busy, Metric};
 use crate::model::policy::{CapacityEstimate, format_estimate, format_rate};
+use crate::tui::format::UNKNOWN;
 use crate::tui::widgets::chart::round_up;
 use crate::tui::widgets::graph::highest;
 use crate::tui::widgets::{Chart, Curve, Heading, end_with, value};
@@ -19,14 +20,13 @@ impl Charts<'_> {
         let limits = self.limits(chart, capacity, highest(&rates) * MAX_LIMIT_FACTOR);
         let top = round_up(highest(&rates).max(highest(&limits)).max(1.0) * 1.05);
 
-        let now = Span::styled(format_rate(capacity.traffic.rate), theme.calm).bold();
-        let value = self.value(chart, Some(&series), Metric::Requests, now);
+        let rate =
+            self.figures.total(Metric::Requests).get().map_or(UNKNOWN.to_owned(), format_rate);
+        let value = self.at_cursor(Span::styled(rate, theme.calm).bold());
         let mut heading =
             Heading { name: "Requests", value, note: Line::styled(self.note, theme.label) };
-        if self.cursor.is_none()
-            && let Some(total) = capacity.credible_total()
-        {
-            self.add_total(&mut heading, chart, total);
+        if let Some(shown) = self.figures.capacity() {
+            self.add_total(&mut heading, chart, shown.total());
         }
 
         let style = &|index: usize, height| {

@@ -32,6 +32,7 @@ use crate::model::cluster::{
 use crate::model::findings::FindingKind;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
+use crate::tui::status::figures::Figures;
 use crate::tui::status::{Status, stale_for};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
@@ -265,11 +266,22 @@ impl<'a> DropletTable<'a> {
             Some(seen)
                 if self.context.cluster.group.is_none() && !self.context.lacks_balancer() =>
             {
-                count_by_stage(seen)
+                self.count_serving(seen)
             }
             _ => String::new(),
         };
         note(Span::styled(text, self.context.theme().label))
+    }
+
+    /// Only live samples take the rows into the past. A cursor leaves them in the present.
+    fn count_serving(&self, observation: &Observation) -> String {
+        let context = self.context;
+        if context.past().is_some() {
+            let serving = Figures::at(context, context.moment()).serving();
+            return serving.map(|count| format!("{count} serving")).unwrap_or_default();
+        }
+        let prefix = if context.settings.cursor.is_some() { "now " } else { "" };
+        format!("{prefix}{}", count_by_stage(observation))
     }
 
     fn explain_emptiness(&self) -> &'static str {
@@ -342,14 +354,16 @@ impl<'a> DropletTable<'a> {
         }
     }
 
-    /// Returns the status during an outage of the API, or of a droplet that only exists in the
-    /// past.
+    /// Returns the status at an earlier moment, or during an outage of the API.
     fn outdated_status(&self, member: &Member) -> Option<String> {
         let cluster = self.context.cluster;
-        if self.context.past().is_some()
-            && cluster.observation.as_ref()?.member(member.droplet.id).is_none()
-        {
-            return Some("○ removed".to_owned());
+        if let Some(live) = self.context.past() {
+            let text = match live.timeline.sample(&member.droplet) {
+                Ok(sample) if sample.is_serving => "● serving",
+                Ok(_) => "○ outside",
+                Err(_) => UNKNOWN,
+            };
+            return Some(text.to_owned());
         }
         let is_stale = stale_for(cluster, self.context.now).is_some();
         is_stale.then(|| format!("~ {}", Status::of_droplet(member, cluster).text))

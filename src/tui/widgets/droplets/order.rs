@@ -8,6 +8,7 @@ use crate::config::column::Column;
 use crate::model::cluster::{Member, Outliers};
 use crate::model::findings::Level;
 use crate::tui::status::Status;
+use crate::tui::status::figures::Figures;
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
 use crate::tui::widgets::live::level;
@@ -15,14 +16,8 @@ use crate::util::sort::Sort;
 use crate::util::text::contains_ignoring_case;
 
 /// Returns the droplets that match the filter. In the past, these are the droplets of that moment.
-pub(super) fn listed<'a>(context: &Context<'a>) -> Vec<&'a Member> {
-    let Some(observation) = context.cluster.observation.as_deref() else { return Vec::new() };
-    let mut members: Vec<&Member> = observation.members.iter().collect();
-    if let Some(live) = context.past() {
-        members.retain(|member| member.droplet.created_at.as_second() <= live.timeline.second);
-        let sampled = live.timeline.samples().map(|(track, _)| &*track.member);
-        members.extend(sampled.filter(|member| observation.member(member.droplet.id).is_none()));
-    }
+pub(super) fn listed<'a>(context: &'a Context<'a>) -> Vec<&'a Member> {
+    let mut members = Figures::at(context, context.moment()).members();
     let wanted = context.filter.trim().to_lowercase();
     members.retain(|member| matches(member, context, &wanted));
     members

@@ -147,17 +147,19 @@ impl DropletTable<'_> {
             status = Line::from(vec![" ".into(), self.status(member), " ".into()]);
         }
 
-        let mut version_label = String::new();
-        if has_version && let Some(version) = version(member, context) {
+        let mut remark = String::new();
+        if context.current_droplet(member.droplet.id).is_none() {
+            " now removed ".clone_into(&mut remark);
+        } else if has_version && let Some(version) = version(member, context) {
             let room = usize::from(area.width).saturating_sub(status.width() + AROUND_VERSION);
-            version_label = format!(" {} ", fit_name(&version, room));
+            remark = format!(" {} ", fit_name(&version, room));
         }
 
         let block = boxed_panel(theme, title)
             .border_style(self.border_style(member, is_selected))
             .title(cpu.right_aligned())
             .title_bottom(status)
-            .title_bottom(Line::from(version_label).right_aligned());
+            .title_bottom(Line::from(remark).right_aligned());
         frame.render_widget(block, area);
     }
 
