@@ -119,6 +119,11 @@ pub trait View {
         LogScope { droplet: self.selection(), moment: context.moment(), ..LogScope::default() }
     }
 
+    /// The earlier moment that it shows, which the headline then describes.
+    fn shown_moment(&self, context: &Context) -> Option<Timestamp> {
+        context.moment()
+    }
+
     /// The moment whose recorded programs it shows.
     fn moment(&self, _context: &Context) -> Option<Timestamp> {
         None

@@ -77,7 +77,7 @@ impl App {
             // The footer has to show these keys instead.
             move_navigation_to_front(&mut hints);
         }
-        draw_page(frame, body, *tab, view.as_mut(), &context);
+        draw_page(frame, body, *tab, view.as_mut(), &context, &latest);
         let mut keys = KeyContext::Page;
         if let Some(overlay) = &mut self.overlay {
             // Only what is in front can be clicked. A click beside a list closes it.
@@ -117,7 +117,14 @@ impl App {
     }
 }
 
-fn draw_page(frame: &mut Frame, area: Rect, tab: Tab, view: &mut dyn View, context: &Context) {
+fn draw_page(
+    frame: &mut Frame,
+    area: Rect,
+    tab: Tab,
+    view: &mut dyn View,
+    context: &Context,
+    latest: &Context,
+) {
     if view.shows_operation(context) {
         return view.draw(frame, area, context);
     }
@@ -125,11 +132,14 @@ fn draw_page(frame: &mut Frame, area: Rect, tab: Tab, view: &mut dyn View, conte
     // The page comes first, because the headline tells what the Logs tab finds while it draws.
     let [top, page] = headline::split(area);
     view.draw(frame, page, context);
-    headline::draw(
-        frame,
-        top,
-        Viewpoint { context, tab, selected: view.shown_selection(), width: top.width },
-    );
+    let viewpoint = Viewpoint { context, tab, selected: view.shown_selection(), width: top.width };
+    match view.shown_moment(context) {
+        Some(at) => {
+            let present = Viewpoint { context: latest, ..viewpoint };
+            headline::draw_past(frame, top, at, context, present);
+        }
+        None => headline::draw(frame, top, viewpoint),
+    }
 }
 
 /// Draws what had no room in the header at the end of the footer. Returns the room that is left.

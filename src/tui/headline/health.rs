@@ -76,6 +76,12 @@ pub fn describe_news(news: &News, viewpoint: Viewpoint<'_>) -> Row {
     row
 }
 
+/// Starts the row of a cluster without news.
+pub fn start_calm(context: &Context) -> Row {
+    let status = Status::of_cluster_without_problems(context);
+    start(status.level, &capitalize(&status.text), context)
+}
+
 /// Describes a cluster without news. The load is left to the second row if that quotes it.
 pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
     let context = viewpoint.context;

@@ -4,7 +4,7 @@
 //!
 //! `health` and `harm` write the first row, and `action` and `outlook` the second. `news` lists what
 //! is wrong, `taken_out` recalls a clone that is still out, `keys` names the key for a remedy, and
-//! `row` fits the parts into the width.
+//! `row` fits the parts into the width. Above a page that shows an earlier moment, `past` writes both.
 
 mod action;
 mod harm;
@@ -13,9 +13,11 @@ mod keys;
 mod log_finding;
 mod news;
 mod outlook;
+mod past;
 mod row;
 mod taken_out;
 
+use jiff::Timestamp;
 pub use keys::Named;
 pub(crate) use log_finding::LogFinding;
 pub use news::News;
@@ -57,6 +59,17 @@ pub fn split(area: Rect) -> [Rect; 2] {
 
 pub fn draw(frame: &mut Frame, area: Rect, viewpoint: Viewpoint<'_>) {
     frame.render_widget(Paragraph::new(Vec::from(rows(viewpoint))), area);
+}
+
+/// Draws the headline of a page that shows an earlier moment.
+pub fn draw_past(
+    frame: &mut Frame,
+    area: Rect,
+    at: Timestamp,
+    context: &Context,
+    present: Viewpoint<'_>,
+) {
+    frame.render_widget(Paragraph::new(Vec::from(past::rows(at, context, present))), area);
 }
 
 /// Returns what the rows name. That does not depend on the width.

@@ -111,6 +111,12 @@ impl Row {
         self.parts.push((Side::Right, part));
     }
 
+    /// Puts the parts of another row in front.
+    pub fn after(mut self, start: Self) -> Self {
+        self.parts.splice(..0, start.parts);
+        self
+    }
+
     pub fn named(&self) -> Named {
         let keys = self.parts.iter().flat_map(|(_, part)| part.keys.iter().copied());
         Named { keys: keys.collect(), subject: self.droplets.first().copied() }
@@ -121,6 +127,10 @@ impl Row {
         if !self.fit(width).right.spans.is_empty() {
             return Vec::new();
         }
+        self.take_right()
+    }
+
+    pub fn take_right(&mut self) -> Vec<Part> {
         let right = self.parts.extract_if(.., |(side, _)| *side == Side::Right);
         right.map(|(_, part)| part).collect()
     }

@@ -89,6 +89,20 @@ fn on_every_tab_the_named_key_acts_on_the_named_droplet() {
 }
 
 #[test]
+fn above_the_past_the_headline_still_names_the_key_for_the_present() {
+    for (fault, hint, change) in [
+        (crash as fn(&mut Member), "P powers it on", Change::PowerOn(clone(2))),
+        (take_out, "A puts it back", Change::Attach(clone(2))),
+    ] {
+        let mut screen = after(fault);
+        screen.keys("chhh");
+        let second_row = screen.text().lines().nth(2).unwrap().trim().to_owned();
+        assert!(second_row.starts_with("Now  ") && second_row.contains(hint), "{second_row}");
+        assert_eq!(screen.keys(&format!("{}y", &hint[..1])), [run(change)]);
+    }
+}
+
+#[test]
 fn harmless_keys_follow_the_headline_even_if_it_advises_another() {
     assert_eq!(after(fail_check).keys("Dy"), [run(Change::Detach(clone(2)))]);
     let tasks = after(fail_check).keys("S");

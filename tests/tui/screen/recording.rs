@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
+use dropscale::cluster::Responses;
 use dropscale::control::worker::{AppState, Event, EventKind, Witness};
 use dropscale::recording::{FinalLogs, LiveRecorder, Playback, find_incidents, read_live};
 use dropscale::tui::RecordedPast;
@@ -100,6 +101,32 @@ fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
     );
     screen.expect("CPU of each droplet");
     assert!(!tasks.iter().any(|task| matches!(task, Task::ReadLive(_))), "{tasks:?}");
+}
+
+#[test]
+fn a_replay_describes_its_moment_and_keeps_the_present_in_sight() {
+    let mut screen = night_at_the_runaway();
+    screen.keys("p");
+    let headline = |screen: &Screen| -> Vec<String> {
+        screen.text().lines().skip(1).take(2).map(|row| row.trim().to_owned()).collect()
+    };
+    let rows = headline(&screen);
+    let (time, moment) = rows[0].split_once("  ").unwrap();
+    screen.expect(&format!("at {time}"));
+    assert!(moment.contains("3 droplets at ") && !moment.contains("Healthy"), "{rows:?}");
+    assert_eq!(screen.text().matches("● serving").count(), 3, "{}", screen.text());
+    assert!(rows[1].starts_with("Now  ● Healthy  2 droplets"), "{rows:?}");
+    assert!(rows[1].ends_with("i returns"), "{rows:?}");
+
+    screen.update_observation(|seen| {
+        let failing =
+            Responses { at: seen.at, all: 1000.0, server_errors: 400.0, ..Responses::default() };
+        seen.responses = Some(vec![failing]);
+    });
+    assert_eq!(headline(&screen)[0], rows[0]);
+    screen.expect("Now  ✗ 40% of requests fail");
+    screen.keys("i");
+    assert!(headline(&screen)[0].starts_with("✗ 40% of requests fail"));
 }
 
 #[test]

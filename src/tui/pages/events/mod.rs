@@ -440,6 +440,10 @@ impl View for EventsPage {
         LogScope { droplet, moment: Some(moment), ..LogScope::default() }
     }
 
+    fn shown_moment(&self, context: &Context) -> Option<Timestamp> {
+        self.cursor(context)
+    }
+
     fn moment(&self, context: &Context) -> Option<Timestamp> {
         self.cursor(context)
     }

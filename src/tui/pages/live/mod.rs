@@ -3,6 +3,7 @@
 
 mod time_bar;
 
+use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 
@@ -114,6 +115,10 @@ impl View for LivePage {
 
     fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
         self.droplets.click(target, context)
+    }
+
+    fn shown_moment(&self, context: &Context) -> Option<Timestamp> {
+        context.past()?.moment()
     }
 
     fn droplet(&self) -> Option<DropletId> {

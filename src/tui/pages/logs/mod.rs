@@ -504,6 +504,10 @@ impl LogsPage {
 }
 
 impl View for LogsPage {
+    fn shown_moment(&self, _context: &Context) -> Option<Timestamp> {
+        self.scope.moment
+    }
+
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         let mut hints =
             if self.panels.has_focus() { self.panel_hints() } else { self.line_hints() };

@@ -1,0 +1,120 @@
+//! The headline above a page that shows the past. Its first row describes that moment, and its second
+//! one the present, so that nobody misses a new outage while reading about an old one.
+
+use jiff::Timestamp;
+use ratatui::text::Line;
+
+use super::action::Action;
+use super::news::News;
+use super::row::{Part, Priority, Row, title};
+use super::{Viewpoint, health};
+use crate::config::keymap::KeyContext;
+use crate::model::cluster::Metric;
+use crate::model::findings::Level;
+use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::tui::format::clock_or_day;
+use crate::tui::live::Live;
+use crate::tui::status::figures::Figures;
+use crate::tui::tab::Tab;
+use crate::tui::view::Context;
+use crate::util::amount::plural;
+
+/// The columns of a time, and the gap after it.
+const LABEL_WIDTH: usize = 10;
+
+/// Most sites always have fewer errors than this.
+const NOTABLE_ERROR_PERCENT: f64 = 1.0;
+
+/// `context` is that of the page, and `present` has the latest state.
+pub fn rows(at: Timestamp, context: &Context, present: Viewpoint<'_>) -> [Line<'static>; 2] {
+    let theme = context.theme();
+    let width = usize::from(present.width).saturating_sub(LABEL_WIDTH);
+    let with_label = |label: &str, row: Row| {
+        let mut line = row.fit(width).into_line(width, theme);
+        line.spans.insert(0, title(format!("{label:>8}  "), theme.warning));
+        line
+    };
+
+    let time = clock_or_day(at, context.now, &context.options.zone);
+    let present = Viewpoint { width: u16::try_from(width).unwrap_or(present.width), ..present };
+    [with_label(&time, describe_moment(at, context)), with_label("Now", describe_present(present))]
+}
+
+/// Says what was measured. The samples of a moment are too few to call it healthy.
+fn describe_moment(at: Timestamp, context: &Context) -> Row {
+    let figures = Figures::at(context, Some(at));
+    let mut row = describe_harm(figures, context).unwrap_or_else(|| Row::new(Part::none()));
+
+    let cpu = figures.mean(Metric::Cpu).get().map(|percent| Metric::Cpu.format(percent));
+    let load = match (figures.serving(), cpu) {
+        (Some(serving), Some(cpu)) => format!("{} at {cpu} CPU", plural(serving, "droplet")),
+        (Some(serving), None) => plural(serving, "droplet"),
+        (None, Some(cpu)) => format!("CPU {cpu}"),
+        (None, None) => "The load is unknown".to_owned(),
+    };
+    let load = Part::new(Priority::High, load);
+
+    if let Some(trouble) = find_trouble(at, context) {
+        row.add(Part::new(Priority::Key, trouble.to_owned()));
+        row.add_right(load);
+    } else {
+        row.add(load);
+    }
+    row
+}
+
+fn describe_harm(figures: Figures, context: &Context) -> Option<Row> {
+    let cluster = context.cluster;
+    if let Some(percent) = figures.mean(Metric::Errors).get() {
+        let is_severe = cluster.policy.warn_errors.is_some_and(|limit| percent > limit);
+        if is_severe || percent >= NOTABLE_ERROR_PERCENT {
+            let level = if is_severe { Level::Error } else { Level::Warning };
+            let words = format!("{} of requests failed", Metric::Errors.format(percent));
+            return Some(health::start(level, &words, context));
+        }
+    }
+
+    // For queue workers, full processors are normal.
+    let cpu_percent = figures.mean(Metric::Cpu).get()?;
+    if cluster.spec.has_load_balancer() && cpu_percent >= OVERLOADED_PERCENT {
+        return Some(health::start(Level::Warning, "Overloaded", context));
+    }
+    None
+}
+
+/// Returns the last thing that had gone wrong with a droplet, if the moment is part of an incident.
+fn find_trouble<'a>(at: Timestamp, context: &Context<'a>) -> Option<&'a str> {
+    let mut incidents = context.recorded?.incidents.iter();
+    let incident = incidents.rfind(|it| (it.period[0]..=it.period[1]).contains(&at))?;
+    let mut earlier = incident.steps.iter().filter(|step| step.at <= at);
+    let step = earlier.rfind(|step| step.droplet.is_some())?;
+    if step.level >= Level::Warning { Some(&step.text) } else { None }
+}
+
+/// Puts the two usual rows into one: the trouble, or else the health with what is going on.
+fn describe_present(viewpoint: Viewpoint<'_>) -> Row {
+    let context = viewpoint.context;
+    let mut row = match health::describe_trouble(viewpoint, &mut News::beside_harm(viewpoint)) {
+        Some(lead) => lead.row,
+        None => describe_calm_present(viewpoint),
+    };
+
+    // A replay refuses every change, because its droplets may be gone.
+    if context.live.is_some_and(Live::is_recorded) {
+        row.take_right();
+    }
+    let key = context.first_key(KeyContext::Page, Tab::Overview.key_action());
+    if !key.is_empty() && row.named().keys.is_empty() {
+        row.add_right(Part::of_key(&key, "returns", context.theme()));
+    }
+    row
+}
+
+fn describe_calm_present(viewpoint: Viewpoint<'_>) -> Row {
+    let action = Action::describe(viewpoint, None);
+    if action.is_idle() {
+        let is_load_quoted = false;
+        return health::describe_calm(viewpoint, is_load_quoted);
+    }
+    action.row.after(health::start_calm(viewpoint.context))
+}
