@@ -70,6 +70,7 @@ impl Story {
         let droplets = rng.u32(3..=4);
         let calm = Day::new(droplets, f64::from(rng.u32(42..56)), until + CALM_MINUTES);
         let mut day = Day { seed, min: rng.usize(1..=3), max: rng.usize(6..=9), ..calm };
+        day.has_default_timing = true;
         let during = |kind| Trouble::between(kind, from, until);
         match fault {
             Fault::FailingDroplet => day.troubles.push(during(Kind::Broken).on(VICTIM)),

@@ -265,6 +265,8 @@ pub struct Day {
     /// How long the troubles without a start have been there before the day.
     pub history_minutes: u32,
     pub reports: Reports,
+    /// Otherwise, dropscale polls less often than by default, which makes a day cheaper.
+    pub has_default_timing: bool,
 }
 
 impl Day {
@@ -288,6 +290,7 @@ impl Day {
             past_hours: 30,
             history_minutes: 14,
             reports: Reports::default(),
+            has_default_timing: false,
         }
     }
 
@@ -372,10 +375,11 @@ impl Day {
 
     pub fn setup(&self) -> ClusterSetup {
         let Self { min, max, .. } = self;
+        let timing = if self.has_default_timing { "" } else { "poll = '60s', step_poll = '15s'" };
         let text = format!(
             "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\n\
              clone_prefix = 'web'\nload_balancer = 'web-lb'\nmin = {min}\nmax = {max}\n\
-             timing = {{ poll = '60s', step_poll = '15s' }}\n{}",
+             timing = {{ {timing} }}\n{}",
             self.rule.settings()
         );
         let config = dropscale::config::parse_str(&text, "day").unwrap();
