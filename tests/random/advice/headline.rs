@@ -1,4 +1,4 @@
-//! Reads the headline from the text of the screen, without asking the program what it has meant.
+//! Reads the advice from the text of the screen, without asking the program what it has meant.
 
 use std::sync::LazyLock;
 
@@ -16,8 +16,22 @@ static KEY: LazyLock<Regex> = LazyLock::new(|| {
 static SELECTION: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(&format!("select (?:it|({NAME})), then")).unwrap());
 
-static OPERATION: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new("^ +(Taking|Putting|Powering|Removing|Replacing) ").unwrap());
+/// The start of the second row during an operation of any machine.
+static OPERATION: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new("(?i)^([^ ]+ is )?(taking|putting|powering|removing|replacing|rebooting) ").unwrap()
+});
+
+/// A key in a sentence of a page, which may be wrapped within a panel.
+static KEY_IN_TEXT: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!(r"(?:[Pp]ress|with) ([DAPCLu])(?: \(select ({NAME})\)|[ ,.:;]|$)")).unwrap()
+});
+
+/// An event says what was right at its time.
+static EVENT: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new("[0-9]{2}:[0-9]{2}:[0-9]{2} [^ ] [^│]*").unwrap());
+
+/// The words of a refusal, and those with which the screen can have announced it.
+const REASONS: [(&str, &[&str]); 1] = [("maximum of", &["maximum", "L raises"])];
 
 /// A key that the headline names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,34 +75,76 @@ pub fn hints(screen: &str) -> Vec<Hint> {
     hints
 }
 
-/// Returns the advice that something else in the headline contradicts.
-pub fn find_conflict(screen: &str) -> Option<Hint> {
-    let action = rows(screen)[1];
-    let hints = hints(screen);
-    let is_contradicted = |hint: &&Hint| {
-        let Some(droplet) = &hint.droplet else {
-            let asks_for_droplets = ["adds", "raises"].contains(&hint.verb.as_str());
+/// Returns the keys that the page below the headline names, each with its droplet.
+fn keys_of_page(screen: &str) -> Vec<(char, Option<String>)> {
+    let rows: Vec<&str> = screen.lines().collect();
+    let page = rows[3..rows.len() - 1].join("│");
+    let page = EVENT.replace_all(&page, "").replace('│', " ");
+    let text = page.split_whitespace().collect::<Vec<_>>().join(" ");
+
+    let mut keys = Vec::new();
+    for found in KEY_IN_TEXT.captures_iter(&text) {
+        let droplet = found.get(2).map(|name| name.as_str().to_owned());
+        keys.push((found[1].chars().next().unwrap(), droplet));
+    }
+    keys
+}
+
+/// Returns the advice that something else on the screen contradicts.
+pub fn find_conflict(screen: &str) -> Option<(char, Option<String>)> {
+    let mut advice: Vec<_> = hints(screen).into_iter().map(|it| (it.key, it.droplet)).collect();
+    advice.extend(keys_of_page(screen));
+
+    // The second row says at its left end what is being done.
+    let action = rows(screen)[1].trim_start();
+    let work = action.split("  ").next().unwrap_or_default();
+    let is_contradicted = |(key, droplet): &&(char, Option<String>)| {
+        let Some(name) = droplet else {
+            let asks_for_droplets = ['u', 'L'].contains(key);
             return asks_for_droplets && action.contains("did not help");
         };
-        // The second row says at its left end what is being done.
-        let work = action.trim_start().split("  ").next().unwrap_or_default();
-        let is_worked_on = OPERATION.is_match(action) && work.contains(droplet);
-        let is_undone = hint.verb == "takes"
-            && hints.iter().any(|other| other.verb == "puts" && other.droplet == hint.droplet);
+        let is_worked_on = OPERATION.is_match(work) && work.contains(name);
+        let is_undone = *key == 'D' && advice.contains(&('A', droplet.clone()));
         is_worked_on || is_undone
     };
-    hints.iter().find(is_contradicted).cloned()
+    advice.iter().find(is_contradicted).cloned()
+}
+
+/// Returns true if the screen before a dialog has shown the reason for which that dialog refuses.
+pub fn has_announced(screen: &str, dialog: &str) -> bool {
+    REASONS.iter().any(|(reason, signs)| {
+        dialog.contains(reason) && signs.iter().any(|sign| screen.contains(sign))
+    })
 }
 
 #[test]
 fn conflicting_advice_is_found() {
-    let screen = |first: &str, second: &str| format!("web\n {first}\n   {second}");
-    let failing = "! web003 fails the health check    C replaces it";
-    assert!(find_conflict(&screen(failing, "Powering web003 on  ● booting")).is_some());
-    assert!(find_conflict(&screen(failing, "Powering web002 on  ● booting")).is_none());
+    let screen = |first: &str, second: &str, page: &str| {
+        format!("web\n {first}\n   {second}\n{page}\n u scale up")
+    };
+    let has_conflict = |first, second, page| find_conflict(&screen(first, second, page)).is_some();
 
-    let both = screen("✗ web003 fails    D takes it out", "web003 is still out    A puts it back");
-    assert!(find_conflict(&both).is_some());
-    let full = "✗ 9% fail    L raises the limit";
-    assert!(find_conflict(&screen(full, "Keeping 5 droplets: one more did not help")).is_some());
+    let failing = "! web003 fails the health check    C replaces it";
+    assert!(has_conflict(failing, "Powering web003 on  ● booting", ""));
+    assert!(has_conflict(failing, "bastion is removing web003  ● draining", ""));
+    assert!(!has_conflict(failing, "Powering web002 on  ● booting", ""));
+
+    let suspect = "✗ web003 fails    D takes it out";
+    assert!(has_conflict(suspect, "web003 is still out    A puts it back", ""));
+    assert!(has_conflict(suspect, "No change", "│ put it back with A (select │\n│  web003) │"));
+    assert!(!has_conflict(suspect, "No change", "│ 12:00:00 ! press A (select web003) │"));
+
+    let problem = "│ ✗ web003 is off: press P (select web003) │";
+    assert!(has_conflict("✗ web003 is off", "Powering web003 on  ● booting", problem));
+    let no_help = "Keeping 5 droplets: one more did not help";
+    assert!(has_conflict("✗ 9% fail    L raises the limit", no_help, ""));
+    assert!(has_conflict("✗ 9% fail", no_help, "│ To add one, press u │"));
+}
+
+#[test]
+fn a_refusal_needs_a_reason_that_was_on_the_screen() {
+    let dialog = "The maximum of 4 droplets is reached  [ Close ]";
+    assert!(has_announced("Needs more droplets  The maximum is 4", dialog));
+    assert!(!has_announced("Needs another droplet", dialog));
+    assert!(!has_announced("The maximum is 4", "web001 is protected  [ Close ]"));
 }

@@ -3,8 +3,9 @@
 //! `story` draws what goes wrong on a day, `headline` reads the screen as a person would, and `person`
 //! presses the keys. These laws hold on every seed:
 //!
-//! 1. A named key leads to the dialog for the named droplet, and a confirmed change is not refused.
-//! 2. The headline gives no conflicting advice.
+//! 1. A named key leads to the dialog for the named droplet. That dialog only refuses for a reason
+//!    that the screen has shown, and a confirmed change is not refused.
+//! 2. The screen gives no conflicting advice.
 //! 3. Once the fault is over, no clone is left off or out.
 //! 4. The README's promises.
 
@@ -16,9 +17,11 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Mutex;
 
+use self::headline::Hint;
 use self::person::{Diary, Person};
 use self::story::Story;
 use super::seeds::{chosen_seeds, on_all_cores, try_seeds};
+use super::traffic::day::Day;
 use super::traffic::run::{Outcome, run_with};
 use crate::sample::small_or_full;
 
@@ -116,5 +119,37 @@ fn the_score_of_the_advice() {
         let [with_person, alone] = [with_person, alone]
             .map(|cost| format!("{:.0} / {:.0}", cost.failed_thousands, cost.droplet_hours));
         println!("| {kind} | {days} | {changes} | {with_person} | {alone} |");
+    }
+}
+
+#[test]
+fn a_person_who_does_nothing_leaves_a_clone_behind() {
+    let mut story = Story::draw(0);
+    story.day.minutes = 9;
+    let mut diary = Diary::default();
+    let outcome = run_with(&story.day, async |stage| {
+        let person = Person::new(stage, story.day.seed, &mut diary);
+        tokio::join!(Box::pin(story.cut_power(stage)), Box::pin(person.only_look()));
+    });
+    let faults = describe_faults(&story, &outcome, &diary).unwrap();
+    assert!(faults.contains(r#"["web001"] are left off or out"#), "{faults}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_key_that_misses_its_droplet_or_opens_nothing_is_a_fault() {
+    for (key, fault) in [
+        ('D', "has acted on"),
+        ('P', "nothing has announced the refusal"),
+        ('r', "has opened no dialog"),
+    ] {
+        let mut diary = Diary::default();
+        run_with(&Day::new(4, 62.0, 2), async |stage| {
+            let (verb, droplet) = ("takes".to_owned(), Some("web002".to_owned()));
+            let hint = Hint { key, verb, droplet, needs_selection: false };
+            Box::pin(Person::new(stage, 0, &mut diary).follow_blindly(hint)).await;
+            pending::<()>().await;
+        });
+        assert!(diary.faults.concat().contains(fault), "{fault}: {:?}", diary.faults);
     }
 }

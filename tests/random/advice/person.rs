@@ -32,6 +32,9 @@ const TABS: [&str; 5] = ["", "e", "w", "R", "c"];
 /// The end of the label of a dialog's button that confirms.
 const CONFIRM: &str = " (y)";
 
+/// The only button of a dialog that refuses.
+const CLOSE: &str = "[ Close ]";
+
 /// What the person has done and seen.
 #[derive(Default)]
 pub struct Diary {
@@ -103,6 +106,20 @@ impl<'a> Person<'a> {
         }
     }
 
+    /// Follows no advice, to show that the checks can fail.
+    pub async fn only_look(mut self) {
+        loop {
+            self.look_after(MINUTE).await;
+        }
+    }
+
+    /// Selects the first clone, and follows advice that was not given, to show that the checks can fail.
+    pub async fn follow_blindly(mut self, hint: Hint) {
+        self.look_after(GLANCE).await;
+        self.press(KeyCode::Char('j')).await;
+        self.follow(hint).await;
+    }
+
     fn note(&mut self, text: &str) {
         let second = self.started_at.elapsed().as_secs();
         self.diary.actions.push(format!("{:4}m {:02}s {text}", second / 60, second % 60));
@@ -127,8 +144,9 @@ impl<'a> Person<'a> {
 
         self.diary.screen = self.screen.text();
         self.diary.forgotten_clones = self.find_forgotten_clones();
-        if let Some(hint) = headline::find_conflict(&self.diary.screen) {
-            self.report(&format!("{hint:?} is contradicted"));
+        let has_dialog = self.diary.screen.contains(CONFIRM) || self.diary.screen.contains(CLOSE);
+        if !has_dialog && let Some(advice) = headline::find_conflict(&self.diary.screen) {
+            self.report(&format!("{advice:?} is contradicted"));
         }
         self.check_outcome(&state);
     }
@@ -199,12 +217,13 @@ impl<'a> Person<'a> {
             return self.report("no selection makes the key work");
         }
 
+        let before = self.screen.text();
         self.open_dialog(hint.key).await;
         let dialog = self.screen.text();
         if let Some(command) = self.confirm().await {
             self.check_droplet(&hint, &command);
         } else {
-            self.handle_refusal(&dialog).await;
+            self.handle_refusal(&before, &dialog).await;
         }
         let wait = if self.awaited.is_some() { MINUTE } else { PATIENCE };
         self.ignored.push((hint, Instant::now() + wait));
@@ -265,10 +284,15 @@ impl<'a> Person<'a> {
         self.awaited = target;
     }
 
-    /// A dialog may refuse if it says why. If it advises a further droplet, the person adds one.
-    async fn handle_refusal(&mut self, dialog: &str) {
-        if !dialog.contains("Close") && !dialog.contains("Cancel") {
+    /// A dialog may only refuse for a reason that the screen has shown, or that has come up while it
+    /// was open. If it advises a further droplet, the person adds one.
+    async fn handle_refusal(&mut self, before: &str, dialog: &str) {
+        let was_possible = dialog.contains(CONFIRM);
+        if !was_possible && !dialog.contains(CLOSE) && !dialog.contains("Cancel") {
             return self.report("the key has opened no dialog");
+        }
+        if !was_possible && !headline::has_announced(before, dialog) {
+            self.report(&format!("nothing has announced the refusal in:\n{before}\n"));
         }
         self.note("the dialog refuses");
         self.press(KeyCode::Esc).await;

@@ -100,7 +100,7 @@ impl Story {
         tokio::join!(self.cut_power(stage), Box::pin(self.release(stage)));
     }
 
-    async fn cut_power(&self, stage: &Stage) {
+    pub async fn cut_power(&self, stage: &Stage) {
         if self.fault != Fault::PowerOff {
             return;
         }
