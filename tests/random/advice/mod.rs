@@ -1,15 +1,19 @@
 //! Days on which a simulated person sits at the real interface, and only does what its headline says.
 //!
-//! `story` draws what goes wrong on a day, `headline` reads the screen as a person would, and `person`
-//! presses the keys. These laws hold on every seed:
+//! `story` draws what goes wrong on a day, `headline` and `figures` read the screen as a person would,
+//! `person` presses the keys, and `onlooker` visits the other tabs. These laws hold on every seed:
 //!
 //! 1. A named key leads to the dialog for the named droplet. That dialog only refuses for a reason
 //!    that the screen has shown, and a confirmed change is not refused.
 //! 2. The screen gives no conflicting advice.
 //! 3. Once the fault is over, no clone is left off or out.
 //! 4. The README's promises.
+//! 5. A quantity that appears twice has one value, the counts match the rows, and no moment in which
+//!    requests failed is called healthy.
 
+mod figures;
 mod headline;
+mod onlooker;
 mod person;
 mod story;
 

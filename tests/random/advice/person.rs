@@ -15,18 +15,19 @@ use dropscale::tui::{Options, fixtures};
 use fastrand::Rng;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::figures;
 use super::headline::{self, Hint};
+use super::onlooker::{Onlooker, SIZES};
 use crate::random::monitor::has_operation;
 use crate::random::traffic::run::{MINUTE, Stage};
 use crate::tui::screen::Screen;
 
-const GLANCE: Duration = Duration::from_secs(20);
+const GLANCE: Duration = Duration::from_secs(45);
 const TIME_TO_READ: Duration = Duration::from_secs(2);
 
 /// After a key has changed nothing, the person leaves that advice alone for this long.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-const SIZES: [(u16, u16); 3] = [(80, 24), (120, 36), (200, 60)];
 const TABS: [&str; 5] = ["", "e", "w", "R", "c"];
 
 /// The end of the label of a dialog's button that confirms.
@@ -52,6 +53,7 @@ pub struct Person<'a> {
     diary: &'a mut Diary,
     interface: Handle,
     screen: Screen,
+    onlooker: Onlooker,
     rng: Rng,
     started_at: Instant,
     logs: Option<Collector>,
@@ -70,12 +72,15 @@ impl<'a> Person<'a> {
         let clock = Arc::clone(stage.cloud.world().clock());
         let published = AppState::clone(&interface.state.borrow());
         let options = Options { clock, ..fixtures::options() };
+        let second_screen = Screen::of_published(published.clone(), options.clone(), SIZES[0]);
+        let onlooker = Onlooker::new(second_screen, stage.cloud.world().clone(), seed);
         let screen = Screen::of_published(published, options, rng.choice(SIZES).unwrap());
         Self {
             stage,
             diary,
             interface,
             screen,
+            onlooker,
             rng,
             started_at: Instant::now(),
             logs: None,
@@ -90,6 +95,7 @@ impl<'a> Person<'a> {
         self.wander().await;
         loop {
             self.look_after(GLANCE).await;
+            self.ask_onlooker();
             if self.diary.screen.contains(CONFIRM) {
                 // A change that has waited is asked about again.
                 self.confirm().await;
@@ -132,6 +138,16 @@ impl<'a> Person<'a> {
         }
     }
 
+    fn ask_onlooker(&mut self) {
+        let state = Arc::clone(&self.interface.state.borrow());
+        if let Some(fault) = self.onlooker.glance(state)
+            && self.diary.faults.is_empty()
+        {
+            self.note("the onlooker has found a fault");
+            self.diary.faults.push(fault);
+        }
+    }
+
     /// Lets time pass, and draws what the interface knows by then.
     async fn look_after(&mut self, time: Duration) {
         sleep(time).await;
@@ -147,6 +163,9 @@ impl<'a> Person<'a> {
         let has_dialog = self.diary.screen.contains(CONFIRM) || self.diary.screen.contains(CLOSE);
         if !has_dialog && let Some(advice) = headline::find_conflict(&self.diary.screen) {
             self.report(&format!("{advice:?} is contradicted"));
+        }
+        if !has_dialog && let Some(disagreement) = figures::find_disagreement(&self.diary.screen) {
+            self.report(&disagreement);
         }
         self.check_outcome(&state);
     }
