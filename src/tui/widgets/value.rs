@@ -33,9 +33,8 @@ impl Value {
         if number.is_some() {
             number = decisive_value(context.cluster, metric, member).or(number);
         }
-        // The header and the headline quote the newest sample of errors, too.
-        if metric == Metric::Errors && member.is_none() {
-            number = context.harm().and_then(Harm::error_percent).or(number);
+        if member.is_none() {
+            number = value_of_harm(context, metric).or(number);
         }
         Self {
             metric,
@@ -220,6 +219,15 @@ pub fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
         count += 1;
     }
     (count > 0).then(|| sum / f64::from(count))
+}
+
+/// Returns the figure that the headline quotes while visitors suffer, which is that of one sample.
+fn value_of_harm(context: &Context, metric: Metric) -> Option<f64> {
+    match (metric, context.harm()?) {
+        (Metric::Errors, harm) => harm.error_percent(),
+        (Metric::ResponseTime, Harm::Slow { response_ms }) => Some(response_ms),
+        _ => None,
+    }
 }
 
 /// Returns the value in the sample that a target has decided on. Readings are means over several

@@ -109,6 +109,21 @@ fn headline_chart_and_row_show_one_cpu_value() {
 }
 
 #[test]
+fn headline_and_chart_show_one_response_time() {
+    let mut state = with_targets(Fixture::new(3), &[(50.0, 900.0); 8]);
+    let cluster = &mut state.clusters[0];
+    let policy = Arc::make_mut(&mut cluster.policy);
+    policy.targets.clear();
+    policy.scale_up.insert(Metric::ResponseTime, 250.0);
+    let observation = cluster.observation.as_ref().unwrap();
+    cluster.decision = Some(Arc::new(decide(observation, &cluster.spec, &cluster.policy)));
+
+    let screen = Screen::with(state, fixtures::options(), (120, 36));
+    screen.expect("! Slow, 900 ms");
+    screen.expect("╭ Response p95 900 ms");
+}
+
+#[test]
 fn with_live_values_the_chart_follows_the_rows() {
     let mut screen = Screen::new(Fixture::new(1));
     screen.keys("p");
