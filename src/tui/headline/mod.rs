@@ -21,7 +21,7 @@ use jiff::Timestamp;
 pub use keys::Named;
 pub(crate) use log_finding::LogFinding;
 pub use news::News;
-pub use outlook::describe_reason;
+pub use outlook::{describe_reason, describe_time};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;

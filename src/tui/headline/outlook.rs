@@ -351,14 +351,19 @@ fn describe_new_obstacles(obstacles: &[Refusal], context: &Context) -> Option<St
     if texts.is_empty() { None } else { Some(context.sentence(&texts.join("; "))) }
 }
 
-/// Live values in the charts are newer than those of the decision, so its reason says when.
 fn with_time(reason: &str, decision: &Decision, context: &Context) -> String {
-    match measured_at(decision) {
-        Some(at) if context.live.is_some_and(Live::has_samples) => {
-            format!("{reason} (at {})", clock(at, &context.options.zone))
-        }
-        _ => reason.to_owned(),
+    match describe_time(decision, context) {
+        Some(time) => format!("{reason} ({time})"),
+        None => reason.to_owned(),
     }
+}
+
+/// Says when the values of a decision were measured, if the screen also has newer, live ones.
+pub fn describe_time(decision: &Decision, context: &Context) -> Option<String> {
+    if !context.live.is_some_and(Live::has_samples) {
+        return None;
+    }
+    Some(format!("at {}", clock(measured_at(decision)?, &context.options.zone)))
 }
 
 /// Returns the time of the newest sample that a decision is based on.

@@ -139,6 +139,7 @@ fn with_live_values_the_chart_follows_the_rows() {
     assert!(row(&screen, 1).contains(&format!("at {}% CPU", percent_after("╭ CPU"))), "{text}");
     screen.keys("w");
     screen.expect("(at 11:5");
+    screen.expect("─ at 11:5");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::model::policy::{
     Decision, ForecastMode, Need, Reason, Rule, UnusedForecast, Vote, explain_wait,
 };
 use crate::tui::format::{UNKNOWN, age, fit};
+use crate::tui::headline::describe_time;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
 use crate::util::amount::plural;
@@ -245,14 +246,13 @@ impl Widths {
 
 pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     let lines = lines(context, decision, width);
-    if context.cluster.policy.targets.is_empty() {
-        Panel::new("Thresholds", lines)
+    let (title, note) = if context.cluster.policy.targets.is_empty() {
+        ("Thresholds", "")
     } else {
-        Panel {
-            note: "the highest decides".to_owned(),
-            ..Panel::new("What asks for how many", lines)
-        }
-    }
+        ("What asks for how many", "the highest decides")
+    };
+    let note = describe_time(decision, context).unwrap_or_else(|| note.to_owned());
+    Panel { note, ..Panel::new(title, lines) }
 }
 
 /// Returns a line with both thresholds, and the value between or beyond them.
