@@ -6,6 +6,7 @@ use super::Viewpoint;
 use super::row::{Part, Priority, Row, key_hint};
 use crate::config::keymap::{KeyAction, KeyOperation};
 use crate::model::cluster::{Advice, DropletId, Remedy};
+use crate::tui::overlays::ResizeDialog;
 use crate::tui::remedy::RemedyKey;
 use crate::tui::tab::Tab;
 
@@ -50,6 +51,11 @@ impl Viewpoint<'_> {
     pub(super) fn key_of_remedy(&self, remedy: &Remedy, row: &Row) -> Option<Part> {
         if *remedy == Remedy::SummarizeLogs {
             return Some(self.key_of_logs("shows the errors"));
+        }
+
+        // At the maximum, the dialog for another droplet would only refuse.
+        if *remedy == Remedy::AddDroplet && ResizeDialog::starts_at_maximum(self.context) {
+            return self.key_of_remedy(&Remedy::RaiseMaximum, row);
         }
         self.offer(&[self.context.key_for(remedy)?], row)
     }

@@ -71,6 +71,13 @@ fn whoever_follows_the_headline_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn in_a_rush_during_a_release_no_droplet_is_advised_beyond_the_maximum() {
+    // On the second day, the clone that reaches the maximum is not listed yet.
+    assert_eq!([103, 138].map(try_seed), [None, None]);
+}
+
+#[test]
 #[ignore = "takes many minutes"]
 fn many_seeds_of_advice() {
     try_seeds(chosen_seeds(), try_seed, "many_seeds_of_advice");

@@ -28,6 +28,7 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Resize, Selection};
 use crate::control::worker::Command;
 use crate::model::cluster::DropletId;
+use crate::model::policy::Refusal;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{
     boxed_panel, note, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
@@ -99,6 +100,12 @@ impl ResizeDialog {
             chosen.retain(|id| start.has(*id));
         }
         Self::new(Wanted::Fewer(1), chosen)
+    }
+
+    /// Returns true if the dialog would refuse another droplet because of the maximum.
+    pub fn starts_at_maximum(context: &Context) -> bool {
+        let Some(start) = Start::of(context.cluster) else { return false };
+        matches!(start.expected.plan_addition(1), Err(Refusal::AtMaximum { .. }))
     }
 
     pub fn serving(count: usize) -> Self {
