@@ -14,7 +14,7 @@ use super::filter::draw_input;
 use super::{Confirm, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::Change;
-use crate::model::cluster::{TemporaryLimits, elapsed};
+use crate::model::cluster::{MAX_MEMBERS_BY_ID, Membership, TemporaryLimits, elapsed};
 use crate::model::policy::LoadEstimate;
 use crate::tui::command::{HIGHEST_LIMIT, parse_limits};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
@@ -81,6 +81,11 @@ impl LimitsDialog {
             let needed = LoadEstimate::of(observation, policy, serving).and_then(|it| it.needed);
             let idle = observation.count().saturating_sub(serving);
             count = count.max(needed.unwrap_or(0).max(serving + 1) + idle);
+
+            let balancer = observation.load_balancer.as_ref();
+            if balancer.is_some_and(|it| it.membership == Membership::ById) {
+                count = count.min(MAX_MEMBERS_BY_ID).max(policy.max + 1);
+            }
         }
 
         let mut dialog = Self::allowing(count.min(HIGHEST_LIMIT), context);
