@@ -88,8 +88,8 @@ impl<'a> Context<'a> {
         SeriesHold::of_droplet(&clone.droplet, &self.cluster.spec).any(|it| it.applies(self.now))
     }
 
-    /// Returns true if another machine may be bringing this droplet back. `power-on` and `attach`
-    /// mark no droplet, so their lock counts for every droplet that does not serve.
+    /// Returns true if another machine may be bringing this droplet back. While `power-on` or `attach`
+    /// has the lock, it marks no droplet, so that lock counts for every droplet that does not serve.
     fn may_be_worked_on_elsewhere(&self, id: DropletId) -> bool {
         let Some(observation) = &self.cluster.observation else { return false };
         let Some(member) = observation.member(id) else { return false };

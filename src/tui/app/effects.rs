@@ -54,7 +54,10 @@ impl App {
                 }
                 Effect::Sort(column) => self.shared.settings.sort_by(column),
                 Effect::ToggleColumn(column) => self.shared.settings.toggle_column(column),
-                Effect::Toast(level, text) => self.add_toast(level, text, is_of_dialog),
+                // A hint about the next key is outdated once that key has opened a dialog.
+                Effect::Toast(level, text) => {
+                    self.add_toast(level, text, is_of_dialog || level == Level::Info)
+                }
                 Effect::Run(task) => {
                     self.remember_resize(&task);
                     self.tasks.push(*task);
