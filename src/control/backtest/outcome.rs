@@ -8,7 +8,7 @@ use super::Bottlenecks;
 use super::replay::{Count, Droplets};
 use super::traffic::{TICK, Traffic, duration};
 use crate::model::cluster::Price;
-use crate::model::policy::levels::OVERLOADED_SHARE;
+use crate::model::policy::evidence::levels::OVERLOADED_SHARE;
 
 /// Droplets that are busier than this count as overloaded.
 pub const OVERLOAD: f64 = OVERLOADED_SHARE;

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::Situation;
 use crate::control::scaling::advise_addition;
 use crate::model::cluster::{DropletId, LoadSample, Metric, Observation, Role, elapsed};
-use crate::model::policy::levels::{BUSY_SHARE, OVERLOADED_PERCENT};
+use crate::model::policy::evidence::levels::{BUSY_SHARE, OVERLOADED_PERCENT};
 use crate::model::policy::{
     Decision, Policy, Reason, Refusal, RemainingLoad, Rule, ScalingAction, Vote,
 };

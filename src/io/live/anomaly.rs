@@ -9,7 +9,7 @@ use super::{
     Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Timeline, Track, format_bytes,
 };
 use crate::model::cluster::{DropletId, Role, format_duration};
-use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::util::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::check::check_recurring_errors;
 use super::explained::Insight;
 use super::{Finding, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings};
-use crate::model::policy::diagnosis::Basis;
+use crate::model::policy::evidence::diagnosis::Basis;
 use crate::model::policy::{Assessment, Decision, Evidence, LoadDiagnosis};
 use crate::util::sort::Sort;
 

@@ -14,9 +14,9 @@
 //! `refusal` and `warning`).
 
 mod decision;
-mod evidence;
+pub(crate) mod evidence;
 mod refusal;
-mod rule;
+pub(crate) mod rule;
 mod schedule;
 mod thresholds;
 mod warning;
@@ -34,7 +34,6 @@ pub(crate) use evidence::diagnosis::{
 };
 pub(crate) use evidence::estimate::{LoadEstimate, LoadLevel, droplets_as_planned};
 pub(crate) use evidence::spare::{RemainingLoad, usage_of_smallest};
-pub(crate) use evidence::{diagnosis, levels};
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
 pub use rule::decide::decide;
 pub(crate) use rule::decide::decide_after;

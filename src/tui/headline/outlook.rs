@@ -17,7 +17,7 @@ use crate::model::cluster::{
     Busy, Metric, Remedy, elapsed, format_duration, format_time_left, last,
 };
 use crate::model::findings::CauseKind;
-use crate::model::policy::levels::FULL_PERCENT;
+use crate::model::policy::evidence::levels::FULL_PERCENT;
 use crate::model::policy::{
     CapacitySource, Decision, Reason, Refusal, Ruler, ScalingAction, format_requests,
 };

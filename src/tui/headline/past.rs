@@ -11,7 +11,7 @@ use super::{Viewpoint, health};
 use crate::config::keymap::KeyContext;
 use crate::model::cluster::Metric;
 use crate::model::findings::Level;
-use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::tui::format::clock_or_day;
 use crate::tui::live::Live;
 use crate::tui::status::figures::Figures;

@@ -17,7 +17,7 @@ use crate::io::live::{Anomaly, Gauge, KEPT_S, Silence};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{Droplet, DropletId, Member, format_duration, short_list};
 use crate::model::findings::Level;
-use crate::model::policy::levels::CROWDED_PERCENT;
+use crate::model::policy::evidence::levels::CROWDED_PERCENT;
 use crate::tui::Theme;
 use crate::tui::format::{UNKNOWN, clock};
 use crate::tui::live::Live;

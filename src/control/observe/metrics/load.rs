@@ -15,7 +15,7 @@ use crate::model::cluster::{
     elapsed, median, quantile,
 };
 use crate::model::policy::cap_load_averages;
-use crate::model::policy::target::is_saturated;
+use crate::model::policy::rule::target::is_saturated;
 
 /// Returns the load in each step between two times. Droplets that were deleted since count as
 /// serving, but their data is missing.

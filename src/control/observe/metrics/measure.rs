@@ -19,7 +19,7 @@ use crate::model::cluster::{
     Sample, Scope, Stage,
 };
 use crate::model::policy::FORECAST_RANGE;
-use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::policy::rule::target::LOOKBACK_STEPS;
 use crate::util::sort::Sort;
 
 struct FinishedJob {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::model::cluster::{Series, quantile};
-use crate::model::policy::levels::FULL_SHARE;
+use crate::model::policy::evidence::levels::FULL_SHARE;
 
 /// Shares of a droplet's processors.
 const LEAST_EXCESS: f64 = 0.1;

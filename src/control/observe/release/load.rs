@@ -17,8 +17,8 @@ use crate::model::cluster::{
     Observation, Reading, ReleaseState, Sample, elapsed,
 };
 use crate::model::policy::Policy;
-use crate::model::policy::levels::BUSY_PERCENT;
-use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::policy::evidence::levels::BUSY_PERCENT;
+use crate::model::policy::rule::target::LOOKBACK_STEPS;
 use crate::model::release::Rollout;
 
 /// This many droplets stand for all, so that a long wait leaves requests for scaling.

@@ -10,7 +10,7 @@ use crate::control::next::{
 };
 use crate::control::worker::Evaluation;
 use crate::model::cluster::{DropletId, Metric, Observation};
-use crate::model::policy::target::is_saturated;
+use crate::model::policy::rule::target::is_saturated;
 use crate::util::text::capitalize;
 
 /// Autoscaling sees a free lock and takes it within this many refreshes.

@@ -9,7 +9,7 @@ use super::suspects::{REDUCED_TRAFFIC, is_below, traffic};
 use super::{CauseKind, LikelyCause, Place, resources, shared};
 use crate::model::cluster::{Member, elapsed, quantile};
 use crate::model::policy::LASTING_SAMPLES;
-use crate::model::policy::diagnosis::VisitorTrial;
+use crate::model::policy::evidence::diagnosis::VisitorTrial;
 
 /// The causes that were named for the present problem. A single command starts without any.
 #[derive(Debug, Default)]

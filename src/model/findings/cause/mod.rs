@@ -23,7 +23,7 @@ pub(crate) use kind::{CauseKind, Place};
 use signs::Signs;
 
 use crate::model::cluster::{Advice, DropletId, Health, Member, Remedy};
-use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
+use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::{Decision, Harm};
 use crate::util::text::capitalize;
 

@@ -7,7 +7,7 @@ use super::signs::Signs;
 use super::{CauseKind, Circumstances, LikelyCause, shared};
 use crate::model::cluster::{Advice, Remedy, elapsed};
 use crate::model::findings::check::suspect_version;
-use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
+use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::release::{Rollout, lasting_rollback_command};
 
 /// For this long after a release, one sample with errors is enough to suspect it. Later, they have to last.

@@ -8,7 +8,7 @@ use super::suspects::{REDUCED_TRAFFIC, SHARE_TOLERANCE, Suspects, is_below, traf
 use super::{CauseKind, LikelyCause};
 use crate::model::cluster::{Advice, DropletId, Member, Metric, Remedy, Role, quantile};
 use crate::model::policy::Evidence;
-use crate::model::policy::levels::HIGH_STEAL_PERCENT;
+use crate::model::policy::evidence::levels::HIGH_STEAL_PERCENT;
 
 const FULL_MEMORY_PERCENT: f64 = 95.0;
 

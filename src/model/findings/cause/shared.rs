@@ -4,8 +4,8 @@
 use super::signs::{Rise, Signs};
 use super::{CauseKind, LikelyCause, see_in_logs};
 use crate::model::cluster::{Advice, Metric, Remedy, elapsed};
-use crate::model::policy::diagnosis::Evidence;
-use crate::model::policy::levels::BUSY_PERCENT;
+use crate::model::policy::evidence::diagnosis::Evidence;
+use crate::model::policy::evidence::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate, is_mostly_served};
 use crate::util::amount::plural;
 

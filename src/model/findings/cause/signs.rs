@@ -5,10 +5,10 @@ use jiff::Timestamp;
 use crate::model::cluster::{
     DropletId, FEW_ERRORS, Health, Member, Metric, Responses, Sample, last, quantile,
 };
-use crate::model::policy::diagnosis::{
+use crate::model::policy::evidence::diagnosis::{
     Evidence, HARMLESS_ERROR_SHARE, LoadDiagnosis, is_far_slower,
 };
-use crate::model::policy::levels::{BUSY_PERCENT, IDLE_PERCENT, OVERLOADED_PERCENT};
+use crate::model::policy::evidence::levels::{BUSY_PERCENT, IDLE_PERCENT, OVERLOADED_PERCENT};
 use crate::model::policy::{CLEARLY_MORE, LASTING_SAMPLES};
 
 /// This many samples stand for the time before.

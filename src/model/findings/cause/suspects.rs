@@ -7,7 +7,7 @@ use crate::model::cluster::{
     Advice, DropletId, Member, Metric, Remedy, Role, elapsed, quantile, short_list,
 };
 use crate::model::findings::LoadText;
-use crate::model::policy::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
+use crate::model::policy::evidence::diagnosis::{Evidence, HARMLESS_ERROR_SHARE};
 use crate::model::policy::{Decision, ErrorLevel, NAME_WIDTH, ScalingAction};
 use crate::util::amount::plural;
 use crate::util::text::fit_name;

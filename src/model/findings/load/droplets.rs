@@ -4,7 +4,7 @@ use super::reason::describe_recent_load;
 use super::{Description, LoadText};
 use crate::model::cluster::{Advice, Metric, Remedy, Role, short_list};
 use crate::model::findings::CauseKind;
-use crate::model::policy::diagnosis::{Burden, Busiest, OnlyDroplet, Spread, Uneven};
+use crate::model::policy::evidence::diagnosis::{Burden, Busiest, OnlyDroplet, Spread, Uneven};
 use crate::model::policy::{NAME_WIDTH, ScalingAction};
 use crate::util::amount::{dollars, plural};
 use crate::util::text::fit_name;

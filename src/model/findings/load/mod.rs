@@ -15,7 +15,7 @@ use jiff::Timestamp;
 
 use super::{CauseKind, Level, Notice, NoticeKind};
 use crate::model::cluster::{Advice, Metric, elapsed, format_duration};
-use crate::model::policy::diagnosis::{Basis, Concern, LostTraffic, Outage, Topic};
+use crate::model::policy::evidence::diagnosis::{Basis, Concern, LostTraffic, Outage, Topic};
 use crate::model::policy::{Decision, LoadDiagnosis, LoadSource};
 
 /// Puts a diagnosis into words. They know the likely cause, so that they do not contradict it.

@@ -4,7 +4,7 @@ use super::LoadText;
 use super::droplets::compare;
 use super::visitors::{compare_with_limit, describe_probe};
 use crate::model::cluster::Observation;
-use crate::model::policy::diagnosis::{Adjustment, Basis, MetricTrial, TrialStep};
+use crate::model::policy::evidence::diagnosis::{Adjustment, Basis, MetricTrial, TrialStep};
 use crate::model::policy::{Decision, Explanation, NAME_WIDTH, Reason, ScalingAction};
 use crate::util::amount::plural;
 use crate::util::text::fit_name;

@@ -3,7 +3,7 @@
 use super::{Description, LoadText};
 use crate::model::cluster::{Advice, Metric, Remedy};
 use crate::model::findings::CauseKind;
-use crate::model::policy::diagnosis::{HealthTrial, MetricTrial, TrialStep};
+use crate::model::policy::evidence::diagnosis::{HealthTrial, MetricTrial, TrialStep};
 
 impl LoadText<'_> {
     pub(super) fn describe_metric_trial(&self, trial: &MetricTrial) -> Description {

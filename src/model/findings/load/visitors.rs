@@ -4,7 +4,7 @@
 use super::{Description, LoadText};
 use crate::model::cluster::{Advice, Metric, Remedy};
 use crate::model::findings::CauseKind;
-use crate::model::policy::diagnosis::{
+use crate::model::policy::evidence::diagnosis::{
     Backfire, Basis, Halt, Limit, Plateau, RecentTrouble, TroubleSign, VisitorTrial,
 };
 use crate::model::policy::first_fitting;

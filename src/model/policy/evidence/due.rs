@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use crate::model::cluster::{LoadSample, Observation, Timing, elapsed};
-use crate::model::policy::target::hidden_load;
+use crate::model::policy::rule::target::hidden_load;
 use crate::model::policy::{Decision, Policy, Rule, ScalingAction, Vote};
 
 /// A load this little above the target may not have asked for a droplet.

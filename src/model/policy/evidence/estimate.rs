@@ -4,7 +4,7 @@ use crate::model::cluster::{DropletId, Metric, Observation, Projection, elapsed}
 use crate::model::policy::rule::evaluate::compare_with_thresholds;
 use crate::model::policy::rule::forecast::planned_limit;
 use crate::model::policy::rule::stepwise;
-use crate::model::policy::target::{
+use crate::model::policy::rule::target::{
     PEAK_ALLOWANCE, droplets_at_target, hidden_load, is_saturated, round_up,
 };
 use crate::model::policy::{Decision, ForecastMode, Policy, RemainingLoad};

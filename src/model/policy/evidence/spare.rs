@@ -9,7 +9,7 @@ use super::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
 use super::uneven::{DropletWithJob, UnevenLoad, size_factor};
 use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed};
 use crate::model::policy::Policy;
-use crate::model::policy::target::is_saturated;
+use crate::model::policy::rule::target::is_saturated;
 
 const FULL_CPU_PERCENT: f64 = 100.0;
 

@@ -4,7 +4,7 @@
 use super::levels::NOTABLE_EXCESS_PERCENT;
 use crate::model::cluster::{DropletId, Member, Metric, Observation, elapsed};
 use crate::model::policy::Policy;
-use crate::model::policy::target::is_saturated;
+use crate::model::policy::rule::target::is_saturated;
 use crate::util::sort::Sort;
 
 /// A droplet's readings show its share of the traffic once it has run for this many steps.

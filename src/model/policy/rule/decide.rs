@@ -19,7 +19,9 @@ use crate::model::cluster::{
     ClusterSpec, DropletStatus, Member, Metric, Motive, Observation, Problem, Role, Scope, Timing,
     Work, elapsed,
 };
-use crate::model::policy::diagnosis::{HealthTrial, LoadDiagnosis, Past, TrialStep, diagnose};
+use crate::model::policy::evidence::diagnosis::{
+    HealthTrial, LoadDiagnosis, Past, TrialStep, diagnose,
+};
 use crate::model::policy::{
     Decision, Forecast, ForecastMode, Policy, Reason, Refusal, Rule, ScalingAction, ScalingMode,
     Surge, Vote, forecast,

@@ -15,7 +15,7 @@ use super::request_cost::{self, LEAST_RATE, RequestCost, Work};
 use super::stepwise;
 use super::target::round_up;
 use crate::model::cluster::{Estimate, LoadSample, Metric, Observation, Series, Timing, elapsed};
-use crate::model::policy::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
+use crate::model::policy::evidence::levels::{BUSY_PERCENT, CROWDED_PERCENT, NEARLY_FULL_PERCENT};
 use crate::model::policy::{Decision, Policy, Reason};
 
 /// How far back the forecast looks.

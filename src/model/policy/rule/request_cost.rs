@@ -5,7 +5,7 @@
 //! costs what the processors' usage follows it with.
 
 use crate::model::cluster::median;
-use crate::model::policy::levels::IDLE_PERCENT;
+use crate::model::policy::evidence::levels::IDLE_PERCENT;
 
 /// Fewer requests per second may be the smaller part of a droplet's work.
 pub(crate) const LEAST_RATE: f64 = 1.0;

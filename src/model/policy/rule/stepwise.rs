@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::model::cluster::{Estimate, LoadSample, Metric, OwnKind, elapsed};
-use crate::model::policy::diagnosis::FIRST_WAIT;
+use crate::model::policy::evidence::diagnosis::FIRST_WAIT;
 use crate::model::policy::{Need, Policy};
 
 /// An added droplet has helped if the metric fell by at least this share.

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::target::round_up;
 use crate::model::cluster::{LiveCpu, LiveLoad};
-use crate::model::policy::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
+use crate::model::policy::evidence::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
 
 /// The cluster's CPU usage must be above this in both periods. The ordinary rule plans well below
 /// it.

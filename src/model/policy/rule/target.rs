@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use super::stepwise::NO_SAY;
 use super::{common_step, stepwise};
 use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, Scope, elapsed};
-use crate::model::policy::levels::FULL_PERCENT;
+use crate::model::policy::evidence::levels::FULL_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, ForecastMode, Need, Policy, forecast};
 use crate::util::sort::Sort;
 

@@ -6,7 +6,7 @@ use crate::model::cluster::{Metric, Observation, elapsed, format_duration};
 use crate::model::policy::evidence::quiet::new_clones_stay_until;
 use crate::model::policy::rule::forecast::SETTLED_AFTER;
 use crate::model::policy::rule::stepwise::NO_SAY;
-use crate::model::policy::target::{is_saturated, round_up};
+use crate::model::policy::rule::target::{is_saturated, round_up};
 use crate::model::policy::{Decision, Forecast, Need, Rule, ScalingAction};
 use crate::util::amount::plural;
 use crate::util::text::fit_name;

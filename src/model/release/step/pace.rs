@@ -14,7 +14,7 @@ use crate::model::cluster::{
     ClusterSpec, DropletId, LoadSample, Member, Metric, Milestone, Nonce, Observation, elapsed,
     format_time_left,
 };
-use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::model::policy::{Policy, RemainingLoad, usage_of_smallest};
 use crate::model::release::rollout::{LASTING, TEMPORARY};
 use crate::model::release::verdict::evidence::ResponseVerdict;

@@ -7,7 +7,7 @@ use crate::model::cluster::{
     DropletId, MassFailure, Member, Observation, ReleaseKind, Role, Stage,
 };
 use crate::model::policy::Refusal;
-use crate::model::policy::levels::BUSY_PERCENT;
+use crate::model::policy::evidence::levels::BUSY_PERCENT;
 use crate::model::release::rollout::TEMPORARY;
 use crate::model::release::{NextStep, Rollout, StepAction};
 

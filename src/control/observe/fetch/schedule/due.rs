@@ -8,7 +8,7 @@ use super::DISK_STEPS;
 use crate::control::observe::fetch::job::Span;
 use crate::io::cloud::Window;
 use crate::model::cluster::{Timing, elapsed};
-use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::policy::rule::target::LOOKBACK_STEPS;
 use crate::model::policy::{FORECAST_RANGE, RESPONSE_STEPS};
 
 /// The longest window, in steps, for which the API returns every sample. Longer windows come in

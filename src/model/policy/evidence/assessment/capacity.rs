@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::processors::Processors;
 use super::traffic::Traffic;
 use crate::model::cluster::DropletId;
-use crate::model::policy::diagnosis::{CLEARLY_MORE, Evidence, LoadDiagnosis};
+use crate::model::policy::evidence::diagnosis::{CLEARLY_MORE, Evidence, LoadDiagnosis};
 
 /// From this share of the capacity on, a small rise makes requests fail.
 const TIGHT_SHARE: f64 = 0.92;

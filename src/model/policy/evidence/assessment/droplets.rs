@@ -3,7 +3,7 @@
 
 use crate::model::cluster::{Member, Metric, Observation, Oddity, Outliers, elapsed};
 use crate::model::policy::Policy;
-use crate::model::policy::diagnosis::LoadDiagnosis;
+use crate::model::policy::evidence::diagnosis::LoadDiagnosis;
 use crate::model::policy::evidence::uneven::UnevenLoad;
 
 /// A reading is a mean. For this many steps after a boot, it can include the time without requests.

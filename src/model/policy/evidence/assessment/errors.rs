@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::model::cluster::{FEW_ERRORS, Observation, Responses, Timing, elapsed, last};
 use crate::model::policy::Policy;
-use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis, TroubleSign};
+use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis, TroubleSign};
 
 /// Harm lasts once this many samples in a row show it.
 pub(crate) const LASTING_SAMPLES: usize = 3;

@@ -3,9 +3,9 @@
 use super::ErrorLevel;
 use crate::model::cluster::{Metric, Observation};
 use crate::model::policy::Policy;
-use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis, TroubleSign};
+use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis, TroubleSign};
 use crate::model::policy::evidence::estimate::SharedLoad;
-use crate::model::policy::levels::OVERLOADED_PERCENT;
+use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 
 /// Responses are slow from this multiple of their threshold on, even if that is usual.
 const SLOW_FACTOR: f64 = 2.0;

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
+use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::evidence::quiet::new_clones_stay_until;
 use crate::model::policy::rule::decide::refusals_down;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction};

@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use super::cpu_line::{CpuLine, CpuPoint};
 use super::traffic::rate_at;
 use crate::model::cluster::{DropletId, LoadSample, Member, Metric, elapsed, last, quantile};
-use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
-use crate::model::policy::levels::{
+use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
+use crate::model::policy::evidence::levels::{
     FULL_PERCENT, HIGH_STEAL_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT,
 };
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::what_if::{WhatIf, follows_requests};
 use super::{CapacityEstimate, CapacitySource, Hold, HoldCause, HoldEnd};
 use crate::model::cluster::{Busy, Metric};
-use crate::model::policy::diagnosis::{Evidence, LoadDiagnosis};
+use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::policy::rule::evaluate::PROJECTION_MARGIN;
 use crate::model::policy::rule::forecast::SETTLED_AFTER;
-use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::policy::rule::target::LOOKBACK_STEPS;
 use crate::model::policy::{Decision, Need, Refusal, Rule, ScalingAction, Vote};
 
 /// A search moves by this factor, which cannot skip the range in which a learned limit adds droplets.

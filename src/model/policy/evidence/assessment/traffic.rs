@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::model::cluster::{Responses, Sample, elapsed};
-use crate::model::policy::diagnosis::Evidence;
+use crate::model::policy::evidence::diagnosis::Evidence;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Traffic {

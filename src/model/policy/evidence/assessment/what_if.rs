@@ -14,7 +14,7 @@ use crate::model::cluster::{
     DropletId, Estimate, LoadSample, Metric, Observation, Projection, Reading, Responses, Sample,
     Series, last, quantile,
 };
-use crate::model::policy::diagnosis::{Evidence, Past};
+use crate::model::policy::evidence::diagnosis::{Evidence, Past};
 use crate::model::policy::rule::stepwise;
 use crate::model::policy::{Decision, decide_after};
 

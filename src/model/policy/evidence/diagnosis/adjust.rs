@@ -13,7 +13,7 @@ use super::visitors::{Limit, VisitorTrial};
 use super::{LoadDiagnosis, TrialStep, is_of_processors, only_droplet};
 use crate::model::cluster::Metric;
 use crate::model::policy::rule::stepwise::{self, NO_SAY};
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 use crate::model::policy::{Need, Rule, Vote};
 
 /// The one that asks for the most droplets counts, and of equal ones the first.

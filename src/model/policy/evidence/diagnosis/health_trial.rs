@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::retry::{FIRST_WAIT, TrialStep};
 use super::{Evidence, processor_share};
 use crate::model::cluster::{Health, MassFailure, Member, Metric, Role, elapsed, last, quantile};
-use crate::model::policy::levels::CROWDED_SHARE;
+use crate::model::policy::evidence::levels::CROWDED_SHARE;
 use crate::model::policy::rule::evaluate::fresh_reading;
 use crate::model::policy::{Reason, Refusal, Rule, Vote};
 

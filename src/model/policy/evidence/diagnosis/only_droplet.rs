@@ -4,7 +4,7 @@
 use super::visitors::{Visitors, are_visitors_fine};
 use super::{Evidence, processor_share};
 use crate::model::cluster::{DropletId, Member, Metric};
-use crate::model::policy::levels::CROWDED_SHARE;
+use crate::model::policy::evidence::levels::CROWDED_SHARE;
 
 /// The full droplet and its clone.
 pub const MOST_DROPLETS: usize = 2;

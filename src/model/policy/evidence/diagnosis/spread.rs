@@ -12,7 +12,7 @@ use super::{Evidence, mean, processor_share};
 use crate::model::cluster::{
     DropletId, Health, LoadSample, Member, Metric, Motive, Role, elapsed, last, median, quantile,
 };
-use crate::model::policy::levels::{
+use crate::model::policy::evidence::levels::{
     CROWDED_SHARE, FULL_SHARE, NOTABLE_EXCESS_PERCENT, OVERLOADED_SHARE,
 };
 

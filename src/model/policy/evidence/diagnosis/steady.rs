@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::{Evidence, is_of_processors, mean, processor_share};
 use crate::model::cluster::{LoadSample, Metric, Observation, Projection, last};
-use crate::model::policy::levels::CROWDED_SHARE;
+use crate::model::policy::evidence::levels::CROWDED_SHARE;
 use crate::model::policy::rule::forecast::TOLERANCE;
 use crate::model::policy::rule::stepwise;
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 use crate::model::policy::{Need, Rule};
 use crate::util::sort::Sort;
 

@@ -4,7 +4,7 @@
 use super::Baseline;
 use super::usual::LEVEL_SAMPLES;
 use crate::model::cluster::{FEW_ERRORS, LoadSample, Observation, Responses, last, quantile};
-use crate::model::policy::target::LOOKBACK_STEPS;
+use crate::model::policy::rule::target::LOOKBACK_STEPS;
 use crate::model::policy::{is_far_slower, is_mostly_served, known_good_load};
 use crate::model::release::Rollout;
 

@@ -7,7 +7,7 @@ use super::trial::is_trial;
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use super::{HOUR, MEMORY, Timeline, person};
 use crate::model::cluster::{Motive, ScalingRecord, elapsed, last};
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 
 /// As many requests succeed as with fewer droplets, and the rest still fails.
 #[derive(Debug, Clone, Copy)]

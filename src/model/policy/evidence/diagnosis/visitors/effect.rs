@@ -7,7 +7,7 @@ use super::bottleneck::is_taken_back;
 use super::step::{CLEARLY_MORE, NOISE, TrafficStep, differ, whole_droplets};
 use super::trouble::{HARMLESS_ERROR_SHARE, Trouble};
 use crate::model::cluster::{Member, ScalingRecord};
-use crate::model::policy::diagnosis::retry::{JUDGED_STEPS, LEAST_EFFECT, has_fallen};
+use crate::model::policy::evidence::diagnosis::retry::{JUDGED_STEPS, LEAST_EFFECT, has_fallen};
 
 /// A smaller change of the share of errors is noise.
 const ERROR_NOISE: f64 = 0.002;

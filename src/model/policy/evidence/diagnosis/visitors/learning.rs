@@ -8,7 +8,7 @@ use super::step::{CLEARLY_MORE, LEAST_LOAD, NOISE, TrafficStep, whole_droplets};
 use super::trouble::{ERROR_FACTOR, Trouble, TroubleSign};
 use super::{MEMORY, Timeline, unanswered};
 use crate::model::cluster::{Certainty, LearnedLimit, elapsed, last, quantile};
-use crate::model::policy::levels::FULL_PERCENT;
+use crate::model::policy::evidence::levels::FULL_PERCENT;
 
 /// If the trouble does not show the limit, it is assumed this far above the load that was fine.
 const ASSUMED_ROOM: f64 = 1.1;

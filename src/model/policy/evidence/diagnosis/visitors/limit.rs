@@ -10,8 +10,8 @@ use super::step::{CLEARLY_MORE, NOISE, TrafficStep};
 use super::{Evidence, MEMORY, Timeline};
 use crate::model::cluster::{Certainty, LearnedLimit, Metric, Observation, elapsed, quantile};
 use crate::model::policy::Policy;
-use crate::model::policy::levels::CROWDED_PERCENT;
-use crate::model::policy::target::round_up;
+use crate::model::policy::evidence::levels::CROWDED_PERCENT;
+use crate::model::policy::rule::target::round_up;
 
 /// A little more than a day, so that it still applies at the same time tomorrow.
 const LIFETIME: Duration = Duration::from_secs(25 * 3600);

@@ -41,7 +41,7 @@ use trouble::{MAX_GAP_STEPS, Trouble};
 
 use super::Evidence;
 use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed};
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 
 /// How long trouble holds back removals, and the time before it that tells what is usual.
 const MEMORY: Duration = Duration::from_secs(6 * 3600);

@@ -8,7 +8,7 @@ use super::step::{CLEARLY_MORE, LEAST_LOAD};
 use super::trouble::Trouble;
 use super::{MEMORY, Timeline};
 use crate::model::cluster::LearnedLimit;
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 
 /// Droplets that answer every request are at most just full, so one step only goes to this share of
 /// their load. The known-good load may be far lower.

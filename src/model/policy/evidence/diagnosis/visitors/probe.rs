@@ -11,7 +11,7 @@ use super::step::{CLEARLY_MORE, TrafficStep};
 use super::trouble::Trouble;
 use super::{DAY, Evidence, MEMORY, Timeline};
 use crate::model::cluster::{LearnedLimit, Motive, elapsed, quantile};
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 
 /// A probe lets the load go to this multiple of the limit.
 pub(super) const PROBED_SHARE: f64 = 1.1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Timeline;
 use super::step::LEAST_LOAD;
 use super::trouble::is_removal_for_load;
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 
 /// One removal may take the load to this multiple of the known-good one.
 const MAX_STEP: f64 = 1.25;

@@ -5,7 +5,7 @@ use super::step::TrafficStep;
 use super::trouble::Trouble;
 use super::{Evidence, Timeline};
 use crate::model::cluster::{Member, last, quantile};
-use crate::model::policy::diagnosis::processor_share;
+use crate::model::policy::evidence::diagnosis::processor_share;
 
 /// The work for each response has fallen if it is below this share of that before.
 const FALLEN_WORK: f64 = 0.86;

@@ -7,7 +7,7 @@ use super::step::{CLEARLY_MORE, NOISE, TrafficStep, differ};
 use super::trouble::{Trouble, TroubleSign};
 use super::{HOUR, Timeline};
 use crate::model::cluster::{Member, Metric, Motive, ScalingRecord, elapsed};
-use crate::model::policy::target::round_up;
+use crate::model::policy::rule::target::round_up;
 
 /// The bad samples that a trial waits for. Most stalls end sooner by themselves.
 const PATIENCE_STEPS: usize = 4;
