@@ -8,7 +8,7 @@ use crate::model::cluster::{
 /// Why a droplet was not adopted.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum AdoptError {
-    /// It must not be adopted.
+    /// The droplet must not be adopted, for this reason.
     #[error("{0}")]
     Refused(&'static str),
     #[error(transparent)]

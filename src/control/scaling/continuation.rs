@@ -6,7 +6,7 @@ use super::{CloneProgress, OperationState, Outcome, Phase};
 use crate::model::cluster::{Arrival, DropletId, Observation};
 
 impl OperationState {
-    /// Returns the new clones that it has left to a later operation.
+    /// Returns the new clones whose addition a later operation has to finish.
     pub(crate) fn on_their_way(&self) -> Vec<DropletId> {
         let clones = self.clones.iter().filter(|it| self.kind.is_scaling && it.is_on_its_way());
         clones.filter_map(|clone| clone.droplet).collect()
@@ -28,8 +28,8 @@ impl OperationState {
         self.ended_at = rest.ended_at;
     }
 
-    /// Ends an addition whose clones were on their way. `later` are the operations of this process
-    /// since then, and the observation shows what others have done.
+    /// Sets the result of an addition that was handed over. `later` holds the operations that this
+    /// process has run since, and the observation shows what other processes have done.
     pub(crate) fn conclude_addition(&mut self, later: Vec<Self>, observation: &Observation) {
         let awaited = self.on_their_way();
         let was_complete = self.outcome.as_ref().is_some_and(Outcome::is_done);
@@ -64,7 +64,7 @@ impl CloneProgress {
     fn conclude_addition(&mut self, arrival: Arrival, now: Timestamp) {
         let is_complete = arrival == Arrival::Complete;
         if !self.is_on_its_way() {
-            // To a recovery, undoing an addition can be a success.
+            // A recovery reports an undone addition as a success, but the addition has failed.
             if !is_complete && let Some(Outcome::Done(text)) = &self.outcome {
                 self.outcome = Some(Outcome::Failed(text.clone()));
             }

@@ -108,7 +108,7 @@ fn is_failure_needed(
     if observation.last_failure(record.work).as_ref() != Some(record) {
         return false;
     }
-    // A late list may show the record, but not yet what it is about.
+    // A stale list may already show the record, but not yet the droplets that it is about.
     record.until > observation.at
         || observation.current_failure(record.work, &spec.timing).is_some()
 }
@@ -123,7 +123,7 @@ fn expired_presences(observation: &Observation, prefix: &str) -> Vec<String> {
         .collect()
 }
 
-/// An interrupted removal leaves the tag of its last check on a clone that may be kept.
+/// Returns the last-check tags that interrupted removals have left on clones.
 fn abandoned_last_checks(observation: &Observation) -> Vec<String> {
     if observation.lock().is_some() {
         return Vec::new();
@@ -138,8 +138,8 @@ fn ended_confirmations(observation: &Observation) -> Vec<String> {
     tags.filter(|tag| OperationTag::parse_unconfirmed(tag).is_some()).cloned().collect()
 }
 
-/// Markers are kept for the cooldown, and as long as samples from before the scaling must be left
-/// out of the averages.
+/// Returns true if a cooldown tag is no longer needed, either for the cooldown or to keep samples
+/// from before the scaling out of the averages.
 fn is_marker_expired(
     marker: Marker,
     observation: &Observation,

@@ -1,5 +1,5 @@
-//! The kinds of operations. The program decides by [`Kind`], and takes its words from
-//! [`OperationKind`], which is what the released types hold.
+//! The kinds of operations. Decisions use [`Kind`]. The wording comes from [`OperationKind`], which
+//! is also the type that the public API uses.
 
 use serde::{Serialize, Serializer};
 
@@ -11,12 +11,12 @@ use crate::model::policy::ScalingAction;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Kind {
     Up,
-    /// The first part of scaling up, which has left its clones for later to let a person go first.
+    /// A scale-up that has handed its clones over early, so that a person's change can go first.
     StepAside,
     Down,
     /// The first part of scaling down for queue workers, which leaves them to finish their jobs.
     StartDraining,
-    /// The second part, after their last jobs.
+    /// The second part of scaling down for queue workers, which deletes them after their last jobs.
     RemoveIdle,
     Recover,
     Detach,
@@ -35,11 +35,11 @@ pub(crate) enum Kind {
     Limit,
     Pause,
     Resume,
-    /// A key or a table that is not from this version of the program.
+    /// A key or an `OperationKind` that this version does not know.
     Unknown,
 }
 
-/// The table of each kind. The parts of an operation have its key, and come after it.
+/// The `OperationKind` of each kind. Parts share their operation's key, so they come after it.
 const TABLES: [(Kind, &OperationKind); 18] = [
     (Kind::Up, OperationKind::UP),
     (Kind::StepAside, OperationKind::STEP_ASIDE),
@@ -101,7 +101,7 @@ impl Kind {
         self.is_of_pause() || self == Self::Limit
     }
 
-    /// Returns true if it continues what earlier operations have started.
+    /// Returns true for the kinds that continue what earlier operations have started.
     pub fn is_recovery(self) -> bool {
         matches!(self, Self::Recover | Self::RemoveIdle)
     }
@@ -110,11 +110,11 @@ impl Kind {
 /// The words and properties of a kind of operation. Screen, logs and documents take them from here.
 #[derive(Debug)]
 pub struct OperationKind {
-    /// Its name in documents, metrics, the journal and key bindings, such as `up`.
+    /// The name in documents, metrics, the history file and key bindings, such as `up`.
     pub key: &'static str,
     /// The operation, at the start of a sentence: `Scale-up`.
     pub name: &'static str,
-    /// What it does, such as `Scaling up`.
+    /// What the operation is doing while it runs, such as `Scaling up`.
     pub activity: &'static str,
     /// The title of its confirmation, such as `Scale up`.
     pub title: &'static str,
@@ -124,8 +124,8 @@ pub struct OperationKind {
     pub questions: [&'static str; 2],
     /// Whether more or fewer droplets serve afterwards.
     pub direction: ScalingAction,
-    /// Whether it belongs to scaling: then a failure delays automatic operations, and a later one
-    /// finishes it.
+    /// Whether the operation is part of scaling. If so, a failure delays automatic operations, and
+    /// a later operation finishes what was left.
     pub is_scaling: bool,
     /// Its phases, in order. Those of a recovery depend on what is unfinished.
     pub phases: &'static [Phase],
@@ -348,7 +348,7 @@ impl OperationKind {
         request: |_| None,
     };
 
-    /// Names a `DEPLOY` that would have started a rollback.
+    /// The wording for a `DEPLOY` that would have started a rollback.
     pub(crate) const START_ROLLBACK: &'static Self = &Self { name: "Rollback", ..*Self::DEPLOY };
 
     /// Makes the next step of a release.

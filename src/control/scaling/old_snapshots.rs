@@ -1,6 +1,6 @@
-//! Deletes the older snapshots at the end of a release. The cluster is locked, so the lists are at
-//! least as new as the lock. Only those go that the confirmed plan has named, which the start of
-//! the release writes to tags.
+//! Deletes older snapshots at the end of a release. The cluster is locked, so the lists are at
+//! least as new as the lock. Only snapshots that the confirmed plan named are deleted. The start of
+//! the release records those in tags.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,13 +19,13 @@ use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot, h
 /// to use the snapshot.
 const LISTS_VALID_FOR: Duration = Duration::from_secs(30);
 
-/// How many reads in a row may take longer than that.
+/// How many reads of the account in a row may take longer than `LISTS_VALID_FOR`.
 const MAX_SLOW_READS: usize = 3;
 
 const TOO_SLOW: &str = "the account was not listed in time";
 
-/// Never fails, since the release has worked. Returns what was deleted and what was not, for its
-/// result.
+/// Deletes older snapshots, and returns a report for the release's result. Problems only go into
+/// that report, because the release itself has succeeded.
 pub async fn delete_old_snapshots(
     work: &DropletWork<'_>,
     observation: &Observation,
@@ -72,7 +72,7 @@ struct Deletion<'a> {
 }
 
 impl Deletion<'_> {
-    /// Fails with the reason for giving up.
+    /// Deletes every snapshot that is due, or returns the reason for giving up.
     async fn delete_all(
         &mut self,
         observation: &Observation,
@@ -120,7 +120,7 @@ impl Deletion<'_> {
         }
     }
 
-    /// Fails only for an error that would hit the other snapshots as well.
+    /// Deletes a snapshot. Fails only for an error that would affect the other snapshots as well.
     async fn delete(&mut self, snapshot: UnneededSnapshot) -> Result<(), String> {
         let name = &snapshot.image.name;
         self.tried.insert(snapshot.image.id);

@@ -10,7 +10,7 @@ use crate::model::policy::{Decision, Explanation};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Operation {
     pub change: Change,
-    /// The decision of autoscaling that led to it, unless a person requested it.
+    /// The autoscaling decision that led to the operation. `None` if a person requested it.
     pub decision: Option<Arc<Decision>>,
     /// The reason of that decision, with the droplets that are its cause.
     pub(crate) why: Option<Explanation>,
@@ -18,16 +18,16 @@ pub struct Operation {
     pub(crate) shortfall: Option<String>,
     /// The snapshots that the confirmed plan of a release has named for deletion.
     pub(crate) approved_snapshots: Vec<SnapshotProof>,
-    /// The confirmed number of droplets that it was started for.
+    /// The confirmed number of droplets that the operation was started for.
     pub(crate) resize: Option<Box<Resize>>,
     /// The size that the cluster must have afterwards, if a command has asked for one.
     pub(crate) required_count: Option<usize>,
-    /// Whether it gives up within seconds, although it was requested.
+    /// Whether the operation gives up within seconds, even though a person requested it.
     pub(crate) is_retry: bool,
-    /// Whether it keeps the lock until the load balancer has confirmed its clones. Programs that use
-    /// the library take the outcome of a requested operation as final.
+    /// Whether the operation keeps the lock until the load balancer has confirmed its clones.
+    /// Programs that use the library take the outcome of a requested operation as final.
     pub(crate) awaits_confirmation: bool,
-    /// Whether it only ends additions that were handed over, and nothing else waits for it.
+    /// Whether the operation only finishes additions that were handed over, and so can give way.
     pub(crate) ends_additions: bool,
 }
 

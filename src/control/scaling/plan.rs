@@ -1,4 +1,4 @@
-//! The plan of an operation, and what the kinds of operations check alike.
+//! The plan of an operation, and the checks that all kinds of operations share.
 
 use serde::Serialize;
 
@@ -19,7 +19,7 @@ pub struct Plan {
     /// Describes the effect and the price, for a person who has to confirm it.
     #[serde(skip)]
     pub text: PlanText,
-    /// The droplets that it works on.
+    /// The droplets that the operation works on.
     #[serde(flatten)]
     pub droplets: PlannedDroplets,
     /// How many droplets the cluster will have.
@@ -47,7 +47,7 @@ pub enum PlannedDroplets {
         price: Option<Price>,
     },
     Existing {
-        /// In the order in which it works on them.
+        /// The droplets, in the order in which the operation works on them.
         clones: Vec<PlannedDroplet>,
     },
 }
@@ -101,7 +101,7 @@ impl Plan {
         if let PlannedDroplets::New { names, .. } = &self.droplets { names } else { &[] }
     }
 
-    /// Returns the number of droplets that it works on.
+    /// Returns the number of droplets that the operation works on.
     pub fn droplet_count(&self) -> usize {
         self.existing().len() + self.new_names().len()
     }
@@ -192,8 +192,8 @@ impl<'a> PlanContext<'a> {
         Ok(warnings)
     }
 
-    /// Returns a droplet that a person wants to change. Others than the base droplet and our clones
-    /// are refused with the command that does the same.
+    /// Returns a droplet that a person wants to change. For an unmanaged droplet, refuses and
+    /// suggests `command`, which makes the same change without dropscale.
     pub fn find_managed(
         &self,
         id: DropletId,

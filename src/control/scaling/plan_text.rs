@@ -8,7 +8,7 @@ use crate::model::cluster::Advice;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PlanText {
     pub lines: Vec<PlanLine>,
-    /// What is good to know. It comes last, as a paragraph of its own.
+    /// Further information, which is shown last as a paragraph of its own.
     pub(crate) remarks: Option<Advice>,
 }
 

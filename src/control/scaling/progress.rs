@@ -38,7 +38,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// Describes it in a few words, such as `booting`.
+    /// Describes the phase in a few words, such as `booting`.
     pub fn describe(self) -> &'static str {
         match self {
             Self::Lock => "locking the cluster",
@@ -72,7 +72,7 @@ impl Phase {
         }
     }
 
-    /// The longest it may take.
+    /// Returns the longest time that the phase may take.
     pub fn deadline(self, timing: &Timing) -> Duration {
         match self {
             Self::Lock => timing.lock_settle * 10,
@@ -88,7 +88,7 @@ impl Phase {
         }
     }
 
-    /// Its usual duration, for a progress display.
+    /// Returns the usual duration of the phase, for a progress display.
     pub fn expected(self, timing: &Timing) -> Duration {
         match self {
             Self::Lock => timing.lock_settle * 2,
@@ -108,7 +108,7 @@ impl Phase {
 pub struct PhaseState {
     pub phase: Phase,
     pub started_at: Timestamp,
-    /// The end, unless it is still running.
+    /// When the phase ended. `None` while it is running.
     pub ended_at: Option<Timestamp>,
     /// A remark, such as the last error of a request that is being retried.
     pub note: Option<String>,
@@ -119,9 +119,9 @@ pub struct PhaseState {
 #[serde(rename_all = "lowercase", tag = "outcome", content = "text")]
 pub enum Outcome {
     Done(String),
-    /// It was not started, or undone on purpose.
+    /// The operation was not started, or was undone on purpose.
     Refused(String),
-    /// It failed. The text says what was undone and what remains.
+    /// The operation failed. The text says what was undone and what remains.
     Failed(String),
 }
 
@@ -151,7 +151,7 @@ impl Outcome {
 pub struct CloneProgress {
     /// The clone, once it exists.
     pub droplet: Option<DropletId>,
-    /// Its name. `None` until the cluster is locked.
+    /// The clone's name. `None` until the cluster is locked.
     pub name: Option<String>,
     /// The phases so far. The first one, [`Phase::Lock`], is the same for all clones.
     pub phases: Vec<PhaseState>,
@@ -205,10 +205,10 @@ impl CloneProgress {
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct OperationState {
-    /// Its random id.
+    /// The random ID of the operation.
     pub nonce: Nonce,
     pub kind: &'static OperationKind,
-    /// The reason for it, human-readable.
+    /// Why the operation was started, in words for people.
     pub reason: String,
     pub started_at: Timestamp,
     /// The clones it works on. Never empty: while the cluster is being locked, there is one without
@@ -216,12 +216,12 @@ pub struct OperationState {
     pub clones: Vec<CloneProgress>,
     /// The result, unless it is still running.
     pub outcome: Option<Outcome>,
-    /// The end, unless it is still running.
+    /// When the operation ended. `None` while it is running.
     pub ended_at: Option<Timestamp>,
 }
 
 impl OperationState {
-    /// Returns true if it was refused before it worked on any droplet.
+    /// Returns true if the operation was refused before it worked on any droplet.
     pub fn was_refused_at_start(&self) -> bool {
         self.droplets().next().is_none() && matches!(self.outcome, Some(Outcome::Refused(_)))
     }
@@ -238,7 +238,7 @@ impl OperationState {
         }
     }
 
-    /// The clone it is working on: of several, the first one that has not ended.
+    /// Returns the first clone that has a running phase.
     pub fn active(&self) -> Option<&CloneProgress> {
         self.clones.iter().find(|clone| clone.current().is_some())
     }
@@ -269,7 +269,7 @@ impl OperationState {
             .filter_map(|clone| clone.droplet)
     }
 
-    /// The droplet, if it works on exactly one.
+    /// Returns the droplet, if the operation works on exactly one.
     pub fn droplet(&self) -> Option<DropletId> {
         if let [clone] = &*self.clones { clone.droplet } else { None }
     }

@@ -19,8 +19,8 @@ struct AccountTag {
     is_attached: bool,
 }
 
-/// Writes the release that counts from now on with the next number, which it returns. The earlier
-/// ones become history.
+/// Writes a release with the next number, which makes it the current one, and returns that number.
+/// The earlier releases become history.
 pub async fn write_release(
     work: &DropletWork<'_>,
     release: &Release,
@@ -43,7 +43,7 @@ pub async fn write_release(
     Ok(number)
 }
 
-/// Replaces the requests of snapshots that are finished by their proofs, which last.
+/// Replaces the request tag of each finished snapshot with a lasting proof that dropscale took it.
 async fn prove_snapshots(run: &Run, tags: &[AccountTag], observation: &Observation) {
     let prefix = &run.spec.clone_prefix;
     for tag in tags {

@@ -1,5 +1,5 @@
-//! Plans the replacement of one clone: a scale-up and a scale-down, each on the cluster that the
-//! other one leaves. A clone that was taken out, and that nobody misses, is only removed.
+//! Plans the replacement of one clone as a scale-up and a scale-down. The second is planned on the
+//! result of the first. A detached clone that the cluster does not need is only removed.
 
 use super::operations::first_tags;
 use super::{Change, Plan, PlanOptions, Selection};
@@ -16,7 +16,7 @@ pub(crate) struct ReplacementPlan {
     /// `None` if the clone is only deleted.
     pub addition: Option<Plan>,
     pub removal: Plan,
-    /// Whether it ends the protection that `detach` has given the clone. That needs its own consent.
+    /// Whether the plan ends the protection that `detach` added, which is confirmed separately.
     pub ends_protection: bool,
 }
 
@@ -80,7 +80,7 @@ impl ReplacementPlan {
         Self::of_choice(id, only_deletes, observation, spec, policy, options)
     }
 
-    /// Like [`Self::new`], once it is settled whether a clone is added.
+    /// Like [`Self::new`], but the caller has already decided whether a clone is added.
     pub fn of_choice(
         id: DropletId,
         only_deletes: bool,
@@ -170,7 +170,7 @@ impl ReplacementPlan {
         self.order == ReplacementOrder::RemoveOnly
     }
 
-    /// Returns what a person has to know before the second question.
+    /// Explains the clone's protection, before a person is asked to end it.
     pub fn describe_protection(&self) -> String {
         let name = self.old_name();
         let subject = if self.only_deletes() { "This" } else { "Replacing" };
@@ -179,7 +179,7 @@ impl ReplacementPlan {
         )
     }
 
-    /// Returns the refusal for those who have not answered the second question.
+    /// Returns the refusal that applies if nobody has confirmed the end of the protection.
     pub fn refusal_of_protection(&self) -> Refusal {
         Refusal::NotRemovable { name: self.old_name().to_owned(), why: NotRemovable::Protected }
     }

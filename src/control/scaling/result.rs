@@ -12,7 +12,7 @@ use crate::util::message::Message;
 pub(super) const HOW_TO_FINISH: &str =
     "The next scaling operation will finish this. To finish it now, run `dropscale doctor --fix`";
 
-/// The same, for a droplet that stays.
+/// Tells the user how to put back a droplet that an interrupted operation left out of service.
 pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service until the next \
                                           scaling operation. To put it back now, run `dropscale \
                                           doctor --fix`";
@@ -20,7 +20,7 @@ pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service unti
 /// The reason why the work on a clone, or a whole operation, ended early.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum OperationError {
-    /// On purpose. Nothing of it remains.
+    /// The operation stopped on purpose, and left nothing behind.
     Refused(Refusal),
     /// What was confirmed or decided no longer applies. Nothing was changed.
     Outdated(Outdated),
@@ -48,7 +48,7 @@ pub(crate) enum Outdated {
     Missed { size: usize },
     #[error("it was changed or withdrawn")]
     Withdrawn,
-    /// A person has taken back the removal of the clone with this name.
+    /// A person has cancelled the removal of the clone with this name.
     #[error("{0} was put back")]
     PutBack(String),
     /// A series has started, which this text describes.
@@ -78,7 +78,7 @@ impl OperationError {
         matches!(self, Self::Refused(_) | Self::Outdated(_))
     }
 
-    /// Adds what remains, as another sentence.
+    /// Appends a sentence about what remains. This turns a refusal into a failure.
     pub fn and(self, rest: &str) -> Self {
         let text = self.message().and(rest);
         match self {
@@ -87,7 +87,7 @@ impl OperationError {
         }
     }
 
-    /// Takes over the cause of a related failure, unless it has one of its own.
+    /// Copies the cause of a related failure, unless this failure has one of its own.
     pub(super) fn with_cause_of(mut self, other: &Self) -> Self {
         if let Self::Failed { cause: cause @ None, .. } = &mut self {
             *cause = other.cause().cloned().map(Box::new);
@@ -173,7 +173,7 @@ impl ResultText {
         Self { texts, is_complete: true }
     }
 
-    /// A later operation has to do the rest.
+    /// A result that leaves the rest of the work to a later operation.
     pub const fn unfinished(texts: [&'static str; 2]) -> Self {
         Self { texts, is_complete: false }
     }
@@ -207,7 +207,6 @@ impl Done {
         Self { name: text, what: ResultText::new([""; 2]), version: None, remark: None }
     }
 
-    /// Adds the droplet's version.
     pub fn with_version(self, version: &str) -> Self {
         Self { version: Some(version.to_owned()), ..self }
     }
@@ -245,24 +244,24 @@ impl Done {
 /// The result of the work on one droplet.
 pub(super) type DropletResult = Result<Done, OperationError>;
 
-/// An operation that has ended, with the cause that its released state has no field for.
+/// An operation that has ended, with the details that the public `OperationState` lacks.
 pub(crate) struct OperationEnd {
     pub state: OperationState,
     /// The text of its outcome.
     pub message: Message,
-    /// Set if it has failed because the token is invalid or may not make a request.
+    /// Set if the operation has failed because the token is invalid or lacks a permission.
     pub denial: Option<CloudError>,
     pub errors: Vec<OperationError>,
-    /// Whether its outcome announces the verdict of a release.
+    /// Whether the outcome announces the verdict of a release.
     pub has_judged: bool,
     /// Whether a clone stays that would usually be removed, such as a new one that is unhealthy.
     pub has_kept_clone: bool,
-    /// Whether it has handed its clones over for a person, and not because they were slow.
+    /// Whether the operation handed its clones over for a person, and not because they were slow.
     pub has_stepped_aside: bool,
 }
 
 impl OperationEnd {
-    /// Returns true if it did not start, because another operation had the lock.
+    /// Returns true if the operation did not start, because another one had the lock.
     pub fn was_locked_out(&self) -> bool {
         matches!(self.errors[..], [OperationError::Refused(Refusal::InFlight { .. })])
     }
@@ -273,7 +272,7 @@ impl OperationEnd {
         !self.errors.is_empty() && self.errors.iter().all(is_put_back)
     }
 
-    /// Returns why it did not start, if the confirmed number of droplets no longer applied.
+    /// Returns why the operation stopped, if what was confirmed or decided no longer applied.
     pub fn outdated(&self) -> Option<&Outdated> {
         if let [OperationError::Outdated(why)] = &self.errors[..] { Some(why) } else { None }
     }

@@ -26,7 +26,7 @@ impl ReversibleRemovals {
         });
     }
 
-    /// Asks to put a clone back. Returns `None` if its removal is not one of these.
+    /// Asks to put a clone back. Returns `None` if the clone has no removal that can be cancelled.
     pub fn request(&self, id: DropletId) -> Option<Reversal> {
         self.decide(id, Reversal::Requested)
     }
@@ -61,7 +61,7 @@ impl ReversibleRemovals {
         }
     }
 
-    /// Only the first decision about a clone counts, and is returned.
+    /// Stores the first decision about a clone, ignores later ones, and returns the stored one.
     fn decide(&self, id: DropletId, decision: Reversal) -> Option<Reversal> {
         let mut first = None;
         self.0.send_modify(|removals| {

@@ -78,7 +78,6 @@ impl ClusterScaler {
         Self { unlocked, ..self }
     }
 
-    /// Runs an operation until it ends.
     pub fn run(
         &self,
         observer: ClusterObserver,
@@ -98,7 +97,7 @@ impl ClusterScaler {
         self.stop.send_replace(true);
     }
 
-    /// Keeps the lock while an operation works, until it ends or is interrupted.
+    /// Does the operation's work and renews its lock, until the work ends or is interrupted.
     async fn supervise(&self, run: &Run) -> Vec<DropletResult> {
         let (running, ended) = oneshot::channel();
         let work = async move {
@@ -212,7 +211,7 @@ impl ClusterScaler {
     }
 }
 
-/// Does what the next holder of the lock relies on.
+/// Stores the backoff and lets the load balancer catch up, as the next lock holder relies on both.
 async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
     if run.operation.kind().is_scaling {
         Box::pin(backoff::update(run, results)).await;

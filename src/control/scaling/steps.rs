@@ -26,7 +26,7 @@ pub(crate) enum StepState {
 }
 
 impl OperationKind {
-    /// Returns how long it usually takes. Zero if that depends on what is unfinished.
+    /// Returns the usual duration of the operation, or zero if it has no fixed phases.
     pub(crate) fn expected_duration(&self, timing: &Timing) -> Duration {
         self.phases.iter().map(|phase| phase.expected(timing)).sum()
     }
@@ -109,7 +109,7 @@ impl OperationState {
         }
     }
 
-    /// A release and a recovery have no fixed phases, so the first one tells what they do.
+    /// Returns a clone's expected phases. In a release or recovery, its first phase decides them.
     fn planned_phases(&self, clone: &CloneProgress) -> &'static [Phase] {
         if !self.kind.phases.is_empty() {
             return self.kind.phases;

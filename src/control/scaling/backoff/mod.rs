@@ -86,7 +86,7 @@ async fn find_stuck(
             (Some(failure), _) if failure.is_addition && !is_recovery => {}
             (Some(failure), _) => stuck.push(failure.attempt.clone()),
             (None, Some(error)) => stuck.extend(error.attempt(FailedStep::Tag, Some(id))),
-            // It has waited for its turn behind a droplet that failed.
+            // This droplet was never tried, because it was queued behind one that failed.
             (None, None) => untried.push(id),
         }
     }
@@ -96,7 +96,7 @@ async fn find_stuck(
     Some(FailedAttempt { droplets, ..stuck.into_iter().next()? })
 }
 
-/// Returns those of these droplets that may still need a recovery.
+/// Returns the droplets that are still unfinished, or all of them if the cluster cannot be read.
 async fn still_unfinished(run: &Run, mut droplets: Vec<DropletId>) -> Vec<DropletId> {
     if let Ok(observation) = run.reader.lock().await.observer.read().await {
         droplets.retain(|id| observation.unfinished().any(|member| member.droplet.id == *id));

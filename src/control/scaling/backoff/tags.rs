@@ -73,7 +73,8 @@ impl<'a> BaseTags<'a> {
         }
     }
 
-    /// Earlier versions only know the backoff, so that stays the brake, and the record explains it.
+    /// Records why a backoff was started. The backoff tag still sets the delay, because earlier
+    /// versions cannot read the record.
     async fn explain_backoff(&self, backoff: Backoff, work: Work, attempt: FailedAttempt) {
         let Backoff { until, failures, class } = backoff;
         let previous = if failures > 1 { self.recent_record(work) } else { None };
@@ -165,8 +166,8 @@ impl<'a> BaseTags<'a> {
         }
     }
 
-    /// Writes a tag, and then deletes the earlier ones. If it cannot be written, it is kept in memory,
-    /// and other machines keep the earlier ones.
+    /// Writes a tag, and then deletes the earlier ones. If the write fails, the new tag is kept in
+    /// memory, and other machines still see the earlier ones.
     async fn replace(&self, mut earlier: Vec<String>, tag: String, until: Timestamp) {
         let run = self.run;
         // Tags hold whole seconds, so a new one can be the same as the last.
@@ -189,7 +190,7 @@ impl<'a> BaseTags<'a> {
         self.run.attempt(self.run.cloud.delete_tag(tag)).await;
     }
 
-    /// Returns the time until which a delay counts the failures in a row.
+    /// Returns the time until which another failure still counts as one more in a row.
     fn expiry(&self, until: Timestamp) -> Timestamp {
         until.checked_add(self.run.spec.timing.backoff_max).unwrap_or(until)
     }

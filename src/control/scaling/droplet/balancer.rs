@@ -1,5 +1,5 @@
-//! The form of joining and leaving with a load balancer: attach and wait for its health check,
-//! detach and let connections end.
+//! How droplets join and leave a cluster with a load balancer: they are attached and wait for its
+//! health check, or are detached and wait for their connections to end.
 
 use std::time::Duration;
 
@@ -20,11 +20,12 @@ use crate::model::release::WaitingBase;
 /// The operation gives up after detaching a clone this often, because something attaches it
 /// repeatedly.
 const MAX_REATTACHED: u32 = 3;
-/// How much longer than our default a droplet may take to leave. Its lock holds up growth meanwhile.
+/// The extra time for a load balancer that selects by tag to drop a droplet. The wait is limited
+/// because the operation holds the lock, which blocks scaling up.
 const SLOW_TAG_PATIENCE: Duration = Duration::from_secs(4 * 60);
 
-/// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an
-/// error, and show late. If this fails too, waits until the next read is sure to tell.
+/// Detaches a clone that is not listed, but may have joined: a failed request can still take effect
+/// later. If detaching fails too, waits until the next read is sure to be up to date.
 pub(super) async fn ensure_detached(
     work: &DropletWork<'_>,
     balancer: &LoadBalancerId,
@@ -119,14 +120,14 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
     Ok(())
 }
 
-/// Refuses as soon as a person takes the removal back.
+/// Waits for connections to end. Refuses as soon as a person cancels the removal.
 async fn let_connections_end(removal: &Removal<'_>, time: Duration) -> Result<(), OperationError> {
     let Removal { work, clone, .. } = *removal;
     work.wait_unless(time, work.run.reversible.wait_for_request(clone.id)).await?;
     removal.require_still_wanted()
 }
 
-/// Gives a clone the place that it had before [`withdraw`]. One that was outside stays there.
+/// Undoes [`withdraw`]. A clone that was already outside the load balancer stays outside.
 pub async fn restore(
     work: &DropletWork<'_>,
     place: &FormerPlace,
@@ -137,14 +138,14 @@ pub async fn restore(
         return Ok(());
     }
     match &balancer.membership {
-        // The load balancer only lists it once it is on.
+        // The load balancer does not list a droplet that is off, so don't wait for that.
         Membership::ByTag(tag) if droplet.is_off() => work.tag(tag, droplet.id).await,
         _ => attach_again(work, balancer, droplet.id).await,
     }
 }
 
-/// An earlier operation detached the clone at most `timing.attach` after marking it. The time since
-/// then counts as draining.
+/// Returns how long a clone has drained before this operation. The earlier operation detached it at
+/// most `timing.attach` after marking it.
 fn time_drained_earlier(work: &DropletWork<'_>, clone: &TaggedClone) -> Duration {
     let marked_for = elapsed(clone.since, work.run.cloud.clock().now());
     marked_for.saturating_sub(work.run.spec.timing.attach)

@@ -10,7 +10,7 @@ use crate::control::scaling::run::DropletWork;
 use crate::io::hook::{CloneCall, Contact, HookError};
 use crate::model::cluster::{Droplet, FailureClass, format_duration};
 
-/// The pause between two runs.
+/// The pause between two runs of `clone.check`.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// What follows if the check cannot be started on this machine.
@@ -20,8 +20,8 @@ pub enum IfUnrunnable {
     Fail,
 }
 
-/// Waits until a new droplet is ready for a check that runs on it. User data may never end and
-/// still work, so the check decides if cloud-init is late. Returns a remark on that.
+/// Waits until a new droplet is ready for a check that runs on it. Returns a remark if cloud-init
+/// is late. That is no failure, because the droplet may work even if its user data never finishes.
 pub async fn wait_for_check(
     work: &DropletWork<'_>,
     droplet: &Droplet,
@@ -48,9 +48,9 @@ fn unchecked(droplet: &Droplet, why: &NotReady) -> OperationError {
     )
 }
 
-/// Repeats the check until it succeeds: the application may still be starting. Fails after the time
-/// that droplets have for the load balancer's health check, and only for a run that has reached the
-/// droplet.
+/// Repeats the check until it succeeds, because the application may still be starting. A run that
+/// reaches the droplet and fails after `timing.health` is final. Connection errors have their own
+/// deadline.
 pub async fn run_check(
     work: &DropletWork<'_>,
     droplet: &Droplet,

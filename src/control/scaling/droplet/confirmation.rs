@@ -23,10 +23,10 @@ use crate::model::cluster::{
 use crate::model::policy::Refusal;
 
 pub enum Joined {
-    /// With a remark if its health is unknown.
+    /// The clone is in service. Holds a remark if its health is unknown.
     Serving(Option<String>),
     Unconfirmed,
-    /// It is not confirmed, but stays because most droplets fail their check.
+    /// The clone is not confirmed healthy, but stays because most droplets fail their check.
     Kept,
 }
 
@@ -74,7 +74,7 @@ pub async fn join(
     }
     match work.unless_stepping_aside(wait).await {
         Some(remark) => remark.map(Joined::Serving),
-        // Without a deadline, its recovery is due at once, whether or not the rollback starts.
+        // A release's clone gets no deadline tag, so it is resumed at once if no rollback starts.
         None if is_of_release => Ok(Joined::Unconfirmed),
         None => patience.hand_over().await,
     }
@@ -92,7 +92,7 @@ async fn attach(
     Err(stop)
 }
 
-/// Returns true for a clone that only tries the health check, or whose addition has failed before.
+/// Returns true for a clone that only tests the health check, or whose addition has failed before.
 fn is_suspect(work: &DropletWork<'_>, droplet: &Droplet, observation: &Observation) -> bool {
     let prefix = &work.run.spec.clone_prefix;
     let record = droplet.tags.iter().find_map(|tag| ScalingRecord::parse(prefix, tag));
@@ -121,8 +121,8 @@ impl<'a> Patience<'a> {
         elapsed(self.work.run.cloud.clock().now(), self.until)
     }
 
-    /// A shortened `timing.health` can only be enforced while the operation is running. Only a person
-    /// comes before that.
+    /// Returns true if a later operation may take over the wait. A shortened `timing.health` rules
+    /// that out, because only a running operation can enforce it.
     fn may_hand_over(&self) -> bool {
         !self.work.run.operation.awaits_confirmation
             && !self.timing.is_health_shortened()
@@ -191,7 +191,7 @@ impl<'a> Patience<'a> {
         let first_wait = self.unless_stepping_aside(wait.poll(longest, is_allowance_over)).await;
         let Some(mut reading) = first_wait.transpose()? else { return self.hand_over().await };
 
-        // An overload overruns each new clone. Waiting for it would hold up the next addition.
+        // In an overload, new clones fail too. Waiting for them would delay the next addition.
         if reading.is_open() && !work.run.options.is_confirmed && join::is_mass_failure(work).await
         {
             return Ok(Joined::Kept);

@@ -81,7 +81,6 @@ fn accept_oldest(
     }
 }
 
-/// How the wait for a new droplet has ended.
 enum BootState {
     Reached(Box<Droplet>),
     Disappeared,
@@ -182,9 +181,9 @@ async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {
     actions.iter().any(|action| action.kind == "create" && action.status == ActionStatus::Errored)
 }
 
-/// Marks a clone that is still being created, so that no release removes it or adds another one
-/// instead. If this fails, its pending tag has the same effect for this release. The clone is
-/// protected last, so that its protection is always known to be ours.
+/// Marks a clone that is still being created, so that no version of dropscale removes it or adds
+/// another in its place. If tagging fails, the pending tag does the same for this version. The
+/// protect tag is added last, so that it is never mistaken for a person's.
 pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
     let adding =
         OperationTag { at: clone.since, nonce: work.run.nonce.for_clone(work.index) }.adding();
@@ -196,13 +195,13 @@ pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
     clone.delete_pending_tag(work).await;
 }
 
-/// Continues with a clone that was handed over. From now on, `dropscale:protect` is a person's wish
-/// again.
+/// Resumes a clone that was handed over, and removes its temporary protection. From now on,
+/// `dropscale:protect` on the clone means that a person has set it.
 pub async fn take_over(
     work: &DropletWork<'_>,
     clone: TaggedClone,
 ) -> Result<TaggedClone, OperationError> {
-    // Lists are updated late, so that another controller may have finished it already.
+    // Lists are updated late, so another controller may have finished the addition already.
     clone.require_ours(work).await?;
     let operation = work.run.operation_tag(work.index);
     work.tag(&operation.pending(), clone.id).await?;

@@ -1,6 +1,6 @@
-//! Keeps the final logs of a failed clone. That comes before the last checks of its removal, and
-//! nothing depends on it. A queue worker is also read when it is marked, since nothing shows after
-//! its last job that it has failed.
+//! Saves the final logs of a failed clone, before the last checks of its removal. The removal
+//! continues even if this fails. A queue worker's logs are also read when it is marked as
+//! finishing, because after its last job nothing shows that it had failed.
 
 use std::time::Duration;
 

@@ -12,11 +12,11 @@ use crate::io::cloud::DynCloud;
 use crate::io::hook::{CloneCall, Contact, HookError};
 use crate::model::cluster::{Droplet, FailureClass, format_duration};
 
-/// The time that cloud-init gets to answer, even if its limit has passed during a fault of the
-/// connection.
+/// The shortest wait for cloud-init. It applies even if the time limit has passed while the
+/// connection was down.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(10);
 
-/// A wait asks whether its droplet exists at this multiple of `timing.step_poll`.
+/// How often to check that the droplet still exists, in multiples of `timing.step_poll`.
 const POLLS_APART: u32 = 3;
 
 /// Why a droplet is not ready for a hook.
@@ -73,8 +73,8 @@ pub async fn wait_until_ready(
     }
 }
 
-/// Waits until the next attempt after a fault of the connection, unless that is lasting and older
-/// than `limit`.
+/// Pauses before the next attempt after a connection error. Fails instead if such errors have
+/// lasted for `limit`.
 pub async fn pause_or_give_up(
     work: &DropletWork<'_>,
     contact: &Contact,
@@ -91,8 +91,8 @@ pub async fn pause_or_give_up(
     Ok(())
 }
 
-/// Awaits hooks on a droplet. Gives them up if the droplet is gone, or the lock: then another
-/// machine may continue at any moment.
+/// Waits for hooks on a droplet. Abandons them if the droplet is deleted, or if the lock is lost,
+/// because another machine may then take over at any moment.
 pub async fn supervise<T>(
     work: &DropletWork<'_>,
     droplet: &Droplet,

@@ -15,9 +15,9 @@ use crate::model::policy::Refusal;
 /// How the droplets of a cluster get their work.
 #[derive(Debug, Clone, Copy)]
 pub enum Form {
-    /// A load balancer sends them requests. It may be missing at the moment.
+    /// A load balancer is configured to send the droplets requests, though it may be missing now.
     Balancer,
-    /// They fetch jobs as soon as they have booted.
+    /// The droplets are queue workers, which fetch jobs as soon as they have booted.
     Jobs,
 }
 
@@ -195,7 +195,7 @@ impl Form {
         }
     }
 
-    /// Adds to an error what remains of a clone that gets no work any more.
+    /// Adds to an error the state in which a half-removed clone is left, and what to do about it.
     pub fn explain_unfinished(
         self,
         TaggedClone { id, name, tag, .. }: &TaggedClone,

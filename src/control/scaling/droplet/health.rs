@@ -21,16 +21,16 @@ const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
 /// The load balancer checks a droplet at least this often in each step of the metrics.
 const CHECKS_PER_STEP: u32 = 8;
 
-/// The results of the health check that count.
+/// Which results of the health check a wait accepts.
 #[derive(Debug, Clone, Copy)]
 pub enum HealthResults {
     Any,
-    /// Like `Any`, but an outage of the results must not stop growth, and only leaves them unknown.
+    /// Like `Any`, but gives up on unreadable results, so that an outage cannot stop scaling up.
     AnyOrNone,
-    /// Something was done to the droplet, so earlier ones say nothing. This also waits through an
-    /// outage, since no later operation knows the time.
+    /// Only new results count, because the droplet was changed, for example by a reboot. The wait
+    /// outlasts an API outage, since a later operation would not know which results are new.
     FromNow,
-    /// Like `FromNow`, but the same is done to other droplets next, so unknown health is a failure.
+    /// Like `FromNow`, but unknown health is a failure, because other droplets get the change next.
     Proof,
 }
 
@@ -40,7 +40,7 @@ pub(super) enum HealthReading {
     Failed,
     /// No result of any droplet is from after the start of the wait.
     Late,
-    /// Later results will tell.
+    /// The droplet has neither passed nor failed yet.
     Undecided,
     /// Only other droplets have results.
     Absent,
@@ -98,13 +98,13 @@ pub(super) struct HealthWait<'a> {
     pub droplet: &'a Droplet,
     pub observation: &'a Observation,
     pub results: HealthResults,
-    /// The start of the droplet's allowance.
+    /// The time from which the droplet has `timing.health` to become healthy.
     pub since: Timestamp,
 }
 
 impl HealthWait<'_> {
-    /// Reads the health checks until the droplet has passed, waiting is of no use, a reading
-    /// `is_enough`, or the time is over.
+    /// Polls the health checks until the droplet passes, no results can be expected, `is_enough`
+    /// accepts a reading, or the time is up.
     pub async fn poll(
         &self,
         time: Duration,
@@ -145,7 +145,7 @@ impl HealthWait<'_> {
         Ok(reading.unwrap_or(HealthReading::Absent))
     }
 
-    /// A lasting error ends the wait, but does not fail the operation.
+    /// Passes a temporary error on for a retry. A lasting one ends the wait as `Unreadable`.
     fn accept_error(
         &self,
         error: CloudError,
@@ -163,8 +163,8 @@ impl HealthWait<'_> {
         matches!(self.results, HealthResults::FromNow | HealthResults::Proof)
     }
 
-    /// If even the other serving droplets have no results, none will come. A release needs one anyway,
-    /// and so does a series without `clone.check`.
+    /// Returns true if the wait may end without a result: when other serving droplets have none
+    /// either, none will come. A release keeps waiting, and so does a series without `clone.check`.
     fn may_give_up(&self) -> bool {
         let needs_proof = matches!(self.results, HealthResults::Proof)
             && self.work.run.spec.clone.check.is_empty();
@@ -179,7 +179,7 @@ impl HealthWait<'_> {
         let reported_until = checks.reported_until(now, step);
         let allowance_end = self.since + timing.health;
 
-        // A value that is a share of several checks stays full until the first new one.
+        // A sample can average several checks, so it looks healthy until the first new check runs.
         let (counted_since, needed) = if self.needs_new_results() {
             (
                 self.since + checks.spacing().unwrap_or(step).min(step) / CHECKS_PER_STEP,

@@ -1,5 +1,5 @@
-//! The form of joining and leaving for queue workers: pass `clone.check`, and finish the jobs
-//! before the removal. `cluster::finishing` explains the tags.
+//! How queue workers join and leave a cluster: they pass `clone.check`, and finish their jobs
+//! before they are removed. `cluster::finishing` explains the tags.
 
 use std::time::Duration;
 
@@ -103,7 +103,7 @@ async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool
 }
 
 fn may_restart(action: &DropletAction, droplet: &Droplet, idle_since: Timestamp) -> bool {
-    // The end counts, because a droplet can still answer in the first seconds of a reboot.
+    // Use the action's end, because a droplet can still answer in the first seconds of a reboot.
     let ended_at = action.completed_at.unwrap_or(action.started_at);
     match action.kind.as_str() {
         "shutdown" => false,
@@ -202,11 +202,11 @@ fn is_listed_as_leaving(droplet: &Droplet, seen: &Observation) -> bool {
 /// What the drain command says about a clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DrainAnswer {
-    /// It can be removed.
+    /// The clone has no jobs left, and can be removed.
     Idle,
-    /// It has to be asked again.
+    /// The clone may still have jobs, so the command has to run again.
     Busy,
-    /// There was no answer, so an earlier failure still stands. It has to be asked again.
+    /// The command gave no answer, and has to run again. An earlier failure still stands.
     Unknown,
     Failed(HookError),
 }
@@ -266,8 +266,8 @@ async fn drain_despite_one_fault(
     }
 }
 
-/// While `clone.prepare` runs, the droplet counts as busy: it would be idle only until that starts
-/// its workers.
+/// Runs `clone.drain`. Reports the droplet as busy while `clone.prepare` may be running, because
+/// that hook can still start its workers.
 async fn drain(
     hooks: &dyn Hooks,
     settings: &SharedSettings,
@@ -287,8 +287,8 @@ async fn drain(
     hooks.run_for(CloneCall::drain(settings, spec, droplet, limit)).await.result
 }
 
-/// Asks the droplet whether `clone.prepare` runs. If it cannot tell, as with the dispatcher of
-/// 0.3.0, the time decides.
+/// Asks the droplet whether `clone.prepare` is running. If the droplet cannot answer, as with the
+/// dispatcher of 0.3.0, assumes that the hook runs until its timeout has long passed.
 async fn may_be_preparing(
     hooks: &dyn Hooks,
     settings: &SharedSettings,
@@ -341,7 +341,7 @@ async fn report_idle(
     // A restart during the next request must count as later than the report.
     let answered_at = cloud.clock().now();
 
-    // The command may have run for hours.
+    // Read the droplet again, because the drain command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
     let has_same_operations =
         droplet.finishing() == asked.finishing() && droplet.preparing() == asked.preparing();

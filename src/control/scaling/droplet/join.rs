@@ -32,11 +32,11 @@ const UNCONFIRMED: ResultText = ResultText::unfinished([
 /// Which hooks a new clone still needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readiness {
-    /// It needs `clone.prepare`, and then `clone.check`.
+    /// The clone needs `clone.prepare`, and then `clone.check`.
     Unprepared,
-    /// It only needs `clone.check`.
+    /// The clone only needs `clone.check`.
     Ready,
-    /// An earlier operation has put it behind the load balancer, so it needs none.
+    /// The clone is already behind the load balancer, so it needs no hooks.
     Attached,
 }
 
@@ -167,7 +167,7 @@ fn remark_on_handover(work: &DropletWork<'_>) -> Option<String> {
     work.run.aside.has_begun().then(|| "a person's change goes first".to_owned())
 }
 
-/// Returns a remark if that fails, unless the project is only that of the load balancer.
+/// Moves a clone to a project. A failure only causes a remark, and only if `clone.project` is set.
 async fn move_to_project(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -181,7 +181,7 @@ async fn move_to_project(
     None
 }
 
-/// Returns `None` if DigitalOcean is still creating the clone.
+/// Waits for a clone to boot. Returns `None` if DigitalOcean is still creating it.
 async fn boot(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -248,8 +248,8 @@ fn check_maximum(
     Ok(())
 }
 
-/// Removes the pending tag once DigitalOcean lists the new clone. Until then only this tag leads to
-/// it.
+/// Removes the pending tag once DigitalOcean lists the new clone. Until then, the clone can only be
+/// found by this tag.
 pub async fn finish_addition(work: &DropletWork<'_>, clone: &TaggedClone) {
     work.enter(Phase::Cleanup);
 
@@ -287,8 +287,8 @@ pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Dropl
     let done = match removal {
         Ok(achievement) => Done::new(&clone.name, achievement),
         Err(refused @ (OperationError::Refused(_) | OperationError::Outdated(_))) => {
-            // It was protected or changed manually. From now on it is reported like any other
-            // clone.
+            // A person has protected or changed the clone. From now on it is reported like any
+            // other clone.
             clone.delete_pending_tag(work).await;
             Done::new(&clone.name, KEPT).and(Some(refused.text()))
         }
@@ -302,8 +302,8 @@ pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Dropl
     Ok(done)
 }
 
-/// Keeps the pending tag of a droplet that cannot be found: it may reappear. Unused tags are
-/// deleted later.
+/// Deletes a new clone, or marks it as finishing. If the clone cannot be found, its pending tag
+/// stays, because the clone may reappear.
 async fn remove_addition(
     work: &DropletWork<'_>,
     clone: &TaggedClone,

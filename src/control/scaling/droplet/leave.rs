@@ -57,10 +57,10 @@ impl RemovalOptions {
         despite_mass_failure: false,
         is_simultaneous: false,
     };
-    /// A person has confirmed it.
+    /// A person has confirmed the removal.
     pub const CONFIRMED: Self =
         Self { detached: DetachedClones::All, despite_mass_failure: true, ..Self::AUTOMATIC };
-    /// An earlier operation has started it.
+    /// An earlier operation has started the removal.
     pub const RESUMED: Self =
         Self { is_resumed: true, detached: DetachedClones::All, ..Self::AUTOMATIC };
     /// A release has replaced the clone by a healthy one, or discards it.
@@ -77,7 +77,7 @@ pub struct FormerPlace {
     pub balancer: Option<LoadBalancer>,
     /// True if the clone had already left the load balancer.
     pub had_left: bool,
-    /// True if it had the tag by which the load balancer selects. One that is off is not listed.
+    /// True if the clone had the load balancer's tag. If it is off, it is still not listed.
     pub had_balancer_tag: bool,
     /// True if the clone was serving until now.
     served: bool,
@@ -112,7 +112,7 @@ pub struct Removal<'a> {
     pub clone: &'a TaggedClone,
     pub options: RemovalOptions,
     form: Form,
-    /// True if cancelling it has to attach the clone again.
+    /// True if cancelling the removal has to attach the clone again.
     pub must_reattach_on_cancel: bool,
 }
 
@@ -127,8 +127,8 @@ impl<'a> Removal<'a> {
         }
     }
 
-    /// Removes the clone. If it cannot leave, it stays. The next one has its turn as soon as this
-    /// one gets no new work.
+    /// Removes the clone, or keeps it if it is needed. Releases `turn` as soon as the clone gets no
+    /// new work, so that the next removal can start.
     pub async fn run(mut self, turn: Option<AsyncMutexGuard<'_, ()>>) -> DropletResult {
         let Self { work, clone, options, form, .. } = self;
         self.require_still_wanted()?;
@@ -171,7 +171,7 @@ impl<'a> Removal<'a> {
         }
     }
 
-    /// Refuses if a person has taken the removal back.
+    /// Refuses if a person has cancelled the removal.
     pub fn require_still_wanted(&self) -> Result<(), OperationError> {
         if self.work.run.reversible.is_requested(self.clone.id) {
             return Err(self.taken_back());
@@ -183,8 +183,8 @@ impl<'a> Removal<'a> {
         OperationError::Outdated(Outdated::PutBack(self.clone.name.clone()))
     }
 
-    /// Undoes the removal for a person. The draining tag goes last, so that a clone is never left
-    /// outside the load balancer with nothing that leads to it.
+    /// Undoes the removal at a person's request. The draining tag is removed last, so that recovery
+    /// can still find the clone if this is interrupted.
     async fn put_back(&self, place: &FormerPlace) -> DropletResult {
         let Self { work, clone, form, .. } = *self;
         let explain = |stop: OperationError| {
@@ -205,7 +205,7 @@ impl<'a> Removal<'a> {
         };
         let mut end = self.taken_back();
         if let Err(stop) = balancer::restore(work, place, &droplet).await {
-            // Otherwise the next scale-down would choose it first, because it gets no requests.
+            // Protect the clone, or the next scale-down would choose it first: it gets no requests.
             if outside::protect(work, clone.id).await.is_err() {
                 return Err(explain(stop));
             }
@@ -233,7 +233,7 @@ impl<'a> Removal<'a> {
         match clone.check_removable(work).await {
             Ok(Some(_)) => self.return_to_service().await?,
             Ok(None) => return Ok(Done::new(&clone.name, REMOVED)),
-            // A person has changed it, so it is left as it is.
+            // A person has changed the clone, so it is left as it is.
             Err(stop) if stop.is_refusal() => {}
             Err(stop) => return Err(stop),
         }

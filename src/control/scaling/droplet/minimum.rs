@@ -93,8 +93,8 @@ impl Removal<'_> {
         Ok(())
     }
 
-    /// Refuses if nothing serves by now, and a clone that an earlier operation has detached still
-    /// could.
+    /// Refuses if no droplet is serving any more, and this clone, which an earlier operation has
+    /// detached, could still serve.
     pub async fn check_last_resort(&self, droplet: &Droplet) -> Result<(), OperationError> {
         if droplet.status != DropletStatus::Active || droplet.pending().is_some() {
             return Ok(());

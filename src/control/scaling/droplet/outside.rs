@@ -19,13 +19,13 @@ pub const STAYED_OUT: ResultText =
 
 /// Returns true if a droplet gets work, and is not known to fail it.
 pub fn answers(id: DropletId, observation: &Observation) -> bool {
-    // One that has lost the cluster's tag can still get requests.
+    // A droplet that has lost the cluster's tag can still get requests.
     let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.has(id));
     let works = |member: &Member| member.is_active() && member.health != Health::Unhealthy;
     observation.member(id).is_some_and(|member| works(member) && (member.attached || is_listed))
 }
 
-/// Refuses if the droplet is needed.
+/// Refuses if taking the droplet out would leave fewer than `min` healthy droplets.
 pub fn check_minimum(id: DropletId, observation: &Observation, min: usize) -> Result<(), Refusal> {
     if answers(id, observation) && !observation.can_spare(id, min) {
         Err(Refusal::AtMinimum { min })
@@ -34,7 +34,7 @@ pub fn check_minimum(id: DropletId, observation: &Observation, min: usize) -> Re
     }
 }
 
-/// Returns true if the protection is ours to add, and to remove later.
+/// Returns true for an unprotected clone, which dropscale protects while it is detached.
 pub fn needs_protection(member: &Member, spec: &ClusterSpec) -> bool {
     member.role == Role::Clone && !member.droplet.is_protected(spec)
 }
@@ -74,7 +74,7 @@ pub async fn protect_outside(
 
 /// Protects a clone that has no protection yet, until it is attached.
 pub async fn protect(work: &DropletWork<'_>, id: DropletId) -> Result<(), OperationError> {
-    // In this order, the protection is always known to be ours.
+    // The detached tag goes first, so that the protection is never mistaken for a person's.
     work.tag(DETACHED_TAG, id).await?;
     work.tag(PROTECT_TAG, id).await
 }
@@ -99,7 +99,7 @@ pub async fn put_back(
     wait_until_back(work, observation, member, results).await
 }
 
-/// Makes the changes of [`put_back`].
+/// The first half of [`put_back`]: attaches the droplet, and removes the tags that kept it out.
 pub async fn attach(
     work: &DropletWork<'_>,
     observation: &Observation,
@@ -127,7 +127,7 @@ pub async fn attach(
     Ok(())
 }
 
-/// The rest of [`put_back`], which only reads.
+/// The second half of [`put_back`]: waits for the health check, and changes nothing.
 pub async fn wait_until_back(
     work: &DropletWork<'_>,
     observation: &Observation,

@@ -17,16 +17,16 @@ use crate::model::policy::{NotRemovable, Refusal};
 pub struct TaggedClone {
     pub id: DropletId,
     pub name: String,
-    /// Its pending or draining tag, possibly from another operation.
+    /// The clone's pending or draining tag, possibly from another operation.
     pub tag: String,
     /// The time in the tag.
     pub since: Timestamp,
-    /// True if it may lack the cluster's tag: clones leave some load balancers by losing it.
+    /// True if the clone may lack the cluster's tag, since some clones are detached by losing it.
     pub may_lack_cluster_tag: bool,
 }
 
 impl TaggedClone {
-    /// A clone that is removed from now on.
+    /// Describes a clone whose removal starts now, with a new draining tag.
     pub fn leaving(
         work: &DropletWork<'_>,
         clone: &PlannedDroplet,
@@ -78,8 +78,8 @@ impl TaggedClone {
         Ok(Some(droplet))
     }
 
-    /// Fails if no response has shown a tag of this removal. Then they are too old to tell what a
-    /// person wants.
+    /// Fails if the API does not show a tag that this removal has written. Its responses are then
+    /// too old to show whether a person has just protected the clone.
     fn require_shown(&self, work: &DropletWork<'_>) -> Result<(), OperationError> {
         let is_of_removal =
             |tag: &String| *tag == self.tag || OperationTag::parse_last_check(tag).is_some();

@@ -16,7 +16,7 @@ use crate::model::cluster::{
 /// roughly.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
-/// The kinds of actions after which a droplet is meant to be off, and on.
+/// The actions that leave a droplet off. `STARTS` lists those that leave it on.
 const STOPS: [&str; 2] = ["shutdown", "power_off"];
 const STARTS: [&str; 3] = ["power_on", "reboot", "power_cycle"];
 
@@ -29,7 +29,7 @@ pub async fn power_on(
     let limit = work.run.spec.timing.boot;
 
     work.enter(Phase::Boot);
-    // A second request does no harm.
+    // Unlike a reboot, this request is safe to repeat.
     work.change(async || cloud.power_on(droplet.id).await.map(|_| ())).await?;
 
     let is_active = |current: &Droplet| current.status == DropletStatus::Active;
@@ -120,7 +120,7 @@ async fn request_reboot(
     find_reboot(work, droplet, method, requested_at).await
 }
 
-/// A request for a reboot that must not be repeated.
+/// The result of a reboot request that has or may have succeeded, and so must not be repeated.
 enum RebootRequest {
     Confirmed(ActionId),
     Uncertain(CloudError),

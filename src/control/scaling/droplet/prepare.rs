@@ -35,8 +35,8 @@ use crate::model::cluster::{
     preparation_tag,
 };
 
-/// The pauses before a run is repeated. They outlast a passing fault, and a hook that ends its own
-/// connection fails after the last one.
+/// The pauses before each repetition of `clone.prepare`. Together they outlast a temporary fault,
+/// but a hook that always ends its own connection fails after the last one.
 const PAUSES_S: [u64; 5] = [2, 4, 15, 45, 90];
 
 /// What `ssh` says when it cannot log in, and what that means for a program on this machine.
@@ -51,7 +51,7 @@ const CAUSES_IN_OUTPUT: [(&str, &str); 2] = [
     ),
 ];
 
-/// Returns a remark if the hook had to run before cloud-init had finished.
+/// Runs `clone.prepare`. Returns a remark if it had to start before cloud-init had finished.
 pub async fn prepare(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
@@ -99,7 +99,7 @@ fn failed(droplet: &Droplet, why: &str) -> OperationError {
 enum EarlierRun {
     Running,
     NotRunning,
-    /// The droplet's dispatcher does not know the question.
+    /// The droplet's dispatcher does not allow this query.
     Unknown,
 }
 
@@ -108,12 +108,12 @@ struct Preparing<'a> {
     work: &'a DropletWork<'a>,
     droplet: &'a Droplet,
     preparation: &'a Preparation,
-    /// Its nonce marks the runs on the droplet.
+    /// The tag of the addition, whose nonce identifies the hook's runs on the droplet.
     addition: OperationTag,
 }
 
 impl Preparing<'_> {
-    /// User data may never end and still work, so a late cloud-init only causes a remark.
+    /// Waits for SSH and cloud-init. A late cloud-init only causes a remark: the droplet may work.
     async fn wait_for_droplet(&self) -> Result<Option<String>, OperationError> {
         if !self.preparation.command.is_remote() {
             return Ok(None);
@@ -186,7 +186,7 @@ impl Preparing<'_> {
         Ok(end)
     }
 
-    /// Returns the last answer of [`Self::ask_for_earlier_run`].
+    /// Polls [`Self::ask_for_earlier_run`] until the run has ended or the deadline has passed.
     async fn wait_for_end(&self, deadline: Instant) -> Result<EarlierRun, OperationError> {
         loop {
             let is_last = Instant::now() >= deadline;
@@ -198,7 +198,6 @@ impl Preparing<'_> {
         }
     }
 
-    /// Asks the droplet whether an earlier run goes on.
     async fn ask_for_earlier_run(&self) -> Result<EarlierRun, OperationError> {
         let hooks = &self.work.run.hooks;
         let mut contact = Contact::default();

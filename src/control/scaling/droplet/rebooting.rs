@@ -27,12 +27,12 @@ const LEFT_ALONE: ResultText = ResultText::new([
 /// What is known about a droplet that returns.
 #[derive(Debug, Clone, Copy)]
 pub enum Comeback {
-    /// It may have booted, so it has to pass the health check again. Then this is achieved.
+    /// The droplet may have booted, so it must pass the health check. The text reports a success.
     Booted(ResultText, HealthResults),
-    /// Like `Booted`, after an earlier attempt. If it cannot be powered on now, it is left to a
-    /// person: recovery would hold up all scaling.
+    /// Like `Booted`, but resumes an interrupted reboot. A droplet that cannot be powered on is
+    /// left to a person, because repeated recoveries would block all scaling.
     Recovered,
-    /// The reboot was cancelled or has failed. A droplet that hangs would only delay that news.
+    /// The reboot was cancelled or has failed. The health check is skipped, to report that at once.
     Unchanged,
 }
 

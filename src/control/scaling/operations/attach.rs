@@ -19,7 +19,6 @@ use crate::model::policy::{NotChanged, Refusal, Warnings};
 use crate::model::release::WaitingBase;
 use crate::util::amount::plural;
 
-/// Plans to put this droplet back.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
@@ -63,7 +62,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     Ok(plan)
 }
 
-/// Plans to put all clones back that something else than a person has taken out.
+/// Plans to put back all clones that are outside the load balancer, unless a person took them out.
 pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
@@ -119,7 +118,6 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
 }
 
 impl Run {
-    /// Puts the planned droplets back.
     pub async fn attach(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;

@@ -16,7 +16,7 @@ use crate::model::release::{
 };
 
 impl Deployment {
-    /// Returns the title of its confirmation.
+    /// Returns the title of the dialog that confirms this release.
     pub(crate) fn title(&self) -> String {
         if self.is_rollback() {
             format!("Roll back to {}", self.snapshot)
@@ -31,7 +31,7 @@ impl Deployment {
 }
 
 impl Plan {
-    /// Says what sticky sessions mean for a release whose responses are going to be judged.
+    /// Warns that sticky sessions keep visitors away from the canary, so a broken version can pass.
     pub(crate) fn warn_of_sticky_sessions(&mut self) {
         if let Change::Deploy(deployment) = &self.change
             && !deployment.is_rollback()
@@ -181,7 +181,7 @@ fn remarks(rollout: &Rollout<'_>) -> String {
     format!("Meanwhile both versions get {work}. {continuation}")
 }
 
-/// Says what it costs and how long it takes, unless there is nothing to do.
+/// Describes the price and the duration of a release, unless there is nothing to do.
 fn describe_effort(rollout: &Rollout<'_>) -> Vec<PlanLine> {
     if rollout.successors_needed() == 0 && !rollout.is_at_canary() {
         return Vec::new();
@@ -329,7 +329,7 @@ fn warn_of_outdated_base(base: &Member, rollout: &Rollout<'_>) -> String {
 }
 
 impl Run {
-    /// Writes the release.
+    /// Starts a release or a rollback by writing its tags to the base droplet.
     pub async fn deploy(
         &self,
         deployment: &Deployment,
@@ -391,7 +391,7 @@ impl Run {
     }
 }
 
-/// Waits for a list that shows this release. In an outdated one, it would seem to have ended.
+/// Waits until the droplet list shows this release. In a stale list, it would seem to have ended.
 async fn wait_until_listed(work: &DropletWork<'_>, number: u32) {
     let is_listed =
         |seen: &Observation| seen.release.as_ref().is_some_and(|release| release.number >= number);

@@ -18,11 +18,10 @@ use crate::util::amount::plural;
 
 const RELEASE_AND_RETURN: &str = "dropscale deploy --retire-base";
 
-/// A `detach` of the base droplet within this time of another only repeats it. A later one may answer
-/// an alert, because the droplet can have returned and been lost since.
+/// Within this time, a second `detach` of the base droplet counts as a repetition. A later one may
+/// be the response to an alert, because the droplet can have returned and dropped out again.
 const REPETITION: Duration = Duration::from_secs(300);
 
-/// Plans to take this droplet out of the load balancer.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
@@ -169,7 +168,6 @@ pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
 }
 
 impl Run {
-    /// Takes the planned droplet out of the load balancer.
     pub async fn detach(&self) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, member| {
             // The next change may be installed on the base droplet, so no release may attach it again.

@@ -175,7 +175,6 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
     Ok(clone)
 }
 
-/// Returns the member with this id, if it may be removed.
 fn find_removable<'a>(id: DropletId, context: &PlanContext<'a>) -> Result<&'a Member, Refusal> {
     let Some(member) = context.observation.member(id) else {
         return Err(Refusal::NotRemovable {
@@ -260,9 +259,9 @@ pub fn marked_removal_requests(
 
 /// A clone that waits for its turn to be removed.
 pub enum Departure<'a> {
-    /// Its tag is only dated on its turn, because that time says since when it has been draining.
+    /// A new removal. Its tag is dated on its turn, because the date marks the start of draining.
     Planned(&'a PlannedDroplet, &'a Observation),
-    /// An earlier operation has tagged it.
+    /// A removal that an earlier operation has started, so the clone already has its tag.
     Resumed(TaggedClone),
 }
 
@@ -276,7 +275,6 @@ impl Departure<'_> {
 }
 
 impl Run {
-    /// Removes the planned clones.
     pub async fn down(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         self.check_series_hold(&observation)?;

@@ -31,7 +31,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 }
 
 impl Run {
-    /// Writes the time to the base droplet, and deletes the tags of learned limits.
+    /// Records the time of the reset on the base droplet, and deletes the tags of learned limits.
     pub async fn forget_limit(&self) -> Result<Vec<DropletResult>, OperationError> {
         let work = self.start();
         work.enter(Phase::Cleanup);

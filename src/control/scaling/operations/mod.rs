@@ -77,14 +77,14 @@ pub enum Change {
 /// The clones that scaling down removes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Selection {
-    /// This many: unhealthy ones first, then the newest.
+    /// This number of clones: unhealthy ones first, then the newest.
     Count(usize),
-    /// These ones.
+    /// The clones with these IDs.
     Droplets(Vec<DropletId>),
 }
 
 impl Change {
-    /// Returns the droplet that it takes out of service without removing it.
+    /// Returns the droplet that this change takes out of service without removing it.
     pub(crate) fn absent_droplet(&self) -> Option<DropletId> {
         match self {
             Self::Detach(id) | Self::Reboot(id, _) | Self::RebootInSeries(id, _) => Some(*id),
@@ -146,7 +146,7 @@ impl Change {
         }
     }
 
-    /// Returns the kind of work whose delay it waits for, if autoscaling makes it.
+    /// Returns the kind of work whose backoff delays this change when autoscaling makes it.
     pub(super) fn work(&self) -> Work {
         match self {
             Self::Up(_) => Work::Addition,
@@ -155,7 +155,7 @@ impl Change {
         }
     }
 
-    /// Returns the title of its confirmation.
+    /// Returns the title of the dialog that confirms this change.
     pub(crate) fn title(&self) -> String {
         if let Self::Deploy(deployment) = self {
             deployment.title()
@@ -164,8 +164,8 @@ impl Change {
         }
     }
 
-    /// Plans it: what it would do, or why it is refused. A pure function, called before asking the
-    /// user, and again with the lock on fresh data.
+    /// Returns what this change would do, or why it is refused. This pure function is called before
+    /// the user is asked, and again on fresh data once the cluster is locked.
     pub fn plan(
         &self,
         observation: &Observation,
@@ -194,7 +194,7 @@ impl Change {
         }
     }
 
-    /// The droplet that it is about, if exactly one was named.
+    /// Returns the droplet that this change applies to, if exactly one was named.
     pub fn droplet(&self) -> Option<DropletId> {
         match self {
             Self::Down(Selection::Droplets(ids)) if ids.len() == 1 => ids.first().copied(),
@@ -207,8 +207,8 @@ impl Change {
         }
     }
 
-    /// Returns a question that a person has to answer besides the usual one, if it can interrupt a
-    /// job.
+    /// Returns an extra question that a person has to confirm if this change can interrupt a
+    /// running job.
     pub(crate) fn question_about_jobs(&self, spec: &ClusterSpec) -> Option<&'static str> {
         let is_reboot = matches!(self, Self::Reboot(..) | Self::RebootInSeries(..));
         if is_reboot && !spec.has_load_balancer() { Some("Interrupt its jobs?") } else { None }
@@ -251,9 +251,9 @@ impl CountedDroplets {
     }
 }
 
-/// Returns the change after which this many droplets serve, or `None` if they do already. Clones
-/// that do not serve are removed before any other. Those of unfinished operations may serve soon or
-/// not, and must not cause one change too many.
+/// Returns the change after which `wanted` droplets serve, or `None` if none is needed. Clones that
+/// do not serve are removed first. Clones that are still being added count as well, so that they
+/// are not added twice.
 pub fn change_to_count(
     observation: &Observation,
     spec: &ClusterSpec,
@@ -319,7 +319,7 @@ impl Run {
             Change::Detach(_) => self.detach().await,
             Change::Attach(_) | Change::AttachAll => self.attach().await,
             Change::PowerOn(_) => self.power_on().await,
-            // With its type erased, callers stay within the compiler's recursion limit.
+            // Boxing erases the future's type, which keeps callers within the recursion limit.
             Change::Reboot(_, method) => self.reboot(method, HealthResults::FromNow).boxed().await,
             Change::RebootInSeries(_, method) => {
                 self.reboot(method, HealthResults::Proof).boxed().await

@@ -40,8 +40,8 @@ impl Run {
         }
     }
 
-    /// Waits for an addition that is possible. One that never is stays where it waits, and its own
-    /// operation reports the reason later.
+    /// Waits until a person confirms more clones and they can be added. An addition that stays
+    /// impossible keeps waiting, and its own operation reports the reason later.
     async fn next_batch(&self) -> Batch<'_> {
         loop {
             let resize = self.waiting.next_addition().await;
@@ -96,7 +96,7 @@ impl Run {
         Ok(Some(Batch { work, additions, observation, limit: plan.limit }))
     }
 
-    /// Limits change without the lock, and lists show that late.
+    /// Reads the cluster with the limits from the base droplet itself, because lists may be stale.
     async fn read_with_current_limits(&self) -> Result<Arc<Observation>, OperationError> {
         let work = self.start();
         let mut observation = work.read_cluster().await?;

@@ -107,7 +107,7 @@ fn warnings(method: RebootMethod, form: Form, observation: &Observation) -> Warn
     warnings
 }
 
-/// Also warns if nothing can show that the droplet works again.
+/// Plans one reboot of a series. Also warns if nothing can show that the droplet works again.
 pub fn plan_in_series(
     id: DropletId,
     method: RebootMethod,

@@ -43,7 +43,7 @@ pub fn unfinished_clones(observation: &Observation) -> Vec<DropletId> {
     observation.unfinished().map(|member| member.droplet.id).collect()
 }
 
-/// Returns true if there is an operation to finish.
+/// Returns true if an unfinished operation can be resumed now.
 pub fn has_unfinished(observation: &Observation) -> bool {
     !unfinished_clones(observation).is_empty()
 }
@@ -88,7 +88,6 @@ pub(super) fn is_outdated(clone: &Member, observation: &Observation) -> bool {
         && observation.is_set_aside(clone)
 }
 
-/// The droplets of a recovery, each with its work.
 #[derive(Default)]
 struct Unfinished<'a> {
     additions: Vec<(DropletWork<'a>, TaggedClone)>,
@@ -257,7 +256,7 @@ async fn recover_additions(
     additions: Vec<(DropletWork<'_>, TaggedClone)>,
     observation: &Observation,
 ) -> Vec<DropletResult> {
-    // With its type erased, callers stay within the compiler's recursion limit.
+    // Boxing erases the future's type, which keeps callers within the recursion limit.
     let tasks = additions.into_iter().map(|(work, clone)| async move {
         work.end(recover_addition(&work, observation, clone).boxed().await)
     });
@@ -322,8 +321,8 @@ async fn find_reason_to_undo(
     None
 }
 
-/// A person may have attached an unprepared clone. It is not prepared while it serves, and loses
-/// its tag.
+/// Returns which hooks a clone still needs. If a person has attached an unprepared clone, removes
+/// its tag instead, because the hook must not run while the clone serves.
 async fn find_readiness(
     work: &DropletWork<'_>,
     clone: Option<&Member>,

@@ -27,10 +27,9 @@ use crate::model::release::{
 };
 use crate::util::text::capitalize;
 
-/// The step to make now.
 struct DueStep {
     action: StepAction,
-    /// Whether the release stops waiting for less load with it.
+    /// Whether the release makes this step although the load is high, and stops waiting for less.
     is_forced: bool,
 }
 
@@ -53,7 +52,6 @@ fn due_step(context: &PlanContext<'_>) -> Result<DueStep, Refusal> {
     }
 }
 
-/// Plans the next step.
 pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     let action = due_step(context)?.action;
@@ -140,7 +138,7 @@ impl Run {
             require_running()?;
         }
 
-        // The errors of later batches are no reason to hold a step up, so a failure is ignored.
+        // Caveats only inform the user, so a failure to store them must not stop the step.
         if matches!(action, StepAction::Remove(_) | StepAction::Finish)
             && let Some(rollout) = &rollout
             && rollout.is_judged()
@@ -157,7 +155,7 @@ impl Run {
             StepAction::Finish => {
                 vec![self.finish(rollout.as_ref(), base.droplet.id, observation).await]
             }
-            // `due_step` has refused this: an operation of its own finishes what was left.
+            // `due_step` has already refused this step, because a recovery is a separate operation.
             StepAction::Recover => return Err(Refusal::from(NotReleased::NotRunning).into()),
             StepAction::Add { replaced, leaving, .. } => {
                 self.add_and_remove(&replaced, &leaving, require_running()?).await?
@@ -227,8 +225,8 @@ impl Run {
         Ok(done)
     }
 
-    /// The tag of the running release goes last, so that whoever continues it also deletes the rest
-    /// of the snapshots.
+    /// Finishes the release. Its tag is deleted last, so that after an interruption the next
+    /// operation deletes the remaining snapshots.
     async fn finish(
         &self,
         rollout: Option<&Rollout<'_>>,
@@ -256,7 +254,7 @@ impl Run {
         Ok(Done::sentence(format!("Release finished: {end}")).and(snapshot_report))
     }
 
-    /// Starts the work on both groups at once, and returns it for each.
+    /// Starts the work on new and old clones at once, and returns the two lists in that order.
     fn work_on_new_and_old(
         &self,
         new_names: Vec<String>,
@@ -342,8 +340,8 @@ impl Run {
         results
     }
 
-    /// Draws the consequence from a new droplet that did not get into service: rejects its version
-    /// if that is new.
+    /// Handles a new droplet that did not get into service: delays the next step, and rejects the
+    /// version if it is still being judged.
     pub async fn handle_broken(&self, rollout: &Rollout<'_>) -> Option<DropletResult> {
         let mut result = None;
         if rollout.is_judged() {
@@ -400,7 +398,7 @@ impl Run {
         self.reader.lock().await.observer.are_release_errors_unanswered()
     }
 
-    /// Writes what the result has to say besides the verdict, unless that has not changed.
+    /// Writes the caveats of the running release, unless they have not changed.
     async fn store_caveats(
         &self,
         caveats: Caveats,
@@ -420,7 +418,6 @@ impl Run {
         Self::remove_together(work, plan.existing(), observation).await
     }
 
-    /// Removes droplets in parallel.
     async fn remove_together(
         work: Vec<DropletWork<'_>>,
         old: &[PlannedDroplet],

@@ -24,7 +24,7 @@ pub(crate) struct Retry<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wish {
     Change,
-    /// A number of droplets, which the retry must not alter.
+    /// A number of droplets, which retrying earlier operations must not change.
     Count,
 }
 

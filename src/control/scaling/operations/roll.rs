@@ -22,7 +22,7 @@ use crate::model::release::droplet_names;
 pub struct RollingTask {
     /// The droplets, which leave the load balancer together.
     pub droplets: Vec<DropletId>,
-    /// Runs it on one of them, and returns true if it has succeeded.
+    /// Runs the task on one droplet, and returns true if it has succeeded.
     pub run: Arc<dyn Fn(Droplet) -> BoxFuture<'static, bool> + Send + Sync>,
 }
 

@@ -308,7 +308,6 @@ pub(super) struct Batch<'a> {
 }
 
 impl Run {
-    /// Adds the planned clones.
     pub async fn up(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (mut observation, mut planned) = self.lock_cluster().await?;
         self.write_cooldown_tag().await?;

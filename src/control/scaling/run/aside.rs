@@ -27,7 +27,7 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Refusal;
 
-/// The base droplet is read once in this many times `step_poll`.
+/// How often to check the base droplet for a waiting person, in multiples of `step_poll`.
 const READ_POLLS: u32 = 2;
 
 /// How often the operation's own progress is checked while a person waits here. That takes no request.
@@ -54,11 +54,11 @@ pub struct Aside {
     /// How many clones are in a wait that a later operation can continue.
     waiting_clones: watch::Sender<usize>,
     has_begun: watch::Sender<bool>,
-    /// What a change needs to make the operation step aside. Not set if nothing does.
+    /// The urgency that makes the operation step aside. Unset if it never does.
     needed_urgency: OnceLock<Urgency>,
     /// Cancelled when the operation has made its last change, and goes on without the lock.
     pub(super) only_waits: CancellationToken,
-    /// The tag that keeps scale-downs from removing its droplets while it has no lock.
+    /// The tag that keeps scale-downs away from the operation's droplets while it has no lock.
     hold_tag: Mutex<Option<String>>,
 }
 
@@ -73,7 +73,7 @@ impl Aside {
 }
 
 impl DropletWork<'_> {
-    /// Awaits something that only reads. Returns `None` if the operation steps aside meanwhile.
+    /// Runs a wait that changes nothing. Returns `None` if the operation steps aside meanwhile.
     pub async fn unless_stepping_aside<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
         let Aside { waiting_clones, has_begun, .. } = &self.run.aside;
         let mut has_begun = has_begun.subscribe();
@@ -226,7 +226,7 @@ impl Run {
         do_all_wait.then_some(ids)
     }
 
-    /// The requests of scaling come first. After an error, the next read follows soon enough.
+    /// Returns true if another process waits for the lock. Skips the check when requests run short.
     async fn waits_elsewhere(&self, needed: Urgency) -> bool {
         let Some(base) = self.base() else { return false };
         if self.cloud.usage().is_running_short() {

@@ -14,7 +14,7 @@ use crate::control::scaling::Phase;
 use crate::io::cloud::{CloudError, DynCloud, Usage};
 use crate::model::cluster::{Droplet, LoadBalancer, Observation, ReleaseState};
 
-/// An operation on more clones is a batch.
+/// An operation on more than this number of clones counts as a batch.
 const FEW_CLONES: usize = 3;
 
 /// How many times `step_poll` passes between the starts of two clones of a release. Each takes
@@ -26,8 +26,8 @@ impl Run {
         lock(&self.state).clones.len() > FEW_CLONES
     }
 
-    /// How old an observation may be that another clone has read. A release decides for all of its
-    /// clones together.
+    /// Returns how old an observation may be for another clone to reuse it. Only the large steps of
+    /// a release allow that, because they decide for all of their clones together.
     pub fn shared_age(&self) -> Duration {
         if self.options.pace == Pace::Spread && self.is_in_batch() {
             self.spec.timing.poll
@@ -59,8 +59,8 @@ pub async fn wait_for_turn(work: &DropletWork<'_>, observation: &Observation) {
     sleep(stagger).await;
 }
 
-/// Adds a clone with one of the places in which DigitalOcean creates droplets. A release hands it
-/// on as soon as the clone has booted.
+/// Runs an addition while it holds one of the limited slots for creating droplets. A release frees
+/// the slot as soon as the clone waits for its health check.
 pub async fn holding<T>(
     work: &DropletWork<'_>,
     mut place: Option<SemaphorePermit<'_>>,

@@ -22,8 +22,8 @@ use crate::model::cluster::{
 
 /// A lock of this age is renewed.
 const RENEW_AFTER: Duration = Duration::from_secs(Lock::LEASE.as_secs() / 4);
-/// With an older lock nothing is changed: it must stay valid until the slowest request has taken
-/// effect everywhere.
+/// The age up to which a lock permits changes. The rest of its lifetime lets the slowest request
+/// take effect everywhere.
 pub const USABLE_FOR: Duration = Duration::from_secs(Lock::LEASE.as_secs() / 2);
 /// The shortest delay between two renewals.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(15);
@@ -39,7 +39,7 @@ pub(crate) struct Lease {
 
 struct Written {
     lock: Lock,
-    /// The time of the last write, by a clock that cannot be set. `None` until it is the only lock.
+    /// When the lock was last written, by the monotonic clock. `None` until it is acquired.
     at: Option<Instant>,
     /// The tags that may be on the base droplet: the lock, and those that it replaced.
     tags: Vec<String>,
@@ -145,7 +145,7 @@ impl Lease {
         Ok(is_visible)
     }
 
-    /// The tags may be as old as `since`. A lock that was valid then may have been renewed.
+    /// Returns the locks that are valid now or were at `since`, as stale tags can hide a renewal.
     fn live_locks(&self, tags: &[String], since: Timestamp) -> Vec<Lock> {
         let now = self.cloud.clock().now();
         let locks = tags.iter().filter_map(|tag| Lock::parse(&self.spec.clone_prefix, tag));

@@ -1,7 +1,7 @@
 //! A running operation, whatever its kind.
 //!
-//! [`Run`] is what the work on its droplets shares, and `options` what it heeds. `start` takes the
-//! lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet.
+//! [`Run`] holds the state that all its droplets share, and `options` its settings. `start` takes
+//! the lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet.
 //! `retry` spaces those requests out, and `batch` keeps many droplets within the request limits.
 //! `aside` hands the clones of an addition over when a person needs the lock.
 
@@ -41,7 +41,7 @@ use crate::model::cluster::{
 };
 use crate::model::policy::{Policy, Refusal};
 
-/// A retry repeats a step for this many times `step_poll`.
+/// How long a retried operation keeps repeating a step, in multiples of `step_poll`.
 const RETRY_POLLS: u32 = 2;
 
 /// Receives the progress of an operation.
@@ -79,7 +79,6 @@ pub struct FailedWork {
     pub is_addition: bool,
 }
 
-/// The observer, and its last observation.
 pub struct Reader {
     pub observer: ClusterObserver,
     pub last: Option<LastRead>,
@@ -103,7 +102,7 @@ pub struct Run {
     pub reversible: ReversibleRemovals,
     pub urgent: UrgentChange,
     pub aside: Aside,
-    /// Cancelled if it releases the lock before its end. Whoever has started it may wait for that.
+    /// Cancelled when the operation releases the lock before its end. The caller may wait for that.
     pub unlocked: CancellationToken,
     pub options: RunOptions,
     pub nonce: Nonce,
@@ -114,22 +113,22 @@ pub struct Run {
     pub turn: AsyncMutex<()>,
     /// The lock on the cluster, once the operation has something to change.
     pub lease: OnceLock<Lease>,
-    /// The marker that it has written.
+    /// The cooldown tag that the operation has written.
     pub marker: OnceLock<Marker>,
     pub record_tag: OnceLock<String>,
     /// Set if a removal has found that the cluster needs its clones.
     pub needs_clones: OnceLock<Refusal>,
     /// Set if a release has made progress, or has lost a droplet.
     pub release_result: OnceLock<StepResult>,
-    /// Whether it has stored a verdict.
+    /// Whether the operation has stored the verdict of a release.
     pub has_judged: AtomicBool,
-    /// Whether it tries a removal or recovery that has failed before.
+    /// Whether the operation retries a removal or recovery that has failed before.
     pub is_retry: AtomicBool,
-    /// By the position of the clone.
+    /// What would remain if the operation ended now, by the position of each clone.
     pub leftovers: Mutex<BTreeMap<usize, Leftover>>,
     /// What has failed on its droplets, in order.
     pub failures: Mutex<Vec<FailedWork>>,
-    /// The last error of a change that it has left to a later clean-up.
+    /// The last error of a change that the operation has left to a later clean-up.
     pub ignored_error: Mutex<Option<OperationError>>,
     pub state: Mutex<OperationState>,
     pub report: Reporter,
@@ -144,7 +143,7 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Run {
-    /// The base droplet, once it has the lock.
+    /// Returns the base droplet, once the operation has started to lock the cluster.
     pub fn base(&self) -> Option<DropletId> {
         self.lease.get().map(|lease| lease.base)
     }
@@ -176,8 +175,8 @@ impl Run {
         let _ = self.release_result.set(result);
     }
 
-    /// The tag for the clone at this position. Each clone has its own, so that it can be found by
-    /// it.
+    /// Returns the tag for the clone at this position. Each clone has its own tag, so that it can
+    /// be found even if its ID is unknown.
     pub fn operation_tag(&self, index: usize) -> OperationTag {
         OperationTag { at: self.cloud.clock().now(), nonce: self.nonce.for_clone(index) }
     }
@@ -207,7 +206,7 @@ impl Run {
         record.tag(&self.spec.clone_prefix)
     }
 
-    /// The start of the operation, before it works on clones.
+    /// Returns the handle for steps that belong to no particular clone, such as locking.
     pub fn start(&self) -> DropletWork<'_> {
         DropletWork { run: self, index: 0 }
     }

@@ -4,10 +4,10 @@
 /// Selects an operation's checks, reads and backoff.
 #[derive(Debug, Clone, Copy)]
 pub struct RunOptions {
-    /// True if a person has confirmed it. Then the cooldown, a pause and a backoff do not
-    /// stop it.
+    /// True if a person has confirmed the operation. Then the cooldown, a pause and a backoff do
+    /// not stop it.
     pub is_confirmed: bool,
-    /// True if its driver has just planned it, so that it can take the lock at once.
+    /// True if the caller has just planned the operation, so that it can take the lock at once.
     pub is_planned: bool,
     pub reads: Reads,
     pub pace: Pace,
@@ -20,7 +20,7 @@ pub enum Reads {
     Droplets,
     /// Also the health checks, which say whether a droplet can be spared.
     Health,
-    /// Like `Health`, but goes on without them, so that their outage stops no addition.
+    /// Like `Health`, but the health checks are optional, so that their outage stops no addition.
     HealthIfPossible,
     /// Like `Health`, but waits for new queue workers that cannot be reached: the result decides
     /// about them.
@@ -42,6 +42,6 @@ pub enum Pace {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackoffScope {
     Scaling,
-    /// A release has its own, so that it never delays scaling, and scaling never delays it.
+    /// A separate backoff for releases, so that releases and scaling never delay each other.
     Release,
 }

@@ -7,7 +7,7 @@ use crate::model::cluster::Timing;
 /// The longest pause, in multiples of `step_poll`.
 const LONGEST_PAUSE_POLLS: u32 = 6;
 
-/// Doubles with each failure in a row, because the client repeats each request, too.
+/// A pause that doubles with each failure in a row, since the client also retries each request.
 pub struct RetryPause {
     next: Duration,
     longest: Duration,

@@ -42,7 +42,6 @@ impl DropletWork<'_> {
         });
     }
 
-    /// Ends the current phase and starts the next one.
     pub fn enter(&self, phase: Phase) {
         let now = self.run.cloud.clock().now();
         self.change_progress(|clone| {
@@ -51,7 +50,6 @@ impl DropletWork<'_> {
         });
     }
 
-    /// Adds a note to the current phase.
     pub fn note(&self, text: impl Into<String>) {
         let text = Some(text.into());
         let is_new =
@@ -90,7 +88,6 @@ impl DropletWork<'_> {
         read.await
     }
 
-    /// Reports the id of the clone.
     pub fn set_droplet(&self, id: DropletId) {
         self.change_progress(|clone| clone.droplet = Some(id));
     }
@@ -139,9 +136,9 @@ impl DropletWork<'_> {
         }
     }
 
-    /// Repeats a request until `check` accepts the response. The last one starts at the deadline or
-    /// later, because an earlier one may have been held back. Then returns `None`, or its error.
-    /// Retries temporary errors only.
+    /// Repeats a request until `check` accepts the response, and retries temporary errors. The last
+    /// request starts at the deadline or later, because an earlier one may have been delayed. If
+    /// that one is not accepted either, returns `None` or its error.
     pub async fn poll<T, R, A: Future<Output = Result<T, CloudError>>>(
         &self,
         timeout: Duration,
