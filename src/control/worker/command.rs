@@ -22,13 +22,13 @@ pub enum Command {
     Withdraw { cluster: usize },
     /// Replaces a clone. The user has confirmed it.
     Replace { cluster: usize, confirmed: ConfirmedReplacement },
-    /// Takes back the removal of these clones, which a [`Self::Resize`] has asked for. One that has
-    /// not started is withdrawn as a whole.
+    /// Cancels the removal of these clones, which a [`Self::Resize`] has asked for. If that resize
+    /// has not started, all of it is withdrawn.
     PutBack { cluster: usize, droplets: Vec<DropletId> },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
-    /// Says what is on the screen while the account or one of its groups has the focus. Only this
-    /// gets metrics.
+    /// Reports which rows are on the screen while the account or one of its groups has the focus,
+    /// so that their metrics are fetched.
     Show {
         droplets: Vec<DropletId>,
         /// The groups, the selected one first.
@@ -37,7 +37,7 @@ pub enum Command {
     /// Sets how much history is kept.
     Range {
         cluster: usize,
-        /// How far back it goes.
+        /// How far back the history goes.
         range: Duration,
     },
     /// Fetches details of a droplet until the next such command.
@@ -49,7 +49,7 @@ pub enum Command {
     /// Uses a changed configuration as soon as no operation is running.
     Configure {
         cluster: usize,
-        /// Its new configuration. It does not turn autoscaling on or off.
+        /// The cluster's new configuration. It does not turn autoscaling on or off.
         setup: ClusterSetup,
     },
     /// Reports a problem with a changed configuration.
@@ -80,16 +80,16 @@ impl Command {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConfirmedReplacement {
     pub droplet: DropletId,
-    /// Whether the confirmed plan removes it before the new clone is there.
+    /// Whether the confirmed plan removes the old clone before the new one is added.
     pub may_remove_first: bool,
-    /// Whether it may be deleted although `detach` has protected it.
+    /// Whether the clone may be deleted although `detach` has protected it.
     pub may_end_protection: bool,
     /// Whether the confirmed plan adds no clone.
     pub only_deletes: bool,
 }
 
 impl ConfirmedReplacement {
-    /// The usual one, which adds first and ends no protection.
+    /// Returns the usual replacement, which adds the new clone first and ends no protection.
     pub fn of(droplet: DropletId) -> Self {
         Self { droplet, may_remove_first: false, may_end_protection: false, only_deletes: false }
     }
@@ -135,7 +135,7 @@ impl WaitingChange {
         }
     }
 
-    /// Names it at the start of a sentence.
+    /// Returns the name of the change, for the start of a sentence.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Operation(operation) => operation.kind().name,

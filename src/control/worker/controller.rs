@@ -45,7 +45,7 @@ pub(crate) struct ClusterController {
     pub(super) live: Option<LiveLoad>,
     /// The cluster as a driver has last read it.
     pub(super) observed: watch::Sender<Option<Arc<Observation>>>,
-    /// What a driver has said that still matters when it has ended.
+    /// A driver's messages that still matter after it has ended.
     pub(super) remarks: Vec<String>,
     pub(super) nonces: Nonces,
     journal: Journal,
@@ -60,7 +60,7 @@ pub(crate) struct ClusterController {
 }
 
 impl ClusterController {
-    /// `range` is the period that the history covers.
+    /// Creates a controller whose history of metrics covers `range`.
     pub fn new(
         cloud: Arc<dyn DynCloud>,
         hooks: Arc<dyn Hooks>,
@@ -114,7 +114,7 @@ impl ClusterController {
         Self { journal, ..self }
     }
 
-    /// Shares its writes with this handle, and shows those of the handle.
+    /// Shares recent writes with this handle, so that both see each other's changes.
     pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud>) -> Self {
         Self { observer: self.observer.with_writes_of(cloud), ..self }
     }
@@ -147,7 +147,7 @@ impl ClusterController {
         self.observer.set_range(range);
     }
 
-    /// Follows what drivers read, also while one of them has the controller.
+    /// Returns a receiver for what drivers read, which works while one borrows the controller.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<Observation>>> {
         self.observed.subscribe()
     }
@@ -231,7 +231,7 @@ impl ClusterController {
         }
     }
 
-    /// Decides, and again after reading what only matters for such a decision.
+    /// Makes a decision. If it depends on data that is not read yet, reads that and decides again.
     async fn decide(
         &mut self,
         observation: &mut Observation,
@@ -263,7 +263,7 @@ impl ClusterController {
         (diagnosis, decision)
     }
 
-    /// After an error of the load balancer, the samples still show its idle droplets for a while.
+    /// Delays a scale-down after a load balancer error, as the samples still show idle droplets.
     fn await_returning_traffic(&mut self, decision: &mut Decision, observation: &Observation) {
         if observation.errored_balancer().is_some() {
             self.errored_at = Some(observation.at);
@@ -437,7 +437,7 @@ impl ClusterController {
         unused_tags(&all_tags, spec, &self.policy, now)
     }
 
-    /// Spares a single `auto` its second list. Nothing is deleted on the word of the first.
+    /// Lists the account's tags. The first search reuses a fresh list that has nothing to delete.
     async fn list_tags(&self, now: Timestamp) -> Result<Vec<TagSummary>, CloudError> {
         if self.next_tag_search.is_none()
             && let Some(tags) = self.observer.fresh_tags(now)
@@ -464,8 +464,8 @@ impl ClusterController {
         }
     }
 
-    /// Stops the machines that would add clones without `clone.prepare`, even before this one's
-    /// first operation.
+    /// Returns a future that tags the base droplet as needing `clone.prepare`, if the tag is
+    /// missing. That keeps machines without the hook from adding clones.
     pub(super) fn demand_preparation(
         &self,
         observation: &Observation,

@@ -21,9 +21,9 @@ const KIND: &str = "kind";
 struct DetailSource {
     series: DropletSeries,
     quantity: Quantity,
-    /// Its label within the group. File systems have labels of their own.
+    /// The label of the series within its group. File systems have labels of their own.
     label: Option<&'static str>,
-    /// Its name in messages.
+    /// The name of the series in messages.
     name: &'static str,
     unit: Unit,
 }

@@ -45,9 +45,9 @@ struct Fetch {
 struct FetchedDetail {
     detail: Arc<DropletDetail>,
     range: Duration,
-    /// The time to fetch them again.
+    /// When to fetch the details again.
     due: Instant,
-    /// The time to fetch them again if another range is wanted.
+    /// When to fetch the details again if another range is wanted.
     due_for_range: Instant,
 }
 
@@ -64,7 +64,6 @@ impl DetailSchedule {
         self.fetched.get(&droplet?).map(|fetched| Arc::clone(&fetched.detail))
     }
 
-    /// Sets how far back the details go.
     pub fn set_range(&mut self, range: Duration) {
         self.range = range;
     }

@@ -17,7 +17,7 @@ impl ClusterController {
     pub(crate) async fn wait_for_errors(&self, observation: &Observation) -> ReleaseFailure {
         let started_at = self.cloud.clock().now();
         loop {
-            // The trial reports responses that cannot be read.
+            // Ignore read errors here, because the canary's check reports them.
             if let Ok(samples) = self.observer.read_responses(observation, COMPARED_STEPS).await
                 && let Some(rise) = find_rise(&samples, started_at)
             {

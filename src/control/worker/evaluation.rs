@@ -26,11 +26,11 @@ pub(crate) struct Evaluation {
     pub problems: Arc<ProblemList>,
     /// The policy with the limits that apply now.
     pub policy: Arc<Policy>,
-    /// `scale_on_errors = false`.
+    /// Whether the configuration has `scale_on_errors = false`.
     pub ignores_errors: bool,
     /// The share of each step's server errors that are unanswered requests.
     pub unanswered_shares: Arc<Series>,
-    /// Its marks take dozens of decisions, so they are only worked out if someone looks at them.
+    /// The ruler is calculated on first use, because its marks take dozens of decisions.
     pub ruler: Arc<OnceLock<Option<Ruler>>>,
 }
 
@@ -113,7 +113,7 @@ impl Evaluation {
 
     /// Returns true if a control loop should read further metrics of the droplets to find the cause.
     pub(crate) fn needs_suspects(&self) -> bool {
-        // Reads that fail are repeated, which must not delay the droplets for an overload.
+        // Skip them in an overload, because retrying failed reads would delay the scale-up.
         let is_overloaded =
             self.cause().is_some_and(|it| it.kind == CauseKind::Overload && !it.is_kept);
         !is_overloaded && self.assessment.needs_suspects()
@@ -128,7 +128,7 @@ impl Evaluation {
         self.load_text().explain(Some(&self.observation))
     }
 
-    /// Returns true if the samples teach a limit, or a tag has one that some machine may follow.
+    /// Returns true if a limit was learned from the samples, or is stored in an unexpired tag.
     pub(crate) fn has_limit_to_forget(&self, spec: &ClusterSpec) -> bool {
         let stored = self.observation.learned_limits(spec);
         self.diagnosis.learned_limit().is_some()

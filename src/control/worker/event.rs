@@ -18,7 +18,7 @@ use crate::util::amount::plural;
 use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
 
-/// Older events are dropped.
+/// How many events are kept for each cluster.
 const MAX_EVENTS: usize = 1000;
 
 /// A scaling record explains the changes in the number of droplets within this time.
@@ -27,12 +27,12 @@ const SAME_CHANGE: Duration = Duration::from_secs(600);
 /// Something that happened to a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Event {
-    /// Identifies it within its cluster. Rises with each event.
+    /// Identifies the event within its cluster. Rises with each event.
     pub id: u64,
     /// The time, by the server's clock; the last time if it happened repeatedly.
     pub at: Timestamp,
     pub kind: EventKind,
-    /// How many times in a row it happened.
+    /// How many times in a row the event happened.
     pub count: u32,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct NewEvent {
 }
 
 impl NewEvent {
-    /// Only the log gets the advice. The interface shows that for as long as the problem lasts.
+    /// Creates the event for a problem. Only the logged text includes the advice.
     pub fn of_problem(problem: &Notice) -> Self {
         let Notice { level, droplet, .. } = *problem;
         Self {
@@ -81,7 +81,7 @@ pub enum EventKind {
     },
     OperationEnded {
         kind: &'static OperationKind,
-        /// The droplet that it added or removed.
+        /// The droplet that the operation worked on, if there was exactly one.
         droplet: Option<DropletId>,
         outcome: Outcome,
     },
@@ -111,13 +111,13 @@ pub enum EventKind {
     /// Droplets were added by others.
     DropletsAdded {
         droplets: Vec<DropletId>,
-        /// The names of the first and last ones.
+        /// The names of the droplets. A long list is shortened to the first and last ones.
         names: String,
     },
     /// Droplets were removed, and not by dropscale.
     DropletsRemoved {
         droplets: Vec<DropletId>,
-        /// The names of the first and last ones.
+        /// The names of the droplets. A long list is shortened to the first and last ones.
         names: String,
     },
     /// Another process has scaled the cluster, or an earlier one.
@@ -129,16 +129,16 @@ pub enum EventKind {
     },
     /// Something is wrong with the cluster.
     Finding {
-        /// How important it is.
+        /// How important the problem is.
         level: Level,
-        /// The droplet, if it is only about one.
+        /// The droplet, if the problem is about only one.
         droplet: Option<DropletId>,
         /// The problem and what to do.
         text: String,
     },
     /// A problem no longer exists.
     FindingResolved {
-        /// The droplet, if it was only about one.
+        /// The droplet, if the problem was about only one.
         droplet: Option<DropletId>,
         /// What is true now.
         text: String,
@@ -152,9 +152,9 @@ pub enum EventKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Witness {
-    /// It has taken the step.
+    /// The process has made the step itself.
     Actor,
-    /// It has seen a change that such a step would explain.
+    /// The process has seen a change that such a step would explain.
     Observer,
 }
 
@@ -164,7 +164,7 @@ impl EventKind {
         Self::Finding { level: Level::Done, droplet, text }
     }
 
-    /// [`Self::DropletsRemoved`] is a warning, and this is the routine of a release or of scaling.
+    /// Reports a routine removal by another dropscale. Unlike other removals, it is no warning.
     pub(super) fn removed_elsewhere(droplets: &[DropletId], names: &str) -> Self {
         let droplet = only_droplet(droplets);
         let was = if droplet.is_some() { "was" } else { "were" };
@@ -172,7 +172,7 @@ impl EventKind {
         Self::done_elsewhere(droplet, text)
     }
 
-    /// How important it is.
+    /// Returns how important the event is.
     pub fn level(&self) -> Level {
         match self {
             Self::Finding { level, .. } => *level,
@@ -202,14 +202,14 @@ impl EventKind {
         }
     }
 
-    /// Returns true if it only says what autoscaling would do, or what it is waiting for. The
-    /// headline has that for as long as it applies, so lists of events leave it out.
+    /// Returns true if the event only says what autoscaling would do, or what it is waiting for.
+    /// The headline shows that for as long as it applies, so lists of events leave it out.
     pub(crate) fn is_outlook(&self) -> bool {
         let Self::Recommendation { decision, is_autoscaling } = self else { return false };
         !is_autoscaling || !decision.blocked_by.iter().any(is_worth_logging)
     }
 
-    /// Returns true if it is only logged with `-v`, because it requires no action.
+    /// Returns true if the event is only logged with `-v`, because it requires no action.
     fn is_detail(&self) -> bool {
         match self {
             Self::Finding { level, .. } => *level == Level::Info,
@@ -252,7 +252,7 @@ impl EventKind {
         }
     }
 
-    /// Describes it in one line.
+    /// Describes the event in one line.
     pub fn text(&self) -> String {
         let text = match self {
             Self::Autoscaling { on } => {
@@ -324,7 +324,7 @@ fn success_level(kind: &'static OperationKind, droplet: Option<DropletId>) -> Le
 }
 
 fn refusal_level(kind: &'static OperationKind) -> Level {
-    // These are refused when another controller was faster.
+    // Recoveries and release steps are routinely refused when another controller is faster.
     if kind.id().is_recovery() || kind.id().is_release_step() {
         Level::Info
     } else {
@@ -334,7 +334,7 @@ fn refusal_level(kind: &'static OperationKind) -> Level {
 
 fn is_worth_logging(refusal: &Refusal) -> bool {
     match refusal {
-        // A finding says the same.
+        // A finding already reports this refusal.
         Refusal::Incomplete { .. } => false,
         Refusal::AdviseOnly => true,
         _ => refusal.needs_attention(),
@@ -387,12 +387,12 @@ fn describe(droplets: &[DropletId], names: &str) -> String {
 }
 
 impl Event {
-    /// How important it is.
+    /// Returns how important the event is.
     pub fn level(&self) -> Level {
         self.kind.level()
     }
 
-    /// Describes it in one line.
+    /// Describes the event in one line.
     pub fn text(&self) -> String {
         self.kind.text()
     }
@@ -456,7 +456,7 @@ impl ClusterState {
         }
     }
 
-    /// Returns `None` for an event that cannot be about a step of a release.
+    /// Returns how this process knows of a release step, or `None` if the event cannot be one.
     pub(crate) fn witness(&self, event: &Event) -> Option<Witness> {
         let is_unmanaged = |id: &DropletId| {
             let member = self.observation.as_ref().and_then(|seen| seen.member(*id));

@@ -55,7 +55,6 @@ impl<'a> ExpectedCluster<'a> {
         self.observation.count_planned()
     }
 
-    /// Plans to add this many clones.
     pub fn plan_addition(&self, clones: usize) -> Result<Plan, Refusal> {
         self.plan(&Change::Up(clones))
     }
@@ -90,7 +89,7 @@ impl<'a> ExpectedCluster<'a> {
         retry.plan(change, Wish::Change)
     }
 
-    /// The load was measured on other droplets, so estimates have to use the real observation.
+    /// Clears the load, which other droplets have carried. Estimates must use the real observation.
     fn forget_load(&mut self) {
         self.observation.history.clear();
         self.observation.cluster_readings.clear();

@@ -8,7 +8,7 @@ use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{ClusterSpec, DropletId, Observation, Problem};
 use crate::model::policy::LoadDiagnosis;
 
-/// The samples remember a limit for hours, so a failed write can wait for this many steps.
+/// The metric steps between two writes. A retry can wait, as the samples show a limit for hours.
 const RETRY_STEPS: u32 = 5;
 
 #[derive(Debug, Default)]

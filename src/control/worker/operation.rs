@@ -21,9 +21,9 @@ pub(super) enum Cancellation {
     Exit,
     Withdrawn,
     Superseded,
-    /// Its plan has gained a warning while it waited.
+    /// The change's plan has gained a warning while it waited.
     Unconfirmed,
-    /// The operation before it has failed.
+    /// The preceding operation has failed.
     Obstacle,
 }
 

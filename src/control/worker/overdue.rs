@@ -9,7 +9,7 @@ use crate::model::cluster::{elapsed, format_duration};
 use crate::model::findings::{Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::Decision;
 
-/// How long a scale-up may be due. With short steps of the metrics, it is less.
+/// How long a scale-up may be due before it is overdue. Short metric steps reduce this time.
 const ALLOWED_DELAY: Duration = Duration::from_secs(5 * 60);
 const MIN_ALLOWED_DELAY: Duration = Duration::from_secs(30);
 

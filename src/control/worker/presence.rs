@@ -9,14 +9,14 @@ use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{ClusterSpec, Observation, Presence, Problem, SingleRun, elapsed};
 use crate::model::policy::Policy;
 
-/// The time of the last single run is shown in minutes, so a repeated one writes nothing.
+/// A single run within this time of the last one writes no tag, as times are shown in minutes.
 const RUN_PRECISION: Duration = Duration::from_secs(60);
 
 /// What a machine announces about its autoscaling.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Autoscaling {
     On,
-    /// It decides once and exits, but a timer may run it again.
+    /// Autoscaling decides once and exits, but a timer may run it again.
     Once,
     Off,
 }
@@ -47,7 +47,7 @@ pub(super) async fn announce(
     }
 }
 
-/// Returns false if the announcement was up to date.
+/// Writes this machine's presence tags. Returns false if they were up to date.
 async fn write(
     cloud: &dyn DynCloud,
     spec: &ClusterSpec,
@@ -68,7 +68,7 @@ async fn write(
 
     let mut outdated_runs: Vec<SingleRun> =
         observation.single_runs(spec).filter(|run| run.host == current.host).collect();
-    // This tag comes first, or the presence would look like a service for a moment.
+    // Write the run's tag first, or the presence would look like a service for a moment.
     if autoscaling == Autoscaling::Once {
         let is_recent =
             |run: &SingleRun| run.at <= current.at && elapsed(run.at, current.at) < RUN_PRECISION;

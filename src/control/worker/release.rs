@@ -23,9 +23,9 @@ const COMPARED_DROPLETS: usize = 4;
 pub enum ReleaseError {
     /// The release was not started.
     Refused(Refusal),
-    /// It has ended with another version, or another release has replaced it.
+    /// The release has ended with another version, or another release has replaced it.
     NotInUse,
-    /// It could not go on for this reason.
+    /// The release could not continue, for this reason.
     Blocked(String),
     /// The token is not accepted.
     Unauthorized(CloudError),
@@ -130,8 +130,8 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Replaces what is known by the cluster right after the start. Even an interrupted start may
-    /// have taken effect.
+    /// Updates the stored observation as if the release had started, because even an interrupted
+    /// start may have taken effect.
     fn assume_started(&mut self, deployment: &Deployment) {
         let ClusterController { spec, policy, .. } = &*self.controller;
         if let Some(seen) = &self.observation

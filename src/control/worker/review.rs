@@ -20,14 +20,14 @@ use crate::model::release::{SnapshotRetention, SnapshotUses};
 
 const SNAPSHOT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(900);
 
-/// By the name of the cluster.
+/// The review of each cluster, by the cluster's name.
 pub(crate) type Reviews = Arc<BTreeMap<String, Review>>;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Review {
     pub certificates: Vec<Notice>,
     pub has_sticky_sessions: bool,
-    /// Only with `release.keep_snapshots`.
+    /// The retention and what uses each snapshot. Only read if `release.keep_snapshots` is set.
     pub snapshots: Option<(SnapshotRetention, Result<SnapshotUses, SnapshotUsesError>)>,
 }
 

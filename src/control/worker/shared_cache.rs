@@ -26,8 +26,8 @@ impl SharedCache {
         Self(Arc::new(store))
     }
 
-    /// Gives a controller the requests for its forecast, and saves what it reads from now on. The
-    /// other metrics of a command don't reach back as far as charts do.
+    /// Gives a controller the cached traffic for its forecast, and saves what it reads from now on.
+    /// The other cached metrics are not loaded, because they cover less time than the charts.
     pub(super) fn attach(&self, controller: ClusterController) -> ClusterController {
         let spec = Arc::clone(&controller.spec);
         let mut cached = CachedMetrics::default();

@@ -25,7 +25,7 @@ use crate::io::live::LiveSource;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Policy, Refusal};
 
-/// Commands that wait to be forwarded. The interface reports when there is no room.
+/// How many commands can wait to be forwarded. The interface reports when there is no room.
 const MAX_WAITING_COMMANDS: usize = 64;
 
 /// How long a crashed task waits before it refreshes again.
@@ -41,9 +41,9 @@ pub struct Setup {
     pub account: Option<AccountSetup>,
     /// The cluster that is shown first, if any.
     pub focus: Option<usize>,
-    /// Changes nothing.
+    /// Whether the control loop refuses all changes.
     pub read_only: bool,
-    /// Changes nothing, and shows what would be changed.
+    /// Whether the control loop refuses all changes, but still shows their plans.
     pub dry_run: bool,
     pub is_demo: bool,
     /// Receives the commands for the simulated cloud.
@@ -188,7 +188,7 @@ pub(crate) fn start_with_cache(
     Handle { state, commands, stop }
 }
 
-/// Publishes a wait for the API's limits until the clusters have been read. Later, each refresh does.
+/// Publishes waits for the API's rate limit until the first refreshes end, which then take over.
 async fn report_first_wait(shared: Arc<Shared>) {
     while timeout(WAIT_CHECK_INTERVAL, shared.stopped.cancelled()).await.is_err() {
         let state = Arc::clone(&shared.state.borrow());

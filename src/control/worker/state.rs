@@ -79,7 +79,7 @@ impl AppState {
 #[derive(Debug, Clone)]
 pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,
-    /// Its group if it is only watched. Then its configuration has only a name, and nothing can be
+    /// The group, if this is only a watched one. Then `spec` has only a name, and nothing can be
     /// planned or run.
     pub group: Option<Arc<Group>>,
     /// The scaling policy with the limits that apply now.
@@ -178,7 +178,7 @@ impl ClusterState {
         }
     }
 
-    /// Returns the name of that snapshot.
+    /// Returns the name of the snapshot that is being taken for a confirmed release.
     pub(crate) fn awaited_snapshot(&self) -> Option<&str> {
         Some(&self.release_after_snapshot()?.snapshot)
     }
@@ -348,7 +348,7 @@ pub enum ConnectionState {
     /// The first refresh is still running.
     Starting,
     Live,
-    /// It failed, so that older data is shown.
+    /// The last refresh failed, so older data is shown.
     Failing {
         /// The time of the first failed refresh in a row.
         since: Timestamp,
@@ -392,7 +392,7 @@ pub struct PastMetrics {
     pub droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     /// The number of serving droplets.
     pub serving: Series,
-    /// The period that it covers.
+    /// The period that the series cover.
     pub range: Duration,
 }
 
@@ -411,7 +411,7 @@ impl PastMetrics {
 #[derive(Debug, Clone, PartialEq)]
 pub struct DropletDetail {
     pub droplet: DropletId,
-    /// Its last actions, newest first.
+    /// The droplet's last actions, newest first.
     pub actions: Vec<DropletAction>,
     /// The time at which the actions were fetched, if they ever were.
     pub actions_at: Option<Timestamp>,
@@ -483,7 +483,7 @@ pub struct FileSystem {
 pub struct DetailSeries {
     pub quantity: Quantity,
     pub unit: Unit,
-    /// The period that they cover.
+    /// The period that the series cover.
     pub range: Duration,
     /// The series, with labels that distinguish them.
     pub all: Vec<LabelledSeries>,

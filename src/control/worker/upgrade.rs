@@ -14,7 +14,7 @@ pub(super) enum Upgrade {
         /// Whether the cluster has changed.
         has_adopted: bool,
     },
-    /// Something prevented it for now.
+    /// The adoption is not possible now, and is tried again later.
     Delayed,
 }
 

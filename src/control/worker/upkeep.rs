@@ -1,5 +1,5 @@
-//! Delays the tags that autoscaling changes between operations, while DigitalOcean refuses them.
-//! At steady load, these are the only sign that scaling would fail, too.
+//! Backs off from the routine tag changes between operations while DigitalOcean refuses them. At
+//! steady load, their failure is the only sign that scaling would fail, too.
 
 use crate::control::observe::UnwrittenTags;
 use crate::io::cloud::CloudError;

@@ -37,7 +37,7 @@ use crate::util::sort::Sort;
 /// scrolling costs little.
 const TICK: Duration = Duration::from_secs(1);
 
-/// The place of the whole account among the watched groups.
+/// The index of the whole account among the watched groups.
 const WHOLE_ACCOUNT: usize = 0;
 
 enum AccountJob {
@@ -53,7 +53,7 @@ enum AccountJob {
 #[derive(Default)]
 struct GroupMemory {
     changes: Changes,
-    /// The notices that the group had last, so that each is only one event.
+    /// The group's notices at the last refresh, so that each one is only reported once.
     notices: Vec<Notice>,
     pool_history: Vec<PoolChange>,
     /// The size of the pool when its history was requested.
@@ -61,7 +61,7 @@ struct GroupMemory {
 }
 
 impl GroupMemory {
-    /// Returns the events for the droplets that a pool has begun to report. Its history has the rest.
+    /// Returns events for the droplets that a pool newly reports. Its history has all other events.
     fn find_unhealthy_members(&mut self, notices: &[Notice]) -> Vec<EventKind> {
         let known = mem::replace(&mut self.notices, notices.to_vec());
         let new = notices.iter().filter(|it| !it.findings.is_empty() && !known.contains(it));
@@ -80,12 +80,12 @@ pub(super) struct AccountTask {
     state: AccountOverview,
     needs_publish: bool,
     timing: Timing,
-    /// The index of the account among the clusters. All other indices here count from it.
+    /// The account's index among the clusters. All other indices in this task are relative to it.
     offset: usize,
     focus: Option<usize>,
     shown_droplets: Vec<DropletId>,
     shown_groups: Vec<usize>,
-    /// Whether the interface has said what it shows.
+    /// Whether the interface has reported which rows it shows.
     knows_screen: bool,
     inspected: Option<DropletId>,
     range: Duration,
@@ -93,7 +93,7 @@ pub(super) struct AccountTask {
     listing_gaps: Vec<Gap>,
     allowance: Allowance,
     jobs: JoinSet<AccountJob>,
-    /// `None` while that job is running.
+    /// When the next listing and the next batch of metrics are due. `None` while that job runs.
     next_listing: Option<Instant>,
     next_batch: Option<Instant>,
     estimating: BTreeSet<GroupId>,
@@ -189,7 +189,7 @@ impl AccountTask {
         self.place_of(cluster).is_some()
     }
 
-    /// This task gets all commands. Those that change something are only for configured clusters.
+    /// Handles the commands for watched groups, and ignores those for configured clusters.
     fn handle_command(&mut self, command: Command) {
         match command {
             Command::Focus { cluster } => {

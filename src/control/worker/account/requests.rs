@@ -1,4 +1,4 @@
-//! Starts the requests for what is on the screen, as far as the allowance goes.
+//! Starts the requests for what is on the screen, within the allowance of API requests.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ const INSPECTED_METRICS: [Metric; 4] =
 /// rows.
 const MIN_CHARTED: usize = 8;
 
-/// A week of requests, the health checks, and the CPU usage of some droplets.
+/// The cost of a savings estimate in API requests: traffic, health checks and CPU usage.
 const ESTIMATE_REQUESTS: f64 = 20.0;
 
 impl AccountTask {
@@ -62,7 +62,6 @@ impl AccountTask {
         self.jobs.spawn(async move { AccountJob::Listed(read_account(&*cloud, &previous).await) });
     }
 
-    /// Returns the metrics that the screen needs.
     fn interest(&self, focus: usize) -> Interest {
         let resources = &self.state.resources;
         let mut interest = Interest::new(self.range);

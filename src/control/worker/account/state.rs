@@ -18,16 +18,16 @@ use crate::model::policy::Policy;
 pub struct AccountSetup {
     /// How often the account is read, and when metrics are too old.
     pub timing: Timing,
-    /// A group that follows the account from the start, before anything is read.
+    /// A group that is watched from the start, before the account has been read.
     pub group: Option<Group>,
 }
 
 /// An account that is only watched.
 #[derive(Debug, Clone)]
 pub struct AccountOverview {
-    /// The whole account, and then each group that has been seen. They keep their places.
+    /// The whole account, and then each group that has been seen. Their indices never change.
     pub watched: Vec<ClusterState>,
-    /// The places of the current groups, in their order.
+    /// The indices in `watched` of the groups that exist now, in the order of the listing.
     pub listed: Vec<usize>,
     /// The latest listing.
     pub resources: Arc<Resources>,
@@ -76,7 +76,7 @@ impl AccountOverview {
         self.gaps.iter().any(|gap| gap.part == Gap::METRICS && gap.is_forbidden())
     }
 
-    /// Returns true if it makes sense to ask what autoscaling would save there.
+    /// Returns true if the savings of autoscaling can be estimated for this group.
     pub fn can_estimate(&self, group: &Group) -> bool {
         group.counts_responses() && group.manager.is_none() && !self.lacks_metrics()
     }

@@ -1,5 +1,5 @@
-//! Reports the end of a release, a pause or a detachment that another process has brought about.
-//! They are no problems, so nothing else would say that they are over.
+//! Reports when another process has ended a release, a pause or a detachment. These states are not
+//! problems, so no other event would report their end.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::model::release::describe_end_briefly;
 /// The API may show the effect of an operation this long after its end.
 const MAX_LAG: Duration = Duration::from_secs(120);
 
-/// `previous` is the state before this evaluation.
+/// Returns an event for each state that has ended. `previous` is from before this evaluation.
 pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventKind> {
     let observation = &evaluation.observation;
     let mut events = Vec::new();
@@ -20,8 +20,8 @@ pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventK
     let was_releasing = previous.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
     if was_releasing && observation.releasing.is_none() && !has_run(previous, Kind::is_of_release) {
         let end = describe_end_briefly(observation, &previous.spec);
-        // With the words of the releasing process, a shared recording would keep only one of the two
-        // events, and that may be the one that is hidden.
+        // Word this differently from the releasing process. Otherwise a shared recording would keep
+        // only one of the two events, possibly the hidden one.
         events.push(EventKind::done_elsewhere(None, format!("The release has ended: {end}")));
     }
 

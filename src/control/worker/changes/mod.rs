@@ -31,7 +31,7 @@ const CALM: Duration = Duration::from_secs(300);
 /// Errors within this time after lasting ones are reported at once.
 const RELAPSE: Duration = Duration::from_secs(3600);
 
-/// The reported state, to find changes.
+/// What has already been reported, to compare the next refresh with.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent states")]
 pub struct Changes {
@@ -82,7 +82,7 @@ impl Recommendation {
         }
     }
 
-    /// Returns true if `other` says nothing that this one does not.
+    /// Returns true if `other` has the same actions, and no new kind of refusal.
     fn covers(&self, other: &Self) -> bool {
         self.wanted == other.wanted
             && self.action == other.action
@@ -119,7 +119,7 @@ impl Changes {
         if let Some(recommendation) = self.compare_decision(decision, is_autoscaling) {
             let mut event = NewEvent::from(recommendation);
             if is_autoscaling {
-                // The decision alone does not know that the visitors are the reason.
+                // Only the evaluation's explanation can name the visitors as the reason.
                 event.logged_text = decision.sentence(&evaluation.explanation());
             }
             events.push(event);
@@ -237,7 +237,7 @@ impl Changes {
         lasting
     }
 
-    /// Errors that return need not last again, because the newest event says that they are over.
+    /// Reports errors at once if they return after lasting ones, whose end has been reported.
     fn find_returning_errors(&mut self, situation: Situation<'_>) -> Option<Finding> {
         let Situation { observation, spec, policy } = situation;
         match ErrorLevel::of(observation, &spec.timing, policy) {
@@ -330,7 +330,7 @@ impl Changes {
         self.describe_ended_problems(resolved, gone)
     }
 
-    /// `gone` are the problems of droplets that no longer exist.
+    /// Returns events for problems that were `resolved`, and for those whose droplets are `gone`.
     fn describe_ended_problems(
         &self,
         resolved: Vec<&Finding>,

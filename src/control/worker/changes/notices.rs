@@ -47,7 +47,7 @@ impl ReportedNotices {
             notices.push(Notice { level, ..Notice::of_cause(cause) });
         }
         for notice in notices {
-            // Such a hold only lasts until its cause is clear.
+            // An unknown cause is not reported, because it only lasts until the real one is clear.
             if notice.kind == NoticeKind::Diagnosis(LoadSource::Unknown) {
                 continue;
             }
@@ -74,7 +74,7 @@ impl ReportedNotices {
                 return true;
             }
             let NoticeKind::Diagnosis(cause) = kind else { return false };
-            // A gap in the metrics ends nothing, and neither does a problem that outlasts its evidence.
+            // A notice does not end while metrics are missing, or while its harm continues.
             if !diagnosis.is_measured() || (cause == LoadSource::Shared && diagnosis.has_harm()) {
                 return true;
             }

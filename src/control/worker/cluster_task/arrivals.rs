@@ -1,5 +1,5 @@
-//! Follows the new clones that this task's operations have left on their way. Their scale-up only
-//! counts as a success or a failure once their outcome is known.
+//! Tracks the new clones that this task's operations have handed over. Their scale-up only counts
+//! as a success or a failure once their outcome is known.
 
 use super::ClusterTask;
 use crate::control::scaling::{Kind, OperationKind, OperationState, Outcome};
@@ -7,7 +7,7 @@ use crate::model::cluster::{Arrival, DropletId, Observation};
 
 pub(in crate::control::worker) struct PendingAddition {
     clones: Vec<DropletId>,
-    /// Whether the result of a scale-up depends on them.
+    /// Whether these clones decide if a scale-up counts as a success.
     decides_result: bool,
 }
 

@@ -16,7 +16,7 @@ pub(super) struct FastPath {
 }
 
 impl ClusterTask<'_> {
-    /// Starts or stops the samples, and tells them which droplets serve.
+    /// Starts or stops live sampling, and passes on which droplets serve.
     pub(super) fn update_fast_path(&mut self) {
         let is_enabled = self.state.auto && self.inbox.policy.fast_path;
         if is_enabled

@@ -54,7 +54,7 @@ pub(super) struct Inbox {
     pub commands: mpsc::UnboundedReceiver<Command>,
     /// The configured policy. The published one only has the limits that apply now.
     pub policy: Arc<Policy>,
-    /// Whether this is the cluster that is shown.
+    /// Whether this cluster is the one on the screen.
     pub is_focused: bool,
     /// The droplet whose details are shown.
     pub inspected: Option<DropletId>,
@@ -64,8 +64,8 @@ pub(super) struct Inbox {
     pub resize: ResizeQueue,
     pub pending_additions: Vec<PendingAddition>,
     pub replacement: Option<RunningReplacement>,
-    /// Whether a person has started or rolled back a release here. Then it continues without
-    /// autoscaling, too.
+    /// Whether a person has started or rolled back a release in this process. Such a release
+    /// continues even if autoscaling is off.
     pub has_requested_release: bool,
 }
 
@@ -85,7 +85,7 @@ pub(super) struct ClusterTask<'a> {
     /// Whether `state` has changed since it was last published.
     needs_publish: bool,
     changes: Changes,
-    /// `None` while a job is using it.
+    /// The controller, or `None` while a job is using it.
     controller: Option<Box<ClusterController>>,
     runner: OperationRunner,
     jobs: JoinSet<ClusterJob>,
@@ -298,7 +298,7 @@ impl<'a> ClusterTask<'a> {
             return;
         }
 
-        // This comes first, because nothing is announced once autoscaling is off.
+        // Announce this first, because `announce` does nothing once autoscaling is off.
         if !on {
             tokio::spawn(self.announce(Autoscaling::Off));
         }
@@ -507,7 +507,7 @@ impl<'a> ClusterTask<'a> {
         });
     }
 
-    /// Calculates the bill, and reads the invoice if it can be a new one.
+    /// Calculates the bill, and reads the invoice again once per `INVOICE_INTERVAL`.
     fn read_invoice(&mut self) {
         if !self.inbox.is_focused {
             return;

@@ -74,7 +74,8 @@ impl ClusterTask<'_> {
             return;
         }
 
-        // These come from the URL, which is refused. A person's number of droplets waits as a resize.
+        // Scaling requests from the URL are refused while an operation runs. A person's number of
+        // droplets does not come this way: it waits as a resize.
         let may_wait = !matches!(kind, Kind::Up | Kind::Down | Kind::Recover | Kind::Limit);
         if !may_wait && self.operation.is_some() {
             self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
@@ -102,8 +103,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Runs what needs no lock. It does not become the last operation, whose droplets are looked
-    /// after without autoscaling, too.
+    /// Runs an operation that needs no lock. It is not stored as the last operation, because that
+    /// one decides what is continued while autoscaling is off.
     pub(super) fn run_beside(&mut self, operation: Operation) {
         let runner = self.runner.fork();
         let stopped = self.shared.stopped.clone();
@@ -143,7 +144,7 @@ impl ClusterTask<'_> {
         self.refresh_soon();
     }
 
-    /// Waits for what may continue after a stop and publishes it, because the control loop ends.
+    /// Waits for the short operations that outlast a stop, and publishes their results.
     pub(super) async fn finish_brief_work(&mut self) {
         let is_brief = self.controls.is_setting_limits || self.controls.reversible.has_request();
         if is_brief && let Some(mut operation) = self.operation.take() {
@@ -166,7 +167,7 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// The program may exit before an interrupted operation has reported its end.
+    /// Publishes the progress so far, in case the program exits before the operation has ended.
     fn publish_progress(&mut self) {
         while let Ok(progress) = self.progress.try_recv() {
             self.handle_progress(progress);
@@ -174,8 +175,8 @@ impl ClusterTask<'_> {
         self.shared.update(self.index, |published| published.clone_from(&self.state));
     }
 
-    /// Returns the work of an operation. It holds on to the published state, because a stop of the
-    /// control loop waits until nothing does.
+    /// Returns a future that runs an operation. The future keeps the state's publisher alive, so
+    /// that stopping the control loop waits for the operation.
     fn run_operation(
         &self,
         operation: Operation,
@@ -389,8 +390,7 @@ impl ClusterTask<'_> {
         self.publish_queue();
     }
 
-    /// Counts and logs an operation that has ended. The two parts of a queue worker's removal are
-    /// one.
+    /// Counts and logs an operation that has ended. A queue worker's two-part removal counts once.
     pub(super) fn record_end(&mut self, operation: &OperationState, has_stepped_aside: bool) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
@@ -481,7 +481,7 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Returns true after a complete success. A failed retry is therefore not repeated.
+/// Returns true if a scaling or recovery has fully succeeded. A failed retry is thus not repeated.
 fn has_scaled(operation: &OperationState) -> bool {
     matches!(operation.kind.id(), Kind::Up | Kind::Down | Kind::Recover)
         && operation.outcome.as_ref().is_some_and(Outcome::is_done)

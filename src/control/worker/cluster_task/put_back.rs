@@ -39,7 +39,7 @@ impl ClusterTask<'_> {
         clones.iter().find(|clone| clone.droplet == Some(id))?.name.clone()
     }
 
-    /// Its outcome is a refusal, but the person has got what they asked for.
+    /// Logs a cancelled removal as a success, although its outcome is a refusal.
     pub(super) fn record_taken_back(&mut self, end: &OperationEnd) {
         let Some(outcome) = &end.state.outcome else { return };
         let text = outcome.text().to_owned();

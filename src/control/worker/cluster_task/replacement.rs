@@ -18,9 +18,9 @@ use crate::model::findings::Level;
 /// A replacement that was confirmed here, and has not ended.
 pub(in crate::control::worker) struct RunningReplacement {
     droplet: Droplet,
-    /// Why its operations run, for the events.
+    /// The reason that the events give for the replacement's operations.
     reason: String,
-    /// Closes when the driver has ended.
+    /// The driver's progress and messages. The channel closes when the driver has ended.
     pub(super) news: mpsc::UnboundedReceiver<News>,
     /// The operation whose start was logged last.
     announced: Option<Nonce>,
@@ -36,7 +36,7 @@ impl ClusterTask<'_> {
         if self.find_replaceable(confirmed.droplet).is_ok() {
             self.request_change(WaitingChange::Replacement(confirmed));
         } else {
-            // This reports the reason.
+            // The replacement is impossible, and starting it logs the reason.
             self.start_replacement(confirmed);
         }
     }
@@ -74,8 +74,8 @@ impl ClusterTask<'_> {
         droplet.cloned().ok_or_else(|| format!("droplet {id} is not in the cluster"))
     }
 
-    /// Returns the work. It holds on to the published state, because a stop of the control loop
-    /// waits until nothing does.
+    /// Returns a future that runs a replacement. The future keeps the state's publisher alive, so
+    /// that stopping the control loop waits for the replacement.
     fn run_replacement(
         &self,
         mut replacement: Replacement,
@@ -117,7 +117,7 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// `None` means that the replacement has ended.
+    /// Shows the progress or a message of the replacement. `None` means that it has ended.
     pub(super) fn handle_replacement_news(&mut self, news: Option<News>) {
         let Some(running) = &mut self.inbox.replacement else { return };
         let droplet = Some(running.droplet.id);

@@ -1,5 +1,5 @@
-//! Starts a confirmed number of droplets when its turn has come. A running scale-up takes an
-//! addition by itself, so that one rarely waits here.
+//! Starts a confirmed resize when its turn has come. An addition rarely waits here, because a
+//! running scale-up takes it over.
 
 use std::mem;
 
@@ -29,7 +29,7 @@ enum Attempt {
     /// An interrupted operation is being resumed first.
     Recovering,
     Recovered,
-    /// Its own operation is locking the cluster.
+    /// The resize's own operation is locking the cluster.
     Locking,
 }
 
@@ -116,7 +116,7 @@ impl ClusterTask<'_> {
         self.state.observation.as_ref().is_some_and(|seen| !awaits_creation(&resize, seen))
     }
 
-    /// An observation from before the end of the last operation shows its clones as unfinished.
+    /// Returns true if the observation predates the last operation's end, and so may not show it.
     pub(super) fn is_observation_outdated(&self) -> bool {
         self.observed_at < self.operation_ended_at
     }
@@ -158,7 +158,7 @@ impl ClusterTask<'_> {
     }
 }
 
-/// DigitalOcean does not delete a droplet that it is still creating.
+/// Returns true if a resize removes a clone that is still being created, and cannot be deleted yet.
 fn awaits_creation(resize: &Resize, observation: &Observation) -> bool {
     let Change::Down(Selection::Droplets(ids)) = &resize.change else { return false };
     observation.being_created().any(|clone| ids.contains(&clone.droplet.id))

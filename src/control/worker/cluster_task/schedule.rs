@@ -14,7 +14,7 @@ const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
 /// The shortest interval between refreshes during an operation.
 const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A phase of an operation is long after this many usual refreshes, and at least this time.
+/// After this many poll intervals in one phase, and `MIN_LONG_PHASE`, an operation is only waiting.
 const LONG_PHASE_POLLS: u32 = 2;
 const MIN_LONG_PHASE: Duration = Duration::from_secs(60);
 
@@ -50,8 +50,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// An operation on many clones needs the requests itself, and so does a release, whose steps
-    /// follow each other for an hour. An operation that has long been waiting changes nothing.
+    /// Returns the refresh interval during an operation. It is longer for many clones and for
+    /// releases, which need the requests themselves, and during a long wait, when nothing changes.
     fn interval_during_operation(&self) -> Duration {
         let is_releasing = self
             .state
@@ -79,7 +79,6 @@ impl ClusterTask<'_> {
         elapsed(last_change, self.shared.cloud.clock().now()) > limit
     }
 
-    /// Sets the time of the next refresh.
     pub(super) fn schedule(&mut self) {
         let regular = self.next_regular_refresh();
         let now = Instant::now();

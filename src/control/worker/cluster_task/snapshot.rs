@@ -104,7 +104,7 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Adds to the failed start of a release how to go on with the snapshot that was taken for it.
+    /// If a release has failed to start, adds advice on how to release its snapshot later.
     pub(super) fn advise_on_snapshot(&mut self, end: &mut OperationEnd) {
         let Some(deployment) = self.controls.unreleased.take() else { return };
         let Some(Outcome::Refused(text) | Outcome::Failed(text)) = &mut end.state.outcome else {
@@ -121,8 +121,8 @@ impl ClusterTask<'_> {
     }
 }
 
-/// Call this when a task starts. The job that waited for a snapshot has ended with the previous
-/// one.
+/// Reports and drops a release that was waiting for its snapshot. Call this when a task starts,
+/// because the job that took the snapshot has ended with the previous task.
 pub(super) fn forget_release(state: &mut ClusterState, now: Timestamp) {
     if let Some(event) = state.awaited_snapshot().map(not_released) {
         state.queued = None;

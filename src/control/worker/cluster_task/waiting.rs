@@ -16,10 +16,10 @@ use crate::model::cluster::{DropletId, Urgency};
 use crate::model::findings::Level;
 use crate::model::policy::{Warning, Warnings};
 
-/// A replacement runs beside this task, and needs a moment to take the lock.
+/// How long autoscaling holds back, so that a replacement that has just started can take the lock.
 const HEAD_START: Duration = Duration::from_secs(20);
 
-/// The place where a confirmed change waits. A number of droplets has its own.
+/// Holds the confirmed change that waits for its turn. A resize waits in `ResizeQueue` instead.
 #[derive(Default)]
 pub(in crate::control::worker) struct ChangeQueue {
     waiting: Option<Confirmed>,
@@ -34,7 +34,7 @@ pub(in crate::control::worker) struct ChangeQueue {
 #[derive(Clone)]
 struct Confirmed {
     change: WaitingChange,
-    /// The warnings of its plan.
+    /// The warnings that the plan had when it was confirmed.
     warnings: Warnings,
 }
 
@@ -180,8 +180,8 @@ impl ClusterTask<'_> {
         self.state.assessment()?.limit_warning(&[absent], self.state.observation.as_ref()?)
     }
 
-    /// Returns true while a change or a number of droplets only waits for the lock. What waits for a
-    /// clone must not hold up the operation that brings it.
+    /// Returns true while a change or a resize waits for nothing but the lock. A change that waits
+    /// for a new clone must not hold up the operation that adds it.
     pub(super) fn needs_lock(&self) -> bool {
         let has_change = self.inbox.changes.get().is_some() && self.needed_clones().is_empty();
         has_change || self.does_resize_need_lock()
@@ -217,8 +217,8 @@ impl ClusterTask<'_> {
         }
     }
 
-    /// Keeps the tag until the guard is dropped. The task holds on to the published state, because a
-    /// stop of the control loop waits until nothing does.
+    /// Writes the tag of a waiting person, and keeps it until the guard is dropped. The task keeps
+    /// the state's publisher alive, so that a stop waits until the tag is deleted.
     fn write_hold(&self, base: DropletId, urgency: Urgency) -> DropGuard {
         let shared = Arc::clone(&self.shared);
         let hold =

@@ -10,8 +10,8 @@ use crate::control::scaling::Change;
 use crate::model::cluster::{Member, Observation, short_list};
 
 impl Driver<'_> {
-    /// Follows the goal of an urgent change. Beside autoscaling's addition, that waits for the lock. A
-    /// rollback waits beside any operation.
+    /// Runs an urgent change ahead of autoscaling. Instead of being refused, the change waits for
+    /// the lock while autoscaling adds clones. A rollback waits during any operation.
     pub(super) async fn go_first(
         &mut self,
         goal: &Goal,
@@ -42,7 +42,7 @@ impl Driver<'_> {
             change.urgency(),
             self.stop.clone(),
         );
-        // The tag would keep the new clones from joining just as the lock does.
+        // End the hold with the lock, because its tag would also keep new clones from joining.
         self.unlocked = hold.ended.clone();
         hold.during(self.take_next_turn(goal, change)).await
     }
@@ -61,7 +61,7 @@ impl Driver<'_> {
         ));
     }
 
-    /// Waits for the new clones without which the minimum refuses a change. They have deadlines.
+    /// Waits for the new clones that the minimum needs. Their deadlines limit the wait.
     async fn wait_for_needed_clones(
         &mut self,
         goal: &Goal,
@@ -96,7 +96,7 @@ impl Driver<'_> {
         self.sleep(self.observation.as_deref().map_or(step_poll, interval)).await
     }
 
-    /// An earlier release ignores the hold, and can take the lock again first.
+    /// Retries until the change gets the lock, which older versions can take in spite of the hold.
     async fn take_next_turn(&mut self, goal: &Goal, change: &Change) -> Result<(), DriverError> {
         let text = if change.is_rollback() {
             "Waiting for the running operation to step aside, or to end"

@@ -27,7 +27,7 @@ enum HoldKind {
 }
 
 impl HoldKind {
-    /// Leaves time for further attempts, and for lists that show the new tag late.
+    /// Returns when to renew the hold: early enough to allow for retries and for stale lists.
     fn time_to_renewal(self) -> Duration {
         match self {
             Self::Series => SeriesHold::LIFETIME / 3,
@@ -113,7 +113,7 @@ impl HoldWriter {
         Self { clone: Some(clone), ..self }
     }
 
-    /// Holds for as long as `work` takes. The work goes on if the tag cannot be written, because
+    /// Keeps the hold while `work` runs. The work continues if the tag cannot be written, because
     /// each of its steps takes the lock and checks the minimum anyway.
     pub async fn during<T>(mut self, work: impl Future<Output = T>) -> T {
         let stop = self.stop.clone();
@@ -193,7 +193,7 @@ impl HoldWriter {
         Ok(())
     }
 
-    /// Stops at the first error. The rest expires, unless a later call deletes it.
+    /// Deletes the oldest tags, up to the first error. The others expire, or are deleted later.
     async fn delete_oldest(&mut self, count: usize) {
         for _ in 0..count {
             let deletion = timeout(WRITE_TIMEOUT, self.cloud.delete_tag(&self.tags[0])).await;

@@ -62,11 +62,11 @@ pub(crate) enum DriverError {
     Unauthorized(CloudError),
     /// A step of a series was refused, or has failed.
     StepFailed(Outcome),
-    /// It was stopped while no operation ran.
+    /// The driver was stopped while no operation ran.
     Stopped,
-    /// It was stopped, and the last operation has ended early.
+    /// The driver was stopped, and the last operation has ended early.
     Interrupted,
-    /// It was stopped, and an operation did not end in time.
+    /// The driver was stopped, and an operation did not end in time.
     Abandoned,
 }
 
@@ -267,7 +267,7 @@ impl<'a> Driver<'a> {
         Ok(observation)
     }
 
-    /// Says what another machine has decided about the version.
+    /// Reports a verdict on the version that another machine has stored.
     fn announce_verdict(&mut self, observation: &Observation) {
         let Some(record) = observation.release_record() else { return };
         let caveats = observation.caveats(&record);
@@ -411,7 +411,7 @@ impl<'a> Driver<'a> {
         };
         self.report_step(goal, &outcome, is_last_step);
 
-        // A release would repeat the step in vain.
+        // Stop if the token was rejected, because a release would otherwise repeat the step.
         if matches!(goal, Goal::Release(_))
             && let Some(error) = self.denial()
         {
@@ -555,7 +555,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Polls often, because autoscaling may soon take the lock again.
+    /// Waits until the lock is free. Polls often, because autoscaling may soon take it again.
     async fn wait_for_lock(&mut self) -> Result<(), DriverError> {
         while let Some(observation) = self.observation.clone()
             && let Some(lock) = observation.lock()
@@ -583,7 +583,7 @@ impl<'a> Driver<'a> {
         check_patience(&mut self.stalled_since, why)
     }
 
-    /// Says something that still matters at the end.
+    /// Reports a message, and keeps it because it still matters at the end.
     pub(super) fn remark(&mut self, text: &str) {
         (self.say)(text);
         if !self.controller.remarks.iter().any(|known| known == text) {
@@ -591,7 +591,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Says something, unless the last message was recent and had the same topic.
+    /// Reports a message, unless the last one was recent and had the same topic.
     fn report_once(&mut self, topic: &str, text: &str) {
         if let Some(last) = &self.last_message
             && last.topic == topic
@@ -658,7 +658,7 @@ async fn unless_stopped<T>(
     }
 }
 
-/// Returns false for what others do meanwhile, such as scaling during a release.
+/// Returns true if a wait advances the goal, unlike a wait for the operations of others.
 fn is_progress(delay: &Delay, observation: &Observation) -> bool {
     match delay {
         Delay::Lock(_)

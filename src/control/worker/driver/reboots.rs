@@ -12,7 +12,7 @@ use crate::model::cluster::{Droplet, Member};
 /// The progress of a series of reboots.
 #[derive(Debug, Default)]
 pub struct RebootSeries {
-    /// A droplet whose reboot fails stays the first of these.
+    /// The droplets that are still to be rebooted. One whose reboot fails stays at the front.
     pub waiting: VecDeque<Droplet>,
     pub rebooted: Vec<String>,
     pub(crate) skipped: Vec<SkippedDroplet>,

@@ -30,9 +30,9 @@ pub(crate) type StepSink<'a> = &'a (dyn Fn(&Plan) + Sync);
 pub struct Replacement {
     /// The clone that is replaced.
     pub droplet: Droplet,
-    /// Whether the confirmed plan lets it leave before the new clone is there.
+    /// Whether the confirmed plan removes the old clone before the new one is added.
     pub may_remove_first: bool,
-    /// Whether a person has confirmed that it is deleted although `detach` has protected it.
+    /// Whether a person has confirmed the deletion although `detach` has protected the clone.
     pub may_end_protection: bool,
     /// Whether the confirmed plan adds no clone.
     pub only_deletes: bool,
@@ -235,7 +235,7 @@ impl Driver<'_> {
         self.start_removal(replacement, Purpose::RemoveReplaced).await
     }
 
-    /// Plans again, because the cluster may have changed since the confirmation.
+    /// Plans the replacement again, because the cluster may have changed since the confirmation.
     async fn plan_replacement(
         &mut self,
         replacement: &mut Replacement,
@@ -365,7 +365,7 @@ fn refused(text: String) -> DriverError {
 }
 
 impl DriverError {
-    /// Says why a series has ended early, for those who have no exit code to choose.
+    /// Describes why a series has ended early, for callers that only need a message.
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Blocked(reason) => BlockReason::to_string(reason),

@@ -89,7 +89,7 @@ impl Driver<'_> {
         end
     }
 
-    /// An addition can succeed without a health result, and another machine may have undone it.
+    /// Waits until new clones are known to work. Their addition may have had no health result.
     pub(super) async fn wait_until_proven(
         &mut self,
         clones: &[DropletId],
@@ -168,7 +168,7 @@ impl Driver<'_> {
     }
 }
 
-/// Without a result of the load balancer, `clone.check` decides. A new clone has passed it already.
+/// Returns true if a new clone works. Behind a load balancer, passing `clone.check` is enough.
 fn is_proven(clone: &Member, spec: &ClusterSpec) -> bool {
     let needs_result =
         if spec.has_load_balancer() { spec.clone.check.is_empty() } else { spec.has_own_checks() };

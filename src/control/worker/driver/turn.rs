@@ -99,7 +99,7 @@ impl Driver<'_> {
     }
 
     pub(super) async fn evaluate_when_idle(&mut self) -> Result<Evaluation, DriverError> {
-        // Unlike the readings, the history knows how many droplets have shared the load.
+        // Estimates need the CPU history, which records how many droplets have shared the load.
         if self.controller.spec.has_load_balancer() {
             self.controller.observer.add_essential(Metric::Cpu);
         }
@@ -118,7 +118,8 @@ impl Driver<'_> {
                         self.finish_earlier_additions(clones).await?;
                         continue;
                     }
-                    // Only the errors tell a backup from a droplet that is overloaded.
+                    // Read the errors too, because only they show whether a full CPU is an overload
+                    // or a backup job.
                     if has_full_droplet(&evaluation.observation)
                         && self.controller.observer.add_shown(Metric::Errors)
                     {
@@ -129,7 +130,7 @@ impl Driver<'_> {
                 }
                 Ok(_) => self.sleep(self.controller.spec.timing.step_poll).await?,
                 Err(error) => {
-                    // The reads in between may succeed, which restarts the driver's own patience.
+                    // Use a separate timer, because successful reads reset the driver's own.
                     super::check_patience(&mut failing_since, error.explain())?;
                     self.wait_after_error(error).await?;
                 }
