@@ -24,9 +24,9 @@ pub(crate) enum Next {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct NextOperation {
     pub operation: Operation,
-    /// The step of a release that it makes.
+    /// The step of a release that the operation makes.
     pub step: Option<StepAction>,
-    /// What to say before it starts.
+    /// The message to show before the operation starts.
     pub announcement: Option<String>,
 }
 
@@ -68,7 +68,7 @@ pub(crate) enum BlockReason {
     Refused(Option<Operation>, Refusal),
     /// A queue worker is not removed without help.
     NotDrained(Finding),
-    /// Scaling or a backoff may still end this one.
+    /// The release is blocked, though scaling or the end of a backoff may still unblock it.
     Release(Blockage),
     /// A metric asks for more droplets, but the diagnosis says that they would not help.
     InVain,
@@ -95,7 +95,7 @@ impl fmt::Display for BlockReason {
 }
 
 impl Next {
-    /// Names its kind in documents.
+    /// Returns the name of this kind of answer in documents.
     pub fn key(&self) -> &'static str {
         match self {
             Self::Do(_) => "do",
@@ -121,7 +121,7 @@ impl Next {
         }
     }
 
-    /// Describes it in a sentence without a full stop.
+    /// Describes the answer in a sentence without a full stop.
     pub fn describe(&self, Situation { observation, spec, .. }: Situation<'_>) -> String {
         let names = |ids: &[DropletId]| droplet_names(ids, observation);
         match self {

@@ -128,7 +128,7 @@ fn find_stuck_drain(finishing: &[DropletId], situation: Situation<'_>) -> Option
         .find(|finding| finding.droplet.is_some_and(|id| finishing.contains(&id)))
 }
 
-/// Tries once for each droplet, and waits for no job.
+/// Resumes each unfinished droplet once, without waiting for the jobs of queue workers.
 pub(super) fn repair(situation: Situation<'_>, attempts: &Attempts) -> Next {
     let observation = situation.observation;
     let operations = &attempts.operations;

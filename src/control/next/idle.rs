@@ -4,10 +4,10 @@
 use super::{Attempts, Delay, Next, Situation};
 use crate::model::cluster::{Member, Observation};
 
-/// The machine that is adding a clone resumes that after its creation within this many refreshes,
-/// even if reads are late.
+/// How many refreshes another machine gets to resume a clone once it is created. This allows for
+/// stale reads.
 const REFRESHES_TO_CONTINUE: u32 = 4;
-/// A timer that runs `auto` takes longer to return to a clone.
+/// How many refreshes to wait instead if a timer runs `auto`, which takes longer to resume a clone.
 const REFRESHES_FOR_TIMER: u32 = 20;
 
 pub(super) fn next(situation: Situation<'_>, attempts: &Attempts) -> Next {
@@ -48,7 +48,8 @@ fn awaited_clones(observation: &Observation) -> Vec<&Member> {
         .collect()
 }
 
-/// The time in the tag decides, because a deploy's token may not be allowed to read health checks.
+/// Returns true while a clone is being created or confirmed. The deadline in its tag decides,
+/// because a deploy's token may not be allowed to read health checks.
 fn is_outcome_open(clone: &Member, observation: &Observation) -> bool {
     let has_time = clone.droplet.unconfirmed_until().is_some_and(|until| observation.at < until);
     clone.is_being_created(observation.at) || (has_time && clone.lacks_confirmation())

@@ -63,7 +63,7 @@ pub(crate) enum Goal {
     Release(Option<Deployment>),
     /// A moment at which no operation works on the cluster. This goal never runs one.
     Idle,
-    /// Like `Idle`, for a series. That finishes an addition itself, instead of waiting for others.
+    /// Like `Idle`, but also ends when an addition is due, because a series finishes that itself.
     IdleOrArrival,
 }
 
@@ -82,12 +82,12 @@ pub(crate) struct Attempts {
     pub operations: Vec<OperationState>,
     /// Whether the drain commands have had their time to answer.
     pub has_asked_queue_workers: bool,
-    /// How long it has waited for another machine since that last did anything.
+    /// How long the goal has waited for another machine without seeing any activity.
     pub quiet_for: Duration,
 }
 
 impl Attempts {
-    /// For those who do not wait for the drain commands.
+    /// For callers that run the drain commands in the background, and do not wait for them.
     pub const WHILE_DRAINING: Self =
         Self { operations: Vec::new(), has_asked_queue_workers: true, quiet_for: Duration::ZERO };
 
@@ -150,8 +150,8 @@ impl Goal {
         }
     }
 
-    /// Returns true if this answer ends it. A round of autoscaling only waits for the drain
-    /// commands, and leaves the rest to the next one.
+    /// Returns true if this answer ends the goal. A round of autoscaling only waits for the drain
+    /// commands, and leaves the rest to the next round.
     pub fn is_ended_at(&self, answer: &Next) -> bool {
         match answer {
             Next::Done => true,
@@ -190,7 +190,7 @@ impl<'a> Situation<'a> {
         Retry { observation, spec, policy }
     }
 
-    /// Plans an operation as it will plan itself.
+    /// Plans an operation with the options that it will use when it runs.
     pub fn plan(self, operation: &Operation) -> Result<Plan, Refusal> {
         let options = PlanOptions { own: None, force: operation.is_requested() };
         operation.change.plan(self.observation, self.spec, self.policy, options)

@@ -76,7 +76,7 @@ fn is_quick(step: &StepAction) -> bool {
 }
 
 impl NextOperation {
-    /// Returns true if it makes a new version the one in use.
+    /// Returns true if the operation accepts a new version as the one in use.
     pub fn accepts_version(&self) -> bool {
         let Some(StepAction::Judge(verdict)) = &self.step else { return false };
         !matches!(verdict, Verdict::Fails(_))

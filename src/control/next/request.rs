@@ -25,7 +25,7 @@ pub(crate) fn may_follow(operation: &Operation, recovery: &OperationState) -> bo
     allows_next(recovery) || (!finish::has_failed_at_start(recovery) && !is_of_series(operation))
 }
 
-/// A series takes out one droplet after another, so it does not go on beside a failure.
+/// Returns true for a step of a series, which must not take out more droplets after a failure.
 fn is_of_series(operation: &Operation) -> bool {
     matches!(operation.change, Change::RebootInSeries(..) | Change::Roll(_))
 }

@@ -13,7 +13,7 @@ use crate::model::policy::{
     Decision, Policy, Reason, Refusal, RemainingLoad, Rule, ScalingAction, Vote,
 };
 
-/// Above their target, the remaining queue workers still cope up to this share of their processors.
+/// The share of their CPUs up to which the remaining queue workers can cope, even above target.
 const BEARABLE_SHARE: f64 = BUSY_SHARE;
 
 /// For this many metric steps after a droplet has joined or returned, the samples may show its
@@ -45,7 +45,7 @@ pub(crate) enum Turn {
     Go,
     /// The series goes on, with this warning.
     Tight(String),
-    /// Nothing shows the load.
+    /// There are no metrics that show the load.
     Unmeasured,
     /// The cluster has just changed, and samples of its load are on their way.
     AwaitSamples,
@@ -66,7 +66,7 @@ pub(crate) struct Overload {
     pub obstacle: Obstacle,
     /// How many clones a person should add.
     pub clones: usize,
-    /// The limit that prevents that.
+    /// The limit that prevents adding those clones.
     limit: Option<Refusal>,
 }
 
@@ -99,7 +99,7 @@ impl Overload {
         Self { load, obstacle, clones, limit }
     }
 
-    /// Describes it without the advice.
+    /// Describes the overload without the advice.
     pub fn reason(&self) -> String {
         format!("the cluster is too busy to spare a droplet ({}), and {}", self.load, self.obstacle)
     }
@@ -135,7 +135,7 @@ pub(crate) fn turn(
         observation.serving().filter(|member| step.droplets.contains(&member.droplet.id)).count();
     let remaining = RemainingLoad::without(step.droplets, observation, policy);
 
-    // Like `down`, a replacement is no business of the other metrics.
+    // Like `down`, a replacement ignores the metrics other than CPU.
     let mut other_overload = None;
     if leaving > 0 && step.purpose == Purpose::Work {
         other_overload = describe_other_overload(leaving, remaining.is_some(), decision);
@@ -296,8 +296,8 @@ fn is_bearable(rule: &Rule, leaving: usize, decision: &Decision) -> bool {
     }
 }
 
-/// Describes an overload that [`RemainingLoad`] cannot see. If that is known, it has the only say
-/// about the processors.
+/// Describes an overload that [`RemainingLoad`] cannot see. If the remaining load is known, the
+/// rules for CPU and load average are skipped.
 fn describe_other_overload(
     leaving: usize,
     is_cpu_known: bool,

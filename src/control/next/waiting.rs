@@ -23,7 +23,7 @@ impl Situation<'_> {
             return Err(refusal);
         };
 
-        // The figures are not those of the cluster as it is now.
+        // Drop the figures, because they describe the cluster after the new clones have joined.
         for warning in &mut plan.warnings.0 {
             warning.figures = None;
         }
