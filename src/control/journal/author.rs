@@ -18,7 +18,7 @@ pub struct Author {
 
 impl Author {
     pub fn for_this_process(user: Option<&str>, run: String) -> Self {
-        // The name is unknown in a systemd timer, for example.
+        // `user` can be missing, for example in a systemd timer.
         let user = user
             .map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);
         Self { user: Some(user), host: Some(host_name()), pid: std::process::id(), run }

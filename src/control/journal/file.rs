@@ -56,7 +56,7 @@ fn write_at_once(file: &mut File, bytes: &[u8]) -> io::Result<()> {
     loop {
         match file.write(bytes) {
             Ok(written) if written == bytes.len() => return Ok(()),
-            // The rest cannot follow, because another process may have written since.
+            // Don't write the rest, because another process may have appended since.
             Ok(_) => {
                 return Err(io::Error::new(
                     io::ErrorKind::StorageFull,
@@ -89,7 +89,7 @@ fn rotate(path: &Path) -> io::Result<()> {
     }
 
     let result = rotate_locked(path);
-    // Closing is not enough while a program that is just being started has a copy of the file.
+    // Unlock explicitly, because a child process that is starting may share the open file.
     let _ = lock.unlock();
     result
 }

@@ -1,5 +1,5 @@
-//! Finds the clones of version `2f7c62e`. It recognised them by their names, so only its journal
-//! tells them from the droplets of others.
+//! Finds the clones of version `2f7c62e`. That version recognised them by name, so only its history
+//! file distinguishes them from other people's droplets.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::model::cluster::{Droplet, DropletId, Nonce};
 /// The kind of record that is written when a clone is adopted.
 const ADOPT: &str = "adopt";
 
-/// The phases of its operations that later releases renamed.
+/// The phases that only version `2f7c62e` recorded. Later versions renamed them.
 const LEGACY_PHASES: [&str; 2] = ["claim", "settle"];
 
 /// Returns the droplets that version `2f7c62e` created, except those that were adopted before.

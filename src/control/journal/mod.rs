@@ -111,7 +111,7 @@ impl Journal {
         writer.write(record.outcome(&Outcome::Refused(text)));
     }
 
-    /// Returns what records the output of `clone.prepare`, as a note.
+    /// Returns a callback that records the output of `clone.prepare` as a note.
     pub(crate) fn output_recorder(&self) -> Option<OutputRecorder> {
         let Self { cluster, account, clock, writer } = self.clone();
         let writer = writer?;

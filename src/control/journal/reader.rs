@@ -11,7 +11,7 @@ use crate::util::sort::Sort;
 /// The start of each line.
 const LINE_START: &str = "{\"journal\":";
 
-/// Files are rotated long before this length, so the rest is damage.
+/// The most that is read of one file. Files are rotated far earlier, so a longer one is damaged.
 const MAX_READ_BYTES: u64 = 16 << 20;
 
 #[derive(Debug, Clone, PartialEq, Default)]

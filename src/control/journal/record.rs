@@ -55,7 +55,7 @@ pub struct Record {
     pub kind: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The droplet, if it is only one.
+    /// The droplet's ID, if the record is about exactly one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub droplet: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -101,7 +101,7 @@ impl Record {
         }
     }
 
-    /// Returns true if its text is the output of a hook, which can contain secrets.
+    /// Returns true if the record's text is the output of a hook, which can contain secrets.
     pub(crate) fn has_output(&self) -> bool {
         self.event == RecordKind::Note && self.phase.as_deref() == Some(OUTPUT_PHASE)
     }
@@ -142,7 +142,6 @@ impl Record {
         }
     }
 
-    /// Adds the outcome of the operation.
     pub(super) fn outcome(self, outcome: &Outcome) -> Self {
         let word = match outcome {
             Outcome::Done(_) => "done",

@@ -26,7 +26,6 @@ struct Recorded {
 }
 
 impl Steps {
-    /// Adds an entry for each clone that has none yet.
     fn track_clones(&mut self, count: usize) {
         while self.clones.len() < count {
             let recorded = if self.clones.is_empty() {

@@ -19,7 +19,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct JournalWriter {
     path: PathBuf,
     author: Author,
-    /// It starts with the first record.
+    /// The writing thread, which starts with the first record.
     thread: OnceLock<Option<WriterThread<String>>>,
     error: Arc<Mutex<WriteError>>,
 }
