@@ -103,7 +103,7 @@ pub(crate) struct ClusterObserver {
     samples: Box<Samples>,
     /// The requests per second of the last two weeks, for the forecast.
     requests: Arc<Series>,
-    /// From an earlier command, until the first refresh.
+    /// The cluster that an earlier command's cache is about, until the first refresh checks it.
     cache_owner: Option<CacheOwner>,
     cached_series: Vec<CachedSeries>,
     cached_policy_series: Vec<CachedSeries>,
@@ -206,7 +206,7 @@ impl ClusterObserver {
         Self { requests: Arc::new(requests), ..self }
     }
 
-    /// With targets, the history tells how many droplets have served as far as the responses go back.
+    /// Sets whether the policy has targets, which need a longer history of the droplet count.
     #[must_use]
     pub fn with_targets(mut self, has_targets: bool) -> Self {
         self.schedule.has_targets = has_targets;
@@ -237,12 +237,12 @@ impl ClusterObserver {
         Self { cloud: Arc::new(self.cloud.with_client(cloud)), ..self }
     }
 
-    /// The same observer, whose reads show the writes of this handle.
+    /// Returns the same observer, with reads that reflect the writes made through `cloud`.
     pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud>) -> Self {
         Self { cloud, ..self }
     }
 
-    /// The handle for writes that this observer and its forks have to show.
+    /// The handle to write through, so that this observer and its forks see the changes.
     pub(crate) fn cloud(&self) -> &Arc<ConsistentCloud> {
         &self.cloud
     }
@@ -267,7 +267,6 @@ impl ClusterObserver {
         self.selection.health_range = self.selection.health_range.max(range);
     }
 
-    /// How much history is kept.
     pub fn range(&self) -> Duration {
         self.selection.range
     }
@@ -286,7 +285,7 @@ impl ClusterObserver {
         true
     }
 
-    /// Says that requests fail, for which a full disk may be the reason.
+    /// Records that visitors get errors, so that the disks are read again in case one is full.
     pub fn note_errors(&mut self, at: Timestamp) {
         self.schedule.note_errors(at, &self.spec.timing);
     }

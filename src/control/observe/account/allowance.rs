@@ -23,11 +23,11 @@ const USABLE_OF_MINUTE: f64 = 0.8;
 /// The server's minute may be a little later than ours.
 const MINUTE: Duration = Duration::from_secs(62);
 
-/// Counts requests, and says how many more may be sent.
+/// Counts sent requests, and calculates how many more may be sent.
 #[derive(Debug, Default)]
 pub struct Allowance {
     sent: VecDeque<RequestCount>,
-    /// The part of the burst that has not returned yet, and when that was so.
+    /// The part of the burst that is still used up, and when that was calculated.
     debt: Option<RequestCount>,
 }
 

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletListing, DynCloud, PoolListing};
 use crate::model::cluster::{Observation, PoolStatus, Resources};
 
-/// The droplets do not wait longer for the other lists.
+/// The timeout for the optional lists, so that they cannot delay the list of droplets for long.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The lists of GPU droplets, load balancers and pools take at least one request each.
@@ -27,9 +27,9 @@ const POOL_CHANGES_PER_REQUEST: usize = 200;
 /// A part of the account that could not be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
-    /// Its name, in the plural.
+    /// The name of the part, in the plural, such as "GPU droplets".
     pub part: &'static str,
-    /// `None` after a timeout.
+    /// The error of the request, or `None` after a timeout.
     pub error: Option<CloudError>,
 }
 

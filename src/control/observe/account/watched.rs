@@ -1,5 +1,5 @@
-//! The metrics of watched groups. Unlike a cluster, they decide nothing, so only what someone looks
-//! at is read, and the errors of the other load balancers.
+//! The metrics of watched groups. No decision depends on them, so only the metrics on the screen
+//! are fetched, and the errors of the other load balancers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,21 +26,21 @@ const MIN_STEPS: u32 = 15;
 /// The requests that a batch leaves for the total memory, which takes one for each size of droplet.
 const MEMORY_REQUESTS: f64 = 4.0;
 
-/// About this many series of load balancers on the screen go first in each step, and as many
-/// off it. More of them would leave nothing for the droplets.
+/// How many load balancer series have priority in each step, once for those on the screen and once
+/// for those off it. A higher number would leave no requests for the droplets.
 const BALANCER_SERIES_PER_STEP: usize = 16;
 
 /// After this many steps, the errors of a load balancer must be read again. Much later, they would be
 /// too old to count.
 const MAX_WAITING_STEPS: u32 = 4;
 
-/// What someone looks at, the most important first.
+/// The series that the screen needs, the most important first.
 #[derive(Debug, Default)]
 pub struct Interest {
     series: Vec<SeriesKey>,
     /// The errors of the load balancers that are not on the screen.
     off_screen: Vec<SeriesKey>,
-    /// How far back their history goes.
+    /// How much history is fetched.
     pub range: Duration,
 }
 
@@ -61,7 +61,7 @@ struct SeriesRequest {
     key: SeriesKey,
     window: Window,
     job: Job,
-    /// Whether it is of a load balancer on the screen, or of one that has waited too long. All others take turns.
+    /// Whether the request has priority: its load balancer is on the screen, or is overdue.
     is_urgent: bool,
 }
 

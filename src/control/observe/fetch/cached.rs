@@ -1,4 +1,4 @@
-//! What one command leaves for the next, so that looking twice does not cost twice the requests.
+//! The cache that one command leaves for the next, so that the same data is not fetched twice.
 
 use std::mem;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::model::cluster::{
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct CacheOwner {
     base: Option<DropletId>,
-    /// Simulated accounts repeat their IDs.
+    /// Tells base droplets with the same ID apart, because simulated accounts repeat their IDs.
     base_created_at: Option<Timestamp>,
     balancer: Option<String>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct CachedMetrics {
     pub complete_until: Option<Timestamp>,
     /// The metrics that are only displayed.
     pub shown: Vec<CachedSeries>,
-    /// What only `status` takes over. A command that changes something reads it again.
+    /// Data that only `status` reuses. A command that changes something fetches it again.
     pub status: Option<CachedStatus>,
 }
 
@@ -62,15 +62,15 @@ impl CachedMetrics {
         times.into_iter().max()
     }
 
-    /// Without a forecast, the requests cover too short a time to be of use to one.
+    /// Drops the requests. Those read without a forecast cover too short a time for a later one.
     pub fn forget_requests(&mut self) {
         self.requests = Arc::default();
         self.complete_until = None;
     }
 }
 
-/// What a decision depends on, as far as the control loop would not read it twice in a step either.
-/// Droplets, tags and health checks are always read again.
+/// The inputs of a decision that the control loop also fetches only once per step. Droplets, tags
+/// and health checks are always fetched again.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CachedStatus {
     pub at: Timestamp,
@@ -82,7 +82,6 @@ pub(crate) struct CachedStatus {
     pub firewalls: Option<CachedFirewalls>,
 }
 
-/// The firewalls of the base droplet.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CachedFirewalls {
     pub read_at: Timestamp,
@@ -106,7 +105,7 @@ pub(crate) struct CachedSeries {
     pub metric: Metric,
     pub fetched_at: Timestamp,
     pub series: Series,
-    /// Only for the CPU.
+    /// The CPU time that the droplet's host has taken. Only set for the CPU metric.
     pub stolen_percent: Option<f64>,
 }
 
@@ -197,7 +196,7 @@ impl ClusterObserver {
         Some(CachedFirewalls { read_at: self.names.firewalls_read_at()?, of_base })
     }
 
-    /// Includes empty series, because a droplet without an agent costs as many requests as others.
+    /// Returns the series to cache, even empty ones: droplets without an agent also cost requests.
     fn fetched_series(
         &self,
         observation: &Observation,
@@ -230,7 +229,7 @@ impl ClusterObserver {
         fetched
     }
 
-    /// Takes over the cached series for which the API has no newer sample yet.
+    /// Restores the cached series for which the API has no newer sample yet.
     pub(crate) fn restore_cached_series(&mut self, now: Timestamp) {
         let mut usable = mem::take(&mut self.cached_series);
         usable.retain(|cached| self.is_only_shown(cached.metric));

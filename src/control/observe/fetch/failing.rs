@@ -40,7 +40,7 @@ struct Failure {
     error: CloudError,
     count: u32,
     retry_at: Timestamp,
-    /// Whether decisions depend on it.
+    /// Whether decisions depend on the failing metric.
     is_needed: bool,
 }
 
@@ -107,18 +107,18 @@ impl FailingSources {
         self.0.contains_key(&Key { is_past: true, source })
     }
 
-    /// Reports all of them, with the first error.
+    /// Reports all failing sources, with the first error.
     pub fn problem(&self, observation: &Observation) -> Option<Problem> {
         describe(self.0.values(), observation)
     }
 
-    /// Reports those that decisions depend on.
+    /// Reports the failing sources that decisions depend on.
     pub fn problem_for_decisions(&self, observation: &Observation) -> Option<Problem> {
         describe(self.0.values().filter(|failure| failure.is_needed), observation)
     }
 
-    /// Reports those without which no droplet is removed. A load balancer that refuses a metric for
-    /// good does not have it, and must not keep every droplet for ever.
+    /// Reports the failing sources that block removals. Only temporary errors count: a metric that
+    /// is always refused must not prevent scaling down for ever.
     pub fn problem_for_removals(&self, observation: &Observation) -> Option<Problem> {
         let failures = self.0.values().filter(|it| it.is_needed && it.error.is_transient());
         describe(failures, observation)

@@ -79,13 +79,12 @@ impl Fetched {
         all.filter_map(|series| series.samples.last()).map(|sample| sample.at).max()
     }
 
-    /// Returns the series of the load balancer.
     pub fn balancer(&self) -> &[LabelledSeries] {
         &self.balancer
     }
 }
 
-/// Makes the requests of a job. It fails if one of them fails: half a sum is not a sum.
+/// Sends the requests of a job. Fails if any of them fails, because a metric needs all its series.
 pub async fn fetch(cloud: &dyn DynCloud, job: &Job) -> Result<Fetched, CloudError> {
     let mut fetched = Fetched::default();
     match job {
@@ -122,7 +121,6 @@ impl Job {
         }
     }
 
-    /// Returns the part of the series.
     pub fn span(&self) -> Span {
         match self {
             Self::Droplet { span, .. }

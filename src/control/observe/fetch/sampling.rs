@@ -9,7 +9,7 @@ use crate::util::sort::Sort;
 
 /// The largest sample. More droplets would not make the margin of error much smaller.
 const MAX_SAMPLE: usize = 100;
-/// A sample of this size is better than a larger one that is read less often.
+/// The sample size that is good enough: reading it at each step beats reading more less often.
 const GOOD_SAMPLE: f64 = 80.0;
 /// With fewer droplets the margin of error would not be reliable.
 const MIN_SAMPLE: f64 = 50.0;

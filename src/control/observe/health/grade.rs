@@ -4,11 +4,11 @@
 
 use crate::model::cluster::Sample;
 
-/// These are shares of the full value.
+/// The thresholds of the grades, as shares of the health metric's full value.
 const FULL: f64 = 0.995;
 const NEARLY_FULL: f64 = 0.95;
 const HALF: f64 = 0.5;
-/// A few missed checks move the value by less.
+/// The smallest change of the health value that counts as a trend. A few missed checks cause less.
 const CLEAR_CHANGE: f64 = 0.1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ pub enum Grade {
     Failing,
     /// The droplet serves, but has missed several checks.
     Unsteady,
-    /// It has missed about one check, or has only just died.
+    /// The droplet has missed about one check, or has only just died.
     NearlyFull,
     /// The value is full, or rises steadily.
     Proven,

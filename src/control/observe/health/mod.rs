@@ -23,24 +23,23 @@ use crate::model::cluster::{
     Sample, Series, Timing, elapsed,
 };
 
-/// A droplet whose last result is further behind those of the others is no longer checked.
+/// How many steps a droplet's last result may lag behind the others before its health is unknown.
 const MAX_STEPS_BEHIND: u32 = 2;
-/// Some droplet serves if this many steps are mostly served.
+/// How many steps with mostly successful responses disprove a report that all droplets are down.
 const CONTRADICTING_STEPS: usize = 2;
 
-/// How long an error that may pass is waited for, where giving up would end a release or a rolling
+/// How long a temporary error is tolerated where giving up would end a release or a rolling
 /// command.
 pub(crate) const OUTAGE_PATIENCE: Duration = Duration::from_secs(300);
 
 /// The result of a droplet's health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Checked {
-    /// The newest result.
     pub health: Health,
     pub at: Timestamp,
     /// The start of the current failure; `None` if it does not fail.
     pub failing_since: Option<Timestamp>,
-    /// Whether it is healthy, but has missed several of its recent checks.
+    /// Whether the droplet is healthy, but has missed several of its recent checks.
     pub is_unsteady: bool,
 }
 
@@ -55,7 +54,7 @@ pub struct Graded {
 pub struct HealthChecks {
     /// The reported values, by the label's value.
     results: BTreeMap<String, Series>,
-    /// Whether their scale ends at 100, and not at 1.
+    /// Whether the reported values range up to 100 instead of 1.
     is_percent: bool,
     defect: Option<Defect>,
 }
@@ -170,7 +169,7 @@ impl HealthChecks {
         pairs.map(|[previous, newest]| elapsed(previous.at, newest.at)).min()
     }
 
-    /// Returns the time of the newest result, unless it is too old to be only late.
+    /// Returns the time of the newest result, unless it is older than the API's longest delay.
     pub fn reported_until(&self, now: Timestamp, step: Duration) -> Option<Timestamp> {
         let newest =
             self.results.values().filter_map(Series::last).map(|result| result.at).max()?;
@@ -250,7 +249,6 @@ impl HealthChecks {
         counts
     }
 
-    /// Removes old results.
     pub fn forget_before(&mut self, from: Timestamp) {
         for results in self.results.values_mut() {
             results.forget_before(from);

@@ -26,7 +26,6 @@ const GRACE: Duration = Duration::from_secs(1);
 /// The health of a droplet is unknown if its last check ended this long ago.
 const MAX_AGE: Duration = Duration::from_secs(300);
 
-/// The end of the check of one droplet.
 struct CheckResult {
     droplet: DropletId,
     at: Timestamp,
@@ -74,9 +73,9 @@ impl CheckResult {
 /// What a check does about a fault of the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OnFault {
-    /// It tries once more.
+    /// The check is tried once more, and then reports the fault.
     Report,
-    /// It waits until the fault has passed or lasted, because the result decides about a release.
+    /// The check retries until the fault ends or proves lasting, because a release depends on it.
     Wait,
 }
 
@@ -123,7 +122,7 @@ pub(crate) struct OwnChecks {
     /// Whether slow checks continue after a refresh, for a later one.
     are_beside_refresh: bool,
     tasks: JoinSet<CheckResult>,
-    /// For the new droplets of a release.
+    /// How the checks of a release's new droplets handle a connection fault.
     on_fault: OnFault,
     running: BTreeSet<DropletId>,
     contacts: BTreeMap<DropletId, Contact>,
@@ -217,8 +216,8 @@ impl ClusterObserver {
         self
     }
 
-    /// Makes the checks of a release's new droplets wait for a connection, so that a passing fault
-    /// condemns none of them.
+    /// Makes the checks of a release's new droplets wait for a connection, so that a temporary
+    /// fault does not mark them as unhealthy.
     pub(crate) fn wait_for_new_droplets(&mut self) {
         self.own_checks.on_fault = OnFault::Wait;
     }

@@ -14,9 +14,9 @@ use crate::model::cluster::{
 };
 use crate::model::policy::{RESPONSE_STEPS, is_mostly_served};
 
-/// The busy steps that it takes to say that the two counts match, or that they do not.
+/// How many busy steps are needed to judge whether the responses match the requests.
 const LEAST_STEPS: usize = 3;
-/// The first matching steps tell what is usual, so that a lasting shortfall never is.
+/// How many of the oldest matching steps set the usual ratio, so that a lasting shortfall cannot.
 const USUAL_STEPS: usize = 30;
 /// By this share, the responses can differ from the requests and still match them.
 const MATCH: f64 = 0.1;
@@ -32,18 +32,18 @@ const TRAFFIC_PER_SECOND: f64 = 0.1;
 #[derive(Debug, Clone, Default)]
 pub struct Counts {
     requests: BTreeMap<Timestamp, f64>,
-    /// Whatever their labels. A step that is reported without any response has 0.
+    /// All responses, with or without a status label. A step that is reported without any has 0.
     responses: BTreeMap<Timestamp, f64>,
     by_status: BTreeMap<Timestamp, Responses>,
-    /// Those with a status of 2xx. Unlike redirects and errors, only a droplet can send them.
+    /// The responses with a 2xx status. Unlike redirects and errors, only a droplet can send them.
     successes: BTreeMap<Timestamp, f64>,
 }
 
-/// The responses for each request on a good day, and the fewest that chance explains.
+/// The usual number of responses per request, and the lowest that random variation explains.
 struct UsualRatio {
     median: f64,
     lowest: f64,
-    /// How many requests of a step got no response then.
+    /// How many requests per step usually get no response.
     missing: f64,
 }
 

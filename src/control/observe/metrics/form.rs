@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::model::cluster::{LabelledSeries, Problem};
 
-/// Counters and other units are far outside of this.
+/// The plausible ratio of responses to requests. A counter or another unit is far outside it.
 pub const RESPONSES_PER_REQUEST: Range<f64> = 0.5..2.0;
 pub const FULL_HEALTH_PERCENT: f64 = 100.0;
 

@@ -64,7 +64,7 @@ pub fn counts_before(samples: &Samples, end: Timestamp) -> Vec<LoadSample> {
 /// How far the work may be from what was expected of it, before that expectation counts as wrong.
 const TOLERANCE: f64 = 1.1;
 
-/// How many earlier samples tell the work that a request causes.
+/// How many earlier samples are used to estimate the CPU work per request.
 const REFERENCE_SAMPLES: usize = 5;
 
 /// A clone is warming up if it exceeds all older droplets by this factor within its first steps.
@@ -80,7 +80,8 @@ struct CheckedMember<'a> {
 struct Past<'a> {
     observation: &'a Observation,
     samples: &'a Samples,
-    /// The newest last. Queue workers leave long after their record, so they have none here.
+    /// The scaling records, the newest last. Empty for queue workers, which leave long after the
+    /// record of their removal.
     records: &'a [ScalingRecord],
     members: Vec<CheckedMember<'a>>,
     /// The number of healthy droplets at each time, including those that were deleted since.
@@ -379,8 +380,8 @@ impl Past<'_> {
         }
     }
 
-    /// Returns a time that is rather too late than too early. A clone that is counted before it has
-    /// joined would multiply the load of the others, and cause needless additions.
+    /// Estimates when a droplet started to serve, erring on the late side. A clone that is counted
+    /// before it has joined would multiply the load of the others, and cause needless additions.
     fn assumed_start(&self, member: &Member) -> Timestamp {
         let observation = self.observation;
         if member.role != Role::Clone || observation.load_balancer.is_none() {

@@ -102,7 +102,8 @@ impl ClusterObserver {
             self.schedule.due(observation, &self.selection, coverage, &self.spec.timing, usage);
         self.memory.request(&mut jobs, observation);
 
-        // A single `auto` remembers no failure, so one window of the forecast has to try the way.
+        // One window of the forecast is fetched first, and the others only if that works. A single
+        // `auto` run cannot know from an earlier refresh that these requests fail.
         let is_window = |job: &Job| matches!(job.span(), Span::Window(_));
         let (mut windows, mut jobs): (Vec<Job>, Vec<Job>) = jobs.into_iter().partition(is_window);
         jobs.extend(windows.pop());
@@ -122,7 +123,7 @@ impl ClusterObserver {
         self.tidy_samples(observation.at);
         self.fill_in_responses(observation);
 
-        // A release looks for its own problem at the end.
+        // These problems go first, because a release expects its own problem to be the last one.
         observation.problems.retain(|problem| !reported.contains(problem));
         let current = self.source_problems(observation);
         observation.problems.splice(..0, current);
@@ -145,7 +146,7 @@ impl ClusterObserver {
             return false;
         }
 
-        // If the token may not read them, the rule decides alone.
+        // If the token may not read the responses, the scaling rule decides without them.
         let _ = self.fetch(jobs, observation).await;
         true
     }
@@ -405,7 +406,7 @@ impl ClusterObserver {
         let requests = Arc::make_mut(&mut self.requests);
 
         if let Some(series) = self.samples.balancer(Metric::Requests) {
-            // Like in the history, later samples may not have reached another observer.
+            // As in the history, the newest samples are left out: other observers may lack them.
             let until = before(now, self.spec.timing.metrics_step / 2);
             let latest = series.after(before(now, needed));
             requests.merge(latest.iter().filter(|sample| sample.at <= until).copied());
@@ -441,7 +442,7 @@ impl ClusterObserver {
     }
 }
 
-/// Runs jobs in parallel, as far as this minute's requests go.
+/// Runs jobs in parallel, and skips those that exceed this minute's request limit.
 async fn fetch_all(cloud: &dyn DynCloud, jobs: Vec<Job>) -> Vec<FinishedJob> {
     let requests = stream::iter(jobs.into_iter().enumerate()).map(|(position, job)| async move {
         // Waiting for the next minute would delay the decision. The job stays due.

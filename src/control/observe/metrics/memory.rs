@@ -41,7 +41,7 @@ impl MemoryTotals {
         }
     }
 
-    /// Stores the response of a droplet of this size.
+    /// Remembers the total memory in a droplet's response for all droplets of this size.
     pub fn add(&mut self, size: &Size, response: &Fetched) {
         if let Some(series) = response.droplet(DropletSeries::MemoryTotal).first()
             && let Some(total) = series.samples.last()

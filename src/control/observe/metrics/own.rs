@@ -28,7 +28,7 @@ pub(crate) struct CustomMetricReader {
     metric: Metric,
     source: Arc<dyn SampleSource>,
     last: Option<LastReading>,
-    /// How much of its past has been requested.
+    /// How much of the metric's history has been requested.
     known_range: Duration,
     /// The last time at which two readings in a row had failed or had a warning.
     gap_until: Option<Timestamp>,
@@ -88,7 +88,7 @@ fn is_reliable(result: &Result<SourceValue, SourceError>) -> bool {
 }
 
 impl ClusterObserver {
-    /// Reads these metrics, too.
+    /// Returns an observer that also reads these custom metrics.
     pub(crate) fn with_custom_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let readers = origins.iter().map(|(metric, origin)| CustomMetricReader {
             metric: *metric,

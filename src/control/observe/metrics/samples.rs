@@ -15,7 +15,8 @@ use crate::model::cluster::{
 use crate::model::policy::RESPONSE_STEPS;
 use crate::util::sort::Sort;
 
-/// Traffic below this can end between two samples. Busier traffic does not.
+/// Below this rate, a gap in the samples can mean that the traffic has ended. At a higher rate, a
+/// gap means missing data.
 const FADED_REQUESTS_PER_SECOND: f64 = 1.0;
 
 const KEPT_RESPONSES: usize = RESPONSE_STEPS as usize;
@@ -24,7 +25,7 @@ const KEPT_RESPONSES: usize = RESPONSE_STEPS as usize;
 #[derive(Debug, Clone, Default)]
 pub struct Samples {
     droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
-    /// As the load balancer reports them: [`Metric::Requests`] is the total over all droplets.
+    /// The load balancer's metrics. [`Metric::Requests`] is the total over all droplets.
     balancer: BTreeMap<Metric, Series>,
     /// The user's own metrics, as their sources report them.
     own: BTreeMap<Metric, Series>,
@@ -133,7 +134,7 @@ impl Samples {
         self.add_responses(responses);
     }
 
-    /// Returns the responses with their times, as far as those were read.
+    /// Returns the responses of each step, with the response time where it is known.
     pub(super) fn timed_responses(&self) -> Option<Vec<Responses>> {
         let with_time =
             |step: &Responses| Responses { p95_ms: self.response_times.at(step.at), ..*step };
@@ -152,7 +153,7 @@ impl Samples {
         }
     }
 
-    /// Takes back the zeros right after a busy sample, which has only been late.
+    /// Removes the zeros that were filled in after a busy sample, because the data was only late.
     fn correct_idle_times(&mut self, requests: Sample) {
         let Some(known) = self.balancer(Metric::Requests) else { return };
         let is_newest = known.after(requests.at).iter().all(|later| later.value <= 0.0);

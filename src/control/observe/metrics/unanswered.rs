@@ -5,18 +5,21 @@ use super::counts::LEAST_SHORTFALL;
 use crate::model::cluster::{Responses, last, quantile};
 use crate::model::policy::is_far_slower;
 
-/// The median of this many steps is the level of the answers.
+/// How many recent steps are used for the median that counts as the current level.
 const LEVEL_STEPS: usize = 5;
-/// This many steps tell how much the answers vary, and how long they take.
+/// How many recent steps are used to estimate the usual variation and response time.
 pub(super) const USUAL_STEPS: usize = 30;
-/// Chance explains this many times their usual change from one step to the next, up to this share.
+/// A loss of answers counts as random up to this multiple of their usual change between two steps,
+/// but at most up to the share `MOST_CHANCE`.
 const CHANCE_CHANGES: f64 = 4.0;
 const MOST_CHANCE: f64 = 0.4;
-/// By how much, relative to the new droplets' share, the unanswered requests can differ from it.
+/// The relative tolerance for matching the unanswered share to the new droplets' traffic share.
 const MATCH: f64 = 0.15;
-/// A version is suspected of hanging on some pages from this part of its share on.
+/// A new version may hang on only some pages. It is suspected once the unanswered requests reach
+/// this fraction of its traffic.
 const LEAST_PART_OF_SHARE: f64 = 1.0 / 6.0;
-/// A crawler does not grow by this factor just when the new droplets' share does.
+/// If the unanswered share and the new droplets' traffic share both grow by this factor, the cause
+/// is the new version and not a crawler.
 const TELLING_GROWTH: f64 = 1.5;
 /// Once a shortfall has counted in this many steps, it counts until it ends.
 const LASTING_STEPS: usize = 2;
@@ -27,7 +30,7 @@ pub struct Shortfall {
     pub unanswered: f64,
     /// The share of the traffic that the droplets of a release had.
     pub new_share: f64,
-    /// Whether it counts if the answers vary too much to tell.
+    /// Whether the unanswered requests count as errors if the answers vary too much to judge them.
     pub counts_in_doubt: bool,
 }
 
@@ -64,7 +67,7 @@ impl UsualSteps {
         0.0
     }
 
-    /// Compares the `share` of additional unanswered requests with the loss of answers.
+    /// Returns true if a crawler can explain this `share` of additional unanswered requests.
     fn is_excused(&self, step: &Shortfall, share: f64) -> bool {
         let level = self.level(|it| it.answers.all).max(1.0);
         let pairs = last(&self.steps, USUAL_STEPS).windows(2);

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use crate::model::cluster::{Series, quantile};
 use crate::model::policy::evidence::levels::FULL_SHARE;
 
-/// Shares of a droplet's processors.
+/// The share of its CPU by which a droplet must exceed the others to count as busier.
 const LEAST_EXCESS: f64 = 0.1;
 
 /// The others' load has to vary this much to tell a slower machine from other work.
 const LEAST_RANGE: f64 = 0.1;
 
-/// The load of the busiest droplet, given that of the others. The default is an equal one.
+/// How the busiest droplet's load follows from that of the others. By default, they are equal.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Imbalance {
     /// `None` if no droplet stands out.
     pub droplet: Option<String>,
-    /// The share of its processors that is busy without requests.
+    /// The share of the busiest droplet's CPU that is in use without any requests.
     pub other_work: f64,
-    /// How many times the CPU time its requests take.
+    /// The CPU time of a request on the busiest droplet, relative to the other droplets.
     pub slowness: f64,
 }
 
@@ -28,7 +28,7 @@ impl Default for Imbalance {
     }
 }
 
-/// The shares of one droplet and of a usual other one, at the same time.
+/// The CPU share of one droplet and the median of the others, at the same time.
 #[derive(Clone, Copy)]
 struct Pair {
     own: f64,
@@ -36,7 +36,7 @@ struct Pair {
 }
 
 impl Imbalance {
-    /// Finds it in the CPU usage of droplets, by their names.
+    /// Finds the droplet that is clearly busier than the others. `cpu` is keyed by droplet name.
     pub fn find(cpu: &BTreeMap<String, Series>) -> Self {
         let candidates = cpu.keys().filter_map(|name| {
             let pairs = pairs(name, cpu);

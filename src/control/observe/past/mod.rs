@@ -45,10 +45,10 @@ pub(crate) struct PastLoad {
     pub imbalance: Imbalance,
 }
 
-/// What a droplet can handle.
+/// The traffic that one droplet can handle, estimated from its requests and CPU usage.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Capacity {
-    /// The requests per second that keep it fully busy.
+    /// The requests per second that keep one droplet fully busy.
     pub requests: f64,
     /// The CPU usage in percent at which this was measured. Below 100 it is extrapolated.
     pub measured_at: f64,
@@ -188,8 +188,8 @@ async fn read_cpu(
     fetches.buffered(MEASURED_DROPLETS).try_collect().await
 }
 
-/// Returns the number of droplets that served at a time. Without health checks, it is known since
-/// the last scaling.
+/// Returns the number of droplets that served at a time. Without health checks, that number is only
+/// known for times after the last scaling.
 fn count_serving(
     observation: &Observation,
     healthy: &BTreeMap<Timestamp, usize>,

@@ -10,7 +10,7 @@ use crate::control::observe::metrics::form::Defect;
 use crate::io::cloud::{CloudError, DynCloud, Window};
 use crate::model::cluster::{LoadBalancerSeries, Observation, Responses};
 
-/// For a longer window, the API can answer with longer steps.
+/// The longest window to request. For a longer one, the API can return coarser steps.
 const MAX_WINDOW: Duration = Duration::from_secs(3600);
 
 /// Returns the load balancer's responses in each `step` since a time, or none if it counts none.

@@ -20,7 +20,7 @@ use crate::model::cluster::{
 use crate::model::policy::Policy;
 use crate::model::release::{JUDGED_STEPS, Rollout, usual_errors_below};
 
-/// The baseline has this many steps.
+/// How many steps before a release form the baseline that the new version is compared with.
 const STEPS_BEFORE: u32 = 180;
 
 /// The errors and response times of a version are summed up over this many steps.
@@ -29,7 +29,7 @@ const SUMMED_STEPS: usize = 3;
 /// The CPU usage of this many steps counts as recent.
 const CPU_STEPS: u32 = 4;
 
-/// The CPU usage of this many droplets stands for all.
+/// How many droplets are sampled for the CPU usage of the version to roll back to.
 const CPU_SAMPLE: usize = 3;
 
 /// A metric of the load balancer that cannot be read.
@@ -37,7 +37,7 @@ const CPU_SAMPLE: usize = 3;
 pub struct Unread {
     title: &'static str,
     cause: String,
-    /// The error of its request, if that may pass.
+    /// The error of the metric's request, if that error is temporary.
     pub transient_error: Option<CloudError>,
 }
 
@@ -90,7 +90,7 @@ pub struct CanaryReader {
     pub are_errors_optional: bool,
     /// Whether most errors since the new version serves are unanswered requests.
     pub are_errors_unanswered: bool,
-    /// All responses since then, with the unanswered requests that only `--strict` would count.
+    /// The new version's responses, with the unanswered requests that only `--strict` would count.
     pub doubted_responses: Option<Responses>,
     baseline: Option<Baseline>,
     last: Option<LastReading>,
@@ -113,7 +113,7 @@ struct LastReading {
     trial: Trial,
 }
 
-/// What a reading is about.
+/// The release and the canaries that a reading is for. A change makes the reading outdated.
 #[derive(Debug, Clone, PartialEq)]
 struct Subject {
     release: u32,
@@ -132,7 +132,7 @@ struct UnreadTimes {
 struct TimedCounts {
     counts: Counts,
     times_error: Option<CloudError>,
-    /// Only set if it may pass.
+    /// Why the request counts could not be read, if that error is temporary.
     requests_error: Option<CloudError>,
 }
 
@@ -159,9 +159,9 @@ impl TimedCounts {
 }
 
 impl CanaryReader {
-    /// Adds how the canary does to an observation. That is nothing without a release, and while it adds or
-    /// removes droplets. Response times that lastingly cannot be read are left out, and are added
-    /// as a problem.
+    /// Adds the canary's results to an observation, unless no release runs or droplets are being
+    /// added or removed. Response times that remain unreadable are left out and reported as a
+    /// problem.
     pub async fn fill_in(
         &mut self,
         cloud: &dyn DynCloud,
@@ -463,9 +463,9 @@ fn summarize(
     }
 }
 
-/// Keeps a version's first errors out of the baseline. They can be reported before its health, from
-/// when the load balancer checks its clone. On a new site, one sample would set the whole baseline,
-/// so there every sample since the clone's creation is in doubt.
+/// Keeps a version's first errors out of the baseline. They can be reported before the clone's
+/// first healthy result. On a new site, one sample would set the whole baseline, so there every
+/// sample since the clone's creation is suspect.
 fn drop_early_errors(
     before_joining: &mut Vec<Responses>,
     before_release: &[Responses],
@@ -489,7 +489,7 @@ fn drop_early_errors(
     }
 }
 
-/// Counts the last results of a droplet that speak for it. One missed check starts no new count.
+/// Counts a droplet's latest good health results. One missed check does not reset the count.
 fn passed_checks(health: &HealthChecks, droplet: &Droplet) -> usize {
     health.grades(droplet).iter().rev().take_while(|it| it.grade >= Grade::NearlyFull).count()
 }
@@ -526,7 +526,7 @@ pub async fn read_responses(
     Ok(Responses::read(&rates, &[], step))
 }
 
-/// Returns the recent responses, unless they are unknown. A site without any need not be quiet.
+/// Returns the recent responses, or `None` if they are unreadable or missing despite traffic.
 pub async fn read_for_plan(
     cloud: &dyn DynCloud,
     observation: &Observation,
@@ -585,8 +585,7 @@ async fn read_http_series(
     }
 }
 
-/// Reads what a rollback needs. Fails if the health of a new droplet is
-/// unknown because of an error.
+/// Reads what a rollback needs. Fails if an error leaves the health of a new droplet unknown.
 async fn read_rollback(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
     let Rollout { observation, spec, .. } = *rollout;
     if let Some(balancer) = &observation.load_balancer

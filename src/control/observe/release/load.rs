@@ -21,14 +21,15 @@ use crate::model::policy::evidence::levels::BUSY_PERCENT;
 use crate::model::policy::rule::target::LOOKBACK_STEPS;
 use crate::model::release::Rollout;
 
-/// This many droplets stand for all, so that a long wait leaves requests for scaling.
+/// How many droplets are sampled, so that a long release leaves API requests for scaling.
 const MOST_DROPLETS: usize = 8;
 
-/// If two droplets of a large cluster would stay below this CPU usage, the others are not read.
-/// Such a release is as fast as its requests allow.
+/// If two sampled droplets of a large cluster would stay below this CPU usage, the others are not
+/// read. That saves the API requests that limit the speed of such a release.
 const SURELY_CALM_PERCENT: f64 = BUSY_PERCENT;
 
-/// Operations get a copy, so that they plan with the load that has led to them.
+/// Reads and caches the CPU usage for a release. Operations get a copy, so that they plan with the
+/// same load that triggered them.
 #[derive(Debug, Clone, Default)]
 pub struct ReleaseLoadReader {
     last: Option<CpuUsage>,
@@ -44,8 +45,8 @@ struct CpuUsage {
 }
 
 impl ReleaseLoadReader {
-    /// Adds the CPU usage to an observation if the release depends on it. Fails while an error may
-    /// still pass. After that, the release goes on without it.
+    /// Adds the CPU usage to an observation if the release depends on it. A temporary error fails
+    /// this call at first. If the error lasts, the release continues without the CPU usage.
     pub async fn fill_in(
         &mut self,
         cloud: &dyn DynCloud,
@@ -107,7 +108,7 @@ impl CpuUsage {
         }
     }
 
-    /// The history of other metrics keeps its samples, since autoscaling decides by them.
+    /// Adds the CPU usage to an observation, and keeps the other samples, which autoscaling needs.
     fn add_to(&self, observation: &mut Observation) {
         for member in &mut observation.members {
             if let Some(reading) = self.readings.get(&member.droplet.id) {
@@ -161,8 +162,8 @@ async fn read(
     Ok(CpuUsage { read_at: now, history, readings })
 }
 
-/// Returns true if the oldest and the newest droplet, which stand for both versions, would be far
-/// from tight without the droplets that the release replaces now.
+/// Returns true if the oldest and the newest droplet, which represent both versions, would have
+/// plenty of spare CPU without the droplets that the release is replacing.
 async fn is_surely_calm(
     cloud: &dyn DynCloud,
     observation: &Observation,

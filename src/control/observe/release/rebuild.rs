@@ -49,7 +49,7 @@ impl RebuildCheck {
     }
 }
 
-/// Returns the doubt about the base droplet, if there is one, and its released snapshot.
+/// Returns what to check and the released snapshot, if the base droplet may have been rebuilt.
 fn find_question(observation: &Observation) -> Option<(Question, &Image)> {
     let base = &observation.base_member()?.droplet;
     let built_from = observation.image(base.image.as_ref()?.id)?;

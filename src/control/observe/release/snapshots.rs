@@ -1,5 +1,5 @@
 //! Reads everything in the account that can refer to a snapshot. An incomplete list is an error,
-//! since the gap may use any of them.
+//! because a missing droplet may use any snapshot.
 
 use futures::future;
 

@@ -21,9 +21,9 @@ pub struct AccountTags {
     tried_at: Option<Timestamp>,
     is_known: bool,
     list: Arc<[TagSummary]>,
-    /// The state on the droplets at that time.
+    /// The state tags that the droplets had at the last refresh.
     attached: BTreeSet<String>,
-    /// All state in the account, with whether a droplet has it.
+    /// All state tags of the cluster in the account, each with whether a droplet has it.
     all: Arc<BTreeMap<String, bool>>,
     /// The scaling records, the newest last.
     records: Arc<Vec<ScalingRecord>>,
@@ -45,7 +45,7 @@ impl AccountTags {
         self.is_known
     }
 
-    /// Reads them unless that would delay a refresh. They are unknown after a failure.
+    /// Reads the account's tags, with a timeout. After a failure, they count as unknown.
     pub async fn try_read(&mut self, cloud: &ConsistentCloud, spec: &ClusterSpec) {
         let result = timeout(TIMEOUT + cloud.longest_wait(), self.read(cloud, spec)).await;
         if !self.is_known {
@@ -72,8 +72,8 @@ impl AccountTags {
         Ok(())
     }
 
-    /// Reads them again if they lack the record of the last scaling: while that runs, and once more
-    /// after its end. `refresh_start` tells whether they were just read.
+    /// Reads the tags again if they lack the record of the last scaling: once while it runs, and
+    /// once after it ends. Skips the request if they were already read since `refresh_start`.
     pub async fn catch_up(
         &mut self,
         cloud: &ConsistentCloud,
@@ -109,8 +109,8 @@ impl AccountTags {
         previous != self.attached
     }
 
-    /// The tags among which the records of earlier releases are. Those don't change, so the last
-    /// list stands in for one that failed.
+    /// Returns the tags that include the records of earlier releases. Records do not change, so the
+    /// previous list is used after a failed read.
     pub fn history(&self) -> Vec<String> {
         if self.is_known { self.unused() } else { self.all.keys().cloned().collect() }
     }

@@ -16,7 +16,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]
 pub(crate) struct CertificateWatch {
-    /// By their IDs. A renewal changes the ID, and a replaced certificate is forgotten at once.
+    /// The certificates by ID. A renewal changes the ID, so a replaced one is forgotten at once.
     known: BTreeMap<String, KnownCertificate>,
 }
 

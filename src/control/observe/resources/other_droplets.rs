@@ -12,7 +12,7 @@ use crate::model::cluster::{Observation, elapsed};
 /// How long the count is used. The list of a large account takes many requests.
 const COUNT_VALID_FOR: Duration = Duration::from_secs(120);
 
-/// Scaling up does not wait longer for the count.
+/// The timeout for counting the other droplets, so that the count cannot hold up scaling.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The last attempt to count the droplets outside the cluster.

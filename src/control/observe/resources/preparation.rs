@@ -5,9 +5,9 @@ use crate::control::observe::ClusterObserver;
 use crate::model::cluster::{Observation, Problem, preparation_tag};
 
 impl ClusterObserver {
-    /// A machine without the setting stops, like a version that cannot read the tag. For one with
-    /// the setting, a missing tag counts as if it were there, so that its plans are true. Until a
-    /// preparation has been measured, that tag has the timeout.
+    /// Reports a problem if the base droplet has a preparation tag, but this machine has no
+    /// `clone.prepare`. In the opposite case, adds the tag to the observation, so that plans
+    /// include the preparation. Until a preparation has been measured, the tag has its timeout.
     pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {
         self.missing_preparation_tag = None;
         let configured = self.settings.of(&self.spec.name).hooks.prepare;

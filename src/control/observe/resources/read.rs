@@ -17,7 +17,7 @@ use crate::model::cluster::{
     elapsed, legacy,
 };
 
-/// How often clones are searched for that only a tag of version `2f7c62e` leads to.
+/// How often to search for clones that only the leaving tag of version `2f7c62e` identifies.
 const LEGACY_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 
 struct CanaryReading {
@@ -28,7 +28,7 @@ struct CanaryReading {
 
 /// Why a cluster could not be read with its health checks.
 pub(crate) enum ReadError {
-    /// Everything else could be read.
+    /// Only the health checks could not be read.
     HealthChecks(CloudError),
     Other(CloudError),
 }

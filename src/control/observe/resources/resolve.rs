@@ -118,7 +118,6 @@ impl NameCache {
         self.firewalls = Some(Cached { at: read_at, value: firewalls });
     }
 
-    /// Finds what the configuration names.
     pub async fn resolve(
         &mut self,
         cloud: &dyn DynCloud,
@@ -348,7 +347,8 @@ pub async fn find_image(
     Ok(value.ok_or_else(|| problem.unwrap_or_else(missing)))
 }
 
-/// A token without `snapshot:read` may still read private images, and the other way round.
+/// Turns a missing scope into an empty list. A token without `snapshot:read` may still read private
+/// images, and the other way round.
 pub fn or_none<T>(result: Result<Vec<T>, CloudError>) -> Result<Vec<T>, CloudError> {
     match result {
         Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Ok(Vec::new()),

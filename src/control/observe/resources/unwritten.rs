@@ -1,5 +1,5 @@
-//! The tags of failures that are only in memory. If tags cannot be written, a backoff in a tag is no
-//! brake, so observations show these as if the base droplet had them.
+//! Backoff tags that could not be written and exist only in memory. Observations show them on the
+//! base droplet anyway, so that the backoff still delays the next attempt.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::model::cluster::{Droplet, DropletId};
 
-/// Shared by an observer and its forks.
+/// The tags that could not be written, shared by an observer and its forks.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct UnwrittenTags(Arc<Mutex<Vec<UnwrittenTag>>>);
 

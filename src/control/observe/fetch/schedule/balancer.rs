@@ -28,7 +28,7 @@ impl FetchSchedule {
         let Some(balancer) = &observation.load_balancer else { return Vec::new() };
 
         let mut jobs = Vec::new();
-        // Whatever else a load balancer counts says nothing about the visitors.
+        // Without HTTP, the load balancer's metrics say nothing about the visitors.
         if coverage != HttpCoverage::None {
             let metrics = wanted_metrics(selection, coverage, self.has_targets);
             jobs.extend(self.balancer_metric_jobs(balancer, metrics, due));

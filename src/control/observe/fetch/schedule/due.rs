@@ -15,15 +15,14 @@ use crate::model::policy::{FORECAST_RANGE, RESPONSE_STEPS};
 /// coarser steps.
 pub(crate) const FINE_STEPS: u32 = 400;
 
-/// Enough for every sample at steps of a minute. Shorter steps would take hundreds of requests, and
-/// tell the forecast no more.
+/// The most requests for the forecast's history. They return every sample at steps of a minute.
+/// Shorter steps would take hundreds of requests without improving the forecast.
 const MAX_FORECAST_WINDOWS: u32 = 52;
 
 /// A window overlaps with the last one, because rates need the sample before, and samples can be
 /// late.
 const OVERLAP_STEPS: u32 = 3;
 
-/// What is due at a refresh.
 #[derive(Clone, Copy)]
 pub(super) struct Due<'a> {
     pub now: Timestamp,
@@ -33,7 +32,8 @@ pub(super) struct Due<'a> {
 }
 
 impl Due<'_> {
-    /// Responses and requests are compared with those of hours ago. That takes no further request.
+    /// Extends the range of a load balancer's recent samples, because responses and requests are
+    /// compared with those of hours ago. The longer range takes no further request.
     pub(super) fn of_balancer(&self, span: Span) -> Self {
         if span != Span::Recent {
             return *self;

@@ -34,7 +34,7 @@ use crate::util::sort::Sort;
 /// least a minute.
 const MAX_SHOWN_STEPS: u32 = 15;
 
-/// In this many steps, at most this many disks are read, each once.
+/// The steps between two readings of a disk. At most `MAX_DISKS` disks are read in that time.
 pub(crate) const DISK_STEPS: u32 = 15;
 const MAX_DISKS: usize = 50;
 
@@ -69,12 +69,11 @@ impl FetchKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HttpCoverage {
     All,
-    /// Others pass through encrypted. The metrics are only read for a policy that names them.
+    /// Some requests pass through encrypted, so the metrics are only read if the policy names them.
     Partial,
     None,
 }
 
-/// A job and the time it was last done.
 struct DueJob {
     fetched_at: Option<Timestamp>,
     job: Job,
@@ -94,12 +93,12 @@ pub struct FetchSchedule {
     sent: VecDeque<RequestCount>,
     /// The time of the first refresh, and the hourly requests that were available then.
     first_available: Option<RequestCount>,
-    /// The droplets that the last refresh read, unless it kept the sample before.
+    /// The droplets that the last refresh sampled. `None` if it reused the previous sample.
     last_sample: Option<BTreeSet<DropletId>>,
-    /// From the first to the latest refresh that showed errors, without a long pause in between.
+    /// The period in which refreshes have shown errors without a long pause.
     errors_seen: Option<Window>,
-    /// Targets need health checks that go back as far as the responses, which takes no further
-    /// request.
+    /// Whether the policy has targets. They need health checks that go back as far as the
+    /// responses, which takes no further request.
     pub has_targets: bool,
 }
 
@@ -114,13 +113,12 @@ impl FetchSchedule {
         });
     }
 
-    /// Sets the period whose requests are known already.
     pub fn set_known_requests(&mut self, known: Option<Window>) {
         self.known_requests = known;
     }
 
-    /// Lets the disks be read once more if errors have begun, because a disk may have filled since its last
-    /// reading. Errors that return within the interval of the disks are no new beginning.
+    /// Schedules an extra reading of the disks when errors start, because a disk may have filled
+    /// up. Errors that return within `DISK_STEPS` steps do not count as a new start.
     pub fn note_errors(&mut self, now: Timestamp, timing: &Timing) {
         let start = match self.errors_seen {
             Some(seen) if elapsed(seen.end, now) < timing.metrics_step * DISK_STEPS => seen.start,
@@ -141,7 +139,7 @@ impl FetchSchedule {
         self.fetched_at.values().any(|at| is_same_step(*at, now, timing))
     }
 
-    /// Returns true if a source has just answered, without a sample that is at most late.
+    /// Returns true if a source was fetched recently, but has no samples or only outdated ones.
     pub(crate) fn is_silent(&self, source: &FetchKey, now: Timestamp, timing: &Timing) -> bool {
         let Some(&fetched_at) = self.fetched_at.get(source) else { return false };
         let newest = self.newest.get(source).copied().flatten();
