@@ -6,7 +6,7 @@ use crate::io::cloud::digitalocean::AccountStatus;
 use crate::model::findings::Level;
 
 impl Diagnosis {
-    /// The status is a note. Only a refused request makes `doctor` fail.
+    /// Returns a note about a restricted account. Only a refused request makes `doctor` fail.
     pub(crate) fn of_account_status(status: &AccountStatus) -> Option<Self> {
         let (state, reason, consequence) = match status {
             AccountStatus::Active => return None,

@@ -1,5 +1,5 @@
-//! Visitors who suffer, and a cluster that has too few droplets. Autoscaling may be about to add
-//! some, so these are notes, which change no exit code.
+//! Errors, slow responses, overload and too few droplets. Autoscaling may be about to add droplets,
+//! so these are notes, which change no exit code.
 
 use super::{Diagnosis, Topic};
 use crate::model::cluster::Observation;

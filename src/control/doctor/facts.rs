@@ -34,7 +34,7 @@ pub struct Facts<'a> {
     /// When to scale, as configured.
     pub policy: &'a Policy,
     pub observation: &'a Observation,
-    /// What the terminal interface reports too.
+    /// The findings that the terminal interface also reports.
     pub findings: &'a [Finding],
     pub program: Program,
     /// All droplets of the account. Empty if they are unknown.

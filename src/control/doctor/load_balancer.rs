@@ -8,13 +8,13 @@ use crate::model::findings::Level;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum BalancerFault {
-    /// The droplets are behind another one.
+    /// The cluster's droplets are behind another load balancer than the configured one.
     Other { name: String, other: String },
-    /// It selects droplets by a tag that no droplet of the cluster has.
+    /// The load balancer selects droplets by a tag that no droplet of the cluster has.
     OtherTag { name: String, tag: String, settings: String },
     /// Clones are created in another VPC or region.
     Unreachable { name: String, vpc: Option<String>, is_configured: bool },
-    /// It lists its droplets by id, but the cluster may have more than it can list.
+    /// The load balancer lists droplets by ID, and cannot list as many as the cluster's maximum.
     ListsTooFew { name: String, max: usize, tag: String, settings: String },
 }
 

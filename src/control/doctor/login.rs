@@ -98,7 +98,7 @@ fn snapshot_time(observation: &Observation, hooks: &CloneHooks) -> Option<Timest
     if is_built_elsewhere { None } else { newest.created_at }
 }
 
-/// The oldest clone has had the most time to collect data.
+/// Surveys the oldest running clone, which has had the most time to collect local data.
 async fn survey_oldest_clone(login: SurveyLogin<'_>, observation: &Observation) -> Option<Survey> {
     let clones = observation.members.iter().filter(|member| member.role == Role::Clone);
     let running =
@@ -107,8 +107,8 @@ async fn survey_oldest_clone(login: SurveyLogin<'_>, observation: &Observation) 
     Some(Survey::of_clone(login, oldest).await)
 }
 
-/// An unrestricted key lets the survey read the service's dispatcher. With a restricted key, the
-/// old dispatcher gives itself away by refusing a newer request.
+/// Returns true if the droplet has the dispatcher of 0.3.0. With an unrestricted key, the survey
+/// reads it. With a restricted key, the old dispatcher is recognised by refusing a newer request.
 async fn has_old_dispatcher(ssh: &Ssh, survey: &Survey) -> bool {
     match &survey.facts {
         Some(facts) => facts.has_old_dispatcher,
@@ -136,7 +136,6 @@ fn explain_cannot_run(what: &str, base: &Droplet, error: &str) -> Diagnosis {
     )
 }
 
-/// A hook that runs on droplets.
 struct RemoteHook<'a> {
     name: &'static str,
     line: &'a str,

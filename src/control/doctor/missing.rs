@@ -6,7 +6,7 @@ use super::{Facts, load_balancer, snapshot};
 use crate::model::cluster::{Droplet, Problem, Role, clone_number, is_reserved_tag};
 use crate::util::suggest::nearest;
 
-/// Returns a better solution than the problem itself knows.
+/// Returns a more specific solution than the problem's own, if the account suggests one.
 pub fn find(problem: &Problem, facts: &Facts<'_>) -> Option<String> {
     match problem {
         Problem::UnusedTag { .. } => facts.base().map(|base| choose_tag(base, facts)),

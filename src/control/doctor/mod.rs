@@ -79,21 +79,21 @@ pub enum Topic {
 /// A problem and its solution.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Diagnosis {
-    /// How important it is.
+    /// How important the problem is.
     pub level: Level,
     pub about: Topic,
     pub problem: String,
-    /// What follows from it. Empty if the problem says it.
+    /// The consequence of the problem. Empty if `problem` already states it.
     pub consequence: String,
     /// What to do, with the command or the address.
     pub solution: String,
     /// The droplets that have the problem.
     pub droplets: Vec<DropletId>,
-    /// The price per month of those that are billed without getting traffic, as far as it is known.
+    /// The known monthly price of the affected droplets that are billed without getting traffic.
     pub monthly: Option<f64>,
-    /// How many of them have no known price.
+    /// How many droplets are missing from `monthly` because their price is unknown.
     pub unpriced: usize,
-    /// What `doctor --fix` does about it.
+    /// How `doctor --fix` repairs the problem, if it can.
     pub fix: Option<Fix>,
 }
 

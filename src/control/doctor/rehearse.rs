@@ -20,7 +20,7 @@ const MIN_INTERVAL: Duration = Duration::from_millis(200);
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Something that takes a while.
+/// A step of adding or removing a clone, whose duration a rehearsal measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
@@ -48,7 +48,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// Describes it in a few words.
+    /// Describes the step in a few words.
     pub fn describe(self) -> &'static str {
         match self {
             Self::TagReadable => "new tag readable",
@@ -203,9 +203,9 @@ pub fn measure_phases<'a>(
 pub struct Timeout {
     pub setting: &'static str,
     pub configured: Duration,
-    /// How much of it was needed.
+    /// How much of the timeout the rehearsal needed.
     pub needed: Duration,
-    /// A better value, if what was needed is near the configured one, above it, or far below it.
+    /// A better timeout, if the needed time is near the configured one, above it, or far below it.
     pub proposed: Option<Duration>,
 }
 

@@ -12,13 +12,13 @@ const CHANGING_ACTIONS: [&str; 4] = ["rebuild", "restore", "resize", "change_ker
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum SnapshotFault {
-    /// It is not available where clones are created.
+    /// The snapshot is not available in the region where clones are created.
     Elsewhere { id: u64, name: String, region: String, available: Vec<String> },
-    /// It does not fit on the disk of a clone.
+    /// The snapshot does not fit on the disk of a clone.
     TooLarge { name: String, needs_gib: u64, size: String, disk_gib: u64, larger: Option<String> },
-    /// The base droplet has changed since.
+    /// The base droplet has changed since the snapshot was taken.
     Outdated { name: String, taken_at: Timestamp, base: DropletId, change: BaseChange },
-    /// It is so old that the base droplet has probably changed.
+    /// The snapshot is so old that the base droplet has probably changed.
     Old { name: String, days: u64 },
     /// Clones were created from another snapshot.
     OldClones { name: String, clones: Vec<String>, removal: String },
@@ -27,9 +27,9 @@ enum SnapshotFault {
 /// What happened to the base droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum BaseChange {
-    /// It is a new droplet.
+    /// The base droplet was created after the snapshot.
     Created,
-    /// It was changed by this action.
+    /// The base droplet was changed by an action of this kind, such as `rebuild`.
     Action(String),
 }
 

@@ -13,10 +13,10 @@ use crate::model::survey::{
     judge_clone,
 };
 
-/// Older files on a base droplet are no sign of data.
+/// How recently a file on a base droplet must have changed to count as a sign of local data.
 const RECENT: SignedDuration = SignedDuration::from_hours(30 * 24);
 
-/// A certificate can have 100 names, and each one costs a request.
+/// How many names of a certificate are tried. It can have 100, and each one costs a request.
 const MAX_CERTIFICATE_NAMES: usize = 8;
 
 /// What sends requests to a base droplet.
@@ -47,7 +47,6 @@ impl Balancer<'_> {
     }
 }
 
-/// The survey of one droplet.
 pub(crate) struct Survey {
     pub droplet: Droplet,
     pub report: SurveyReport,
@@ -56,7 +55,7 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    /// With `snapshot_time`, this also looks for code that has changed since then.
+    /// Surveys a base droplet. With `snapshot_time`, also finds code that has changed since then.
     pub async fn of_base(
         login: SurveyLogin<'_>,
         client: &Client,

@@ -44,12 +44,12 @@ pub(super) struct ScriptOutput {
 
 pub(super) enum SudoFailure {
     NotInstalled,
-    /// With its last message.
+    /// Sudo failed, with this as the last line of its error output.
     Refused(String),
 }
 
 impl SurveyLogin<'_> {
-    /// If sudo fails, this runs the script without it, which still shows a part.
+    /// Runs the survey script. If sudo fails, runs it again without sudo for a partial result.
     pub(super) async fn run_script(
         &self,
         droplet: &Droplet,
@@ -109,14 +109,14 @@ impl SurveyLogin<'_> {
     }
 }
 
-/// Returns `None` if the script has not started.
+/// Parses the script's output. Returns `None` if the script has not started.
 fn facts_of(result: &RemoteResult) -> Option<Facts> {
     let facts = Facts::parse(result.stdout.lines().iter().map(String::as_str));
     if facts.user.is_some() { Some(facts) } else { None }
 }
 
 impl SudoFailure {
-    /// Fails if the login was at fault, which must not be repeated.
+    /// Returns why sudo failed, or an error if the login itself failed and must not be repeated.
     fn of(result: RemoteResult) -> Result<Self, SshError> {
         let code = result.exit?;
         if code == NOT_INSTALLED {

@@ -16,9 +16,9 @@ struct TargetFault {
 
 #[derive(Debug, Clone, PartialEq)]
 enum Fault {
-    /// Even an idle droplet, which has this value, exceeds it.
+    /// Even an idle droplet, whose value is `idle`, exceeds the target or threshold.
     AlwaysExceeded { idle: f64 },
-    /// No droplet can exceed it.
+    /// No droplet can exceed the target or threshold.
     NeverExceeded,
 }
 

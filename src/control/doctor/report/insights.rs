@@ -72,7 +72,7 @@ pub async fn check(survey: &Survey<'_>, account: &Listed) -> [Assumption; 5] {
     ]
 }
 
-/// Each region has its own address.
+/// Returns the running droplets of the region with the most, since a query covers only one region.
 fn droplets_of_largest_region(account: &Listed) -> Vec<Droplet> {
     let mut regions = BTreeMap::<String, Vec<Droplet>>::new();
     for droplet in
@@ -119,7 +119,7 @@ async fn requests_left(survey: &Survey<'_>) -> Option<u32> {
     headers.hour_left
 }
 
-/// Reading `left_after` takes one request itself, so a second one is the query.
+/// Returns whether the query used up a request. Reading `left_after` takes one request itself.
 fn was_counted(left_before: Option<u32>, left_after: Option<u32>) -> Option<bool> {
     match left_before?.checked_sub(left_after?)? {
         1 => Some(false),

@@ -25,7 +25,7 @@ const MAX_WAIT: Duration = Duration::from_secs(120);
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_INTERVAL: Duration = Duration::from_secs(4);
 const ANSWERS_IN_A_ROW: u32 = 10;
-/// Short enough for a command that was interrupted.
+/// The timeout for deleting the rehearsal's tag, short enough for an interrupted command.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy)]
@@ -239,7 +239,7 @@ fn is_detach(AcceptedWrite { request, .. }: &AcceptedWrite, balancer: &LoadBalan
         && (kind == "load_balancers" || kind == "tags" && balancer.selects(name))
 }
 
-/// A 404 counts as an outdated answer. Other errors say nothing.
+/// Repeats a read until it reliably shows a write. A 404 counts as outdated, other errors do not.
 async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -> Lateness {
     let mut lateness = Lateness::default();
     let mut streak = Streak::default();

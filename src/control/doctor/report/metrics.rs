@@ -19,7 +19,7 @@ use crate::model::cluster::{
 use crate::util::sort::Sort;
 
 const RANGE: Duration = Duration::from_secs(3600);
-/// Droplets that are tried until one has metrics.
+/// How many droplets are tried at most to find one that has metrics.
 const MAX_DROPLETS: usize = 3;
 
 /// The names of labels that a report can contain. The API documents none for load balancers, so

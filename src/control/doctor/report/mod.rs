@@ -67,7 +67,7 @@ impl Assumption {
     pub const FAILS: Word = "fails";
     pub const NOT_SEEN: Word = "not seen";
 
-    /// It holds if all cases do. Without any case, it was not seen.
+    /// Returns an assumption that holds if all cases do. Without cases, its result is "not seen".
     fn new(id: Word, text: Word, cases: impl IntoIterator<Item = bool>) -> Self {
         let cases: Vec<bool> = cases.into_iter().collect();
         let result = if cases.is_empty() {

@@ -13,7 +13,7 @@ use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind, DynCloud, Usage};
 /// After this many requests without a response, the rest is not sent: each may take a minute.
 const MAX_UNANSWERED: usize = 3;
 
-/// The requests so far, one after the other.
+/// Sends the requests of a report one at a time, and records their results.
 pub struct Survey<'a> {
     pub client: &'a Client,
     exchanges: Vec<Exchange>,
@@ -43,7 +43,7 @@ pub struct FirstPage {
 }
 
 impl<'a> Survey<'a> {
-    /// Fails if no request can succeed.
+    /// Starts a survey with a test request. Fails if its error means that no request can succeed.
     pub async fn start(client: &'a Client) -> Result<Self, CloudError> {
         use CloudErrorKind::{InvalidToken, LoginPage, RateLimited, Unreachable};
         let mut survey =
@@ -223,7 +223,7 @@ impl Exchange {
         ]))
     }
 
-    /// Returns `None` if the token may not send it.
+    /// Returns whether the request succeeded at once, or `None` if the token lacks its scope.
     fn has_succeeded(&self) -> Option<bool> {
         match self.error.as_ref().map(|error| &error.kind) {
             Some(CloudErrorKind::MissingScope { .. }) => None,
