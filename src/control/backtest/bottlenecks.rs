@@ -11,7 +11,7 @@ pub(crate) struct Bottlenecks {
 }
 
 impl Bottlenecks {
-    /// Both numbers are requests per second for each droplet.
+    /// Returns true if the cluster is overloaded. Both numbers are requests per second per droplet.
     pub fn is_overloaded(&self, load: f64, capacity: f64) -> bool {
         self.imbalance.busiest_share(load / capacity) > OVERLOAD
             || self.limit.as_ref().is_some_and(|limit| load > limit.load)

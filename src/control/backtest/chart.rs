@@ -12,7 +12,7 @@ pub const WIDTH: usize = 72;
 
 const MAX_ROWS: f64 = 12.0;
 
-/// A part of the time. Values are means, and missing if the traffic is unknown.
+/// One column of the chart, with the means over its part of the replayed period.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ChartColumn {
     /// The number of droplets that the traffic keeps fully busy.

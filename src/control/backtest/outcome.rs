@@ -22,7 +22,7 @@ pub struct ReplayOutcome {
     /// For how long a droplet was more than 90% busy.
     #[serde(rename = "overloaded_s", serialize_with = "in_seconds")]
     pub overloaded: Duration,
-    /// For how long of that the cluster was at its maximum.
+    /// How much of the overloaded time the cluster spent at its maximum size.
     #[serde(rename = "overloaded_at_maximum_s", serialize_with = "in_seconds")]
     pub overloaded_at_maximum: Duration,
     /// The hours that all droplets existed.
@@ -96,8 +96,7 @@ fn monthly_cost(billed: &[usize], price: Price) -> f64 {
     (1..=most).map(|nth| monthly_cost_of_nth(nth, billed, price)).sum()
 }
 
-/// The nth droplet exists whenever there are at least that many. It costs at most its monthly
-/// price.
+/// Returns the monthly cost of the nth droplet, which exists whenever at least `nth` are billed.
 fn monthly_cost_of_nth(nth: usize, billed: &[usize], price: Price) -> f64 {
     let ticks = billed.iter().filter(|count| **count >= nth).count();
     let share_of_time = ticks as f64 / billed.len() as f64;

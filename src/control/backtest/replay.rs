@@ -59,8 +59,8 @@ pub struct Droplets {
     pub price: Option<Price>,
 }
 
-/// Returns the part of a policy that can be replayed, or `None` if there is none. It acts where the
-/// configured one only advises.
+/// Returns the part of a policy that can be replayed, or `None` if there is none. A policy that
+/// only advises is replayed as if it scaled.
 pub fn replayable(policy: &Policy) -> Option<Policy> {
     // Targets take precedence over thresholds.
     let thresholds = |configured| {
@@ -173,7 +173,7 @@ pub struct Count {
     pub serving: usize,
     /// All droplets, including those that start or are being removed.
     pub billed: usize,
-    /// Whether no more may be added.
+    /// Whether the cluster has no room for another droplet.
     pub is_at_maximum: bool,
 }
 
@@ -271,8 +271,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The policy may read the whole observation for each decision, because a real one only has the
-    /// recent past. If it grew, a replay of twice as many days would take four times as long.
+    /// Trims the observation to the recent past, like a real one. The policy may read all of it for
+    /// each decision, so otherwise a replay of twice as many days would take four times as long.
     fn forget_old_samples(&mut self) {
         // Some rules count samples, and so reach back across a gap in the traffic.
         let kept_time = self.policy.stabilization_down.saturating_add(KEPT_MARGIN);
@@ -352,7 +352,7 @@ impl<'a> Replay<'a> {
             Some(ReplayedOperation::Remove { left: count - 1, until: now + REMOVAL_TIME });
     }
 
-    /// Returns true if scaling started.
+    /// Makes a scaling decision and applies it. Returns true if scaling started.
     fn decide(&mut self, now: Timestamp) -> bool {
         self.next_decision = now + DECISION_INTERVAL;
         let policy = self.policy.in_force(&self.observation);

@@ -11,7 +11,7 @@ use crate::io::trace::TraceUnit;
 use crate::model::cluster::{ClusterSpec, Metric, Sample, Series, elapsed};
 use crate::model::policy::{ForecastMode, Policy, Thresholds};
 
-/// Without a measurement, the maximum number of droplets is this busy at the highest rate.
+/// Without a measured capacity, the assumed usage of a cluster of maximum size at peak traffic.
 const ASSUMED_PEAK_USAGE: f64 = 0.5;
 
 /// How much earlier traffic forecasts need.
@@ -20,23 +20,23 @@ pub const LEARNING_PERIOD: Duration = Duration::from_secs(14 * 86_400);
 /// Where the number of requests that a droplet can handle comes from.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum CapacityOrigin {
-    /// A flag.
+    /// The capacity was given with a flag.
     Given,
-    /// Requests and CPU usage, with this percentage at busy times.
+    /// The capacity was estimated from requests and CPU usage, which was this percentage when busy.
     Measured(f64),
-    /// The highest rate and the maximum number of droplets.
+    /// The capacity was assumed from the highest rate and the maximum number of droplets.
     Assumed,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct BacktestInput {
     pub traffic: Traffic,
-    /// Requests per second before that, for forecasts.
+    /// The requests per second before the replayed period, for forecasts.
     pub earlier: Vec<Sample>,
     /// What the numbers in a file mean. `None` if the traffic is that of the load balancer.
     pub unit: Option<TraceUnit>,
     pub droplets: Droplets,
-    /// Where their capacity comes from.
+    /// Where the capacity of the droplets comes from.
     pub capacity_origin: CapacityOrigin,
     /// The number of droplets that the cluster had. Empty if unknown.
     pub healthy: Series,
@@ -45,11 +45,11 @@ pub struct BacktestInput {
 /// A policy and what it would have done.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReportRow {
-    /// Its name, such as `CPU 60%`.
+    /// The name of the policy, such as `CPU 60%`.
     pub title: String,
     pub policy: Policy,
     pub is_configured: bool,
-    /// What it would have done.
+    /// What the policy would have done.
     pub outcome: ReplayOutcome,
 }
 

@@ -43,8 +43,8 @@ pub enum NoEstimate {
     Unread(String),
 }
 
-/// Returns the settings that a watched group is replayed with. Like a person would, it keeps two
-/// droplets if it has them.
+/// Returns the policy that a watched group is replayed with. Its minimum is two droplets if the
+/// group has at least two, as an operator would choose.
 pub fn assumed_policy(observation: &Observation) -> Policy {
     let count = observation.serving().count();
     Policy {

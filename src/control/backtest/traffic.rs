@@ -74,7 +74,7 @@ impl Traffic {
         duration(self.rates.iter().flatten().count())
     }
 
-    /// Returns for how long it is unknown.
+    /// Returns for how long the traffic is unknown.
     pub fn missing(&self) -> Duration {
         duration(self.rates.iter().filter(|rate| rate.is_none()).count())
     }
