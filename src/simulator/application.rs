@@ -29,9 +29,9 @@ pub struct Intake {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Application {
     waiting_requests: f64,
-    /// How long it has been dropping requests without a break.
+    /// How long the application has been dropping requests without a break.
     overloaded_s: f64,
-    /// How much longer it fails the health check.
+    /// How much longer the application fails the health check.
     rest_s: f64,
 }
 
@@ -78,7 +78,7 @@ impl Application {
         }
     }
 
-    /// Returns true while overload makes it fail the health check.
+    /// Returns true while overload makes the application fail the health check.
     pub fn is_resting(&self) -> bool {
         self.rest_s > 0.0
     }

@@ -21,16 +21,16 @@ pub struct Balancer {
     pub created_at_ms: i64,
     /// The tag that selects its droplets; without it they are added by id.
     pub tag: Option<String>,
-    /// Whether it only forwards TCP.
+    /// Whether the load balancer only forwards TCP.
     pub is_network: bool,
     /// The port on which droplets get requests.
     pub port: u16,
     pub health_port: u16,
     pub health_path: String,
-    /// When it gets its address, in milliseconds since 1970.
+    /// When the load balancer gets its address, in milliseconds since 1970.
     pub active_at_ms: i64,
     pub members: BTreeMap<u64, Member>,
-    /// Until when it rejects changes, in milliseconds since 1970.
+    /// Until when the load balancer rejects changes, in milliseconds since 1970.
     pub busy_until_ms: i64,
     pub traffic: Traffic,
 }
@@ -38,9 +38,9 @@ pub struct Balancer {
 /// A droplet behind a load balancer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Member {
-    /// Since when it passes every health check, in milliseconds since 1970.
+    /// Since when the droplet has passed every health check, in milliseconds since 1970.
     pub passing_since_ms: Option<i64>,
-    /// Whether it gets requests.
+    /// Whether the droplet counts as healthy, and so gets requests.
     pub healthy: bool,
 }
 

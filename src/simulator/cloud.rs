@@ -23,7 +23,7 @@ use crate::model::cluster::{
     Size,
 };
 
-/// The API's maximum.
+/// The largest page size that the API allows.
 const DROPLETS_PER_PAGE: usize = 200;
 /// The timeout of a call without a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -59,7 +59,7 @@ impl SimulatedCloud {
         Self { hooks, ..self }
     }
 
-    /// Gives the released types the settings that they have no parameter for.
+    /// Sets the cluster settings for which the published library types have no parameter.
     #[doc(hidden)]
     #[must_use]
     pub fn with_settings(self, settings: SharedSettings) -> Self {
@@ -161,7 +161,7 @@ impl SimulatedCloud {
     }
 }
 
-/// Without a latency the call is executed immediately, even if its caller gives up.
+/// Sleeps, but does not yield for zero, so that the call runs even if its caller gives up.
 async fn sleep(duration: Duration) {
     if !duration.is_zero() {
         tokio::time::sleep(duration).await;
@@ -190,7 +190,7 @@ fn ids(droplets: &[DropletId]) -> Vec<u64> {
 }
 
 impl Cloud for SimulatedCloud {
-    /// The world has a log of its own.
+    /// Ignores the log, because the simulated world records its calls itself.
     fn with_log(&self, _log: &RecentRequests) -> Self {
         self.clone()
     }

@@ -3,7 +3,7 @@
 use super::machine::COLLAPSE_EXPONENT;
 use super::trouble::Conditions;
 
-/// In this share of the samples, a database that has collapsed serves as much as it can.
+/// The share of the samples in which a collapsed database briefly serves at its full capacity.
 const RESPITE_SHARE: f64 = 0.15;
 
 /// What is left of the database's limits, while the droplets take their shares one after another.
@@ -22,7 +22,7 @@ pub struct Throughput {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Connections {
-    /// One for each worker of a droplet.
+    /// The connections that each droplet opens, one per application worker.
     pub each: u16,
     pub free: u16,
 }

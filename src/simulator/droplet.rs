@@ -44,9 +44,9 @@ pub struct Droplet {
     /// When it was created, in milliseconds since 1970.
     pub created_at_ms: i64,
     pub tags: BTreeSet<String>,
-    /// Whether it can only be reached from its VPC.
+    /// Whether the droplet can only be reached from its VPC.
     pub is_private: bool,
-    /// Whether it has an IPv6 address.
+    /// Whether the droplet has an IPv6 address.
     pub has_ipv6: bool,
     pub project: String,
     /// Whether the metrics agent is installed.
@@ -54,9 +54,9 @@ pub struct Droplet {
     /// Whether the metrics agent works.
     pub agent_reports: bool,
     pub state: State,
-    /// Whether it disappears instead of becoming active.
+    /// Whether the droplet disappears instead of becoming active.
     pub vanishes: bool,
-    /// When its server started, in milliseconds since 1970.
+    /// When the droplet's web server started, in milliseconds since 1970.
     pub ready_at_ms: Option<i64>,
     /// Whether its server fails all requests.
     pub unhealthy: bool,
@@ -64,11 +64,10 @@ pub struct Droplet {
     pub answers_errors: bool,
     /// Its load and metrics.
     pub machine: Machine,
-    /// Its tags since the given times. Lists show old tags for a while.
+    /// Each set of tags with the time at which it was set, because lists show old tags for a while.
     tag_history: VecDeque<(i64, BTreeSet<String>)>,
 }
 
-/// The properties of a droplet to create.
 #[derive(Debug, Clone)]
 pub struct Blueprint {
     pub name: String,
@@ -141,7 +140,7 @@ impl Droplet {
             && self.ready_at_ms.is_some_and(|at| at <= now_ms)
     }
 
-    /// Returns its addresses, and whether they are public. A new droplet has none. They reach
+    /// Returns each address and whether it is public. A new droplet has none. They are passed to
     /// `ssh`, so they are from ranges that are not routed: 198.18.0.0/15 and `2001:db8::/32`.
     pub fn addresses(&self) -> Vec<(String, bool)> {
         if self.is_locked() {
@@ -163,7 +162,7 @@ impl Droplet {
         addresses
     }
 
-    /// Adds to its access log what its machine does not know.
+    /// Adds the crawler and the droplet's own failures to the access data of its machine.
     pub(super) fn complete_access(&mut self, has_crawler: bool) {
         let has_runaway = self.machine.runaway_since_s.is_some();
         let is_down = self.unhealthy || self.machine.conditions.is_down;

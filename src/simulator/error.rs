@@ -12,7 +12,7 @@ pub struct ApiError {
     /// The `message` in the body.
     pub message: String,
     pub retry_after_s: Option<u64>,
-    /// The kind of error that the real client reports for it.
+    /// The kind of error that the real client reports for this response.
     kind: CloudErrorKind,
 }
 

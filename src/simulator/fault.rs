@@ -10,11 +10,11 @@ use super::ApiError;
 /// A request to the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
-    /// Its number, starting at 1.
+    /// The number of the call, starting at 1.
     pub number: u64,
-    /// When it was made, in milliseconds since 1970.
+    /// When the call was made, in milliseconds since 1970.
     pub at_ms: i64,
-    /// Who made it, as chosen with `SimulatedCloud::with_caller`.
+    /// The number of the caller, as set with `SimulatedCloud::with_caller`.
     pub caller: u32,
     pub method: &'static str,
     pub path: String,
@@ -77,18 +77,18 @@ enum FaultKind {
 #[serde(deny_unknown_fields)]
 pub struct FaultConfig {
     kind: FaultKind,
-    /// How often it happens, from 0 to 1.
+    /// The probability that a matching request gets the fault, from 0 to 1.
     #[serde(default = "always")]
     pub probability: f64,
-    /// When it starts, counted from the start of the scenario.
+    /// When the fault starts, counted from the start of the scenario.
     #[serde(default, deserialize_with = "required::deserialize")]
     from: Duration,
     #[serde(default, deserialize_with = "optional::deserialize")]
     until: Option<Duration>,
-    /// The methods it affects; all if empty.
+    /// The HTTP methods that the fault affects; all if empty.
     #[serde(default)]
     methods: Vec<String>,
-    /// The start of the paths that it affects.
+    /// The prefix of the paths that the fault affects.
     #[serde(default)]
     path: String,
     /// The status of error responses.
@@ -105,7 +105,7 @@ fn unavailable() -> u16 {
 }
 
 impl FaultConfig {
-    /// Returns true if it can affect this call.
+    /// Returns true if the fault can affect this call.
     pub fn affects(&self, call: &Call, since_start: Duration) -> bool {
         since_start >= self.from
             && self.until.is_none_or(|until| since_start < until)

@@ -28,15 +28,15 @@ const CLOUD_INIT_WARNING: i32 = 2;
 /// What happens on a droplet, in times since its boot.
 #[derive(Debug, Clone, Default)]
 pub struct FirstMinute {
-    /// Until then, `sshd` refuses the key.
+    /// How long after the boot `sshd` refuses the key.
     pub key_after: Duration,
     /// When cloud-init has finished.
     pub cloud_init: Duration,
-    /// Connections drop at the start of each, and no new one works until its end.
+    /// The network outages, in which open connections drop and new ones fail.
     pub outages: Vec<Range<Duration>>,
     /// How long each run of `clone.prepare` takes.
     pub preparation: Duration,
-    /// The exit code of such a run.
+    /// The exit code of `clone.prepare`.
     pub exit_code: i32,
 }
 
@@ -111,7 +111,7 @@ pub struct SshServers {
 }
 
 impl SshServers {
-    /// `first_minute` gets the ID of a droplet.
+    /// Creates the servers. `first_minute` returns the faults of the droplet with a given ID.
     pub fn new(
         world: &SharedWorld,
         first_minute: impl Fn(u64) -> FirstMinute + Send + Sync + 'static,
@@ -159,7 +159,7 @@ impl SshServers {
         })
     }
 
-    /// Returns the droplet's age.
+    /// Simulates a login, and returns the droplet's age if it succeeds.
     fn log_in(&self, id: u64, minute: &FirstMinute) -> Result<Duration, SshError> {
         let unreachable = || SshError::Connection("connection refused".to_owned());
         let age = self.age(id).ok_or_else(unreachable)?;

@@ -19,7 +19,7 @@ pub struct LimitHeaders {
     pub reset_s: i64,
 }
 
-/// Both limits; 0 means no limit.
+/// The hourly and the per-minute request limit; 0 means no limit.
 #[derive(Debug, Clone)]
 pub struct Limits {
     hour: u32,
@@ -30,7 +30,6 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Returns limits of this many requests.
     pub fn new(hour: u32, minute: u32) -> Self {
         Self { hour, minute, requests_ms: VecDeque::new(), total: 0 }
     }

@@ -34,7 +34,7 @@ const PRODUCT: &str = "GET /products/#";
 const BROWSER: &str = "Mozilla/5.0 Firefox/140.0";
 const CRAWLER: &str = "Mozilla/5.0 (compatible; ExampleBot/2.1)";
 
-/// From this response time on, the shop warns of its workers.
+/// The response time from which the shop logs a warning that all its workers are busy.
 const BUSY_P95_S: f64 = 0.5;
 
 /// A program, and what it writes.
@@ -96,7 +96,7 @@ async fn follow(world: &SharedWorld, query: &LogQuery, sink: &LogSink, mut sent_
     }
 }
 
-/// Leaves out earlier seconds once there are more than `enough` lines.
+/// Returns the lines that match a query. Leaves out earlier seconds once it has more than `enough`.
 fn matching_lines(
     world: &SharedWorld,
     query: &LogQuery,
@@ -127,7 +127,7 @@ impl World {
         let now = self.now_ms() / 1000;
         let mut texts = Vec::new();
         for mut second in activity(self, droplet.id.0, now - 60..now) {
-            // One failure a second tells the story.
+            // One request a second is enough to show the failures.
             second.access.requests_per_second = second.access.requests_per_second.min(1.0);
             for line in second.lines(&origin).iter().filter(|line| line.source != "nginx") {
                 texts.push(format!(

@@ -73,14 +73,14 @@ pub struct Machine {
     vcpus: f64,
     /// The time constant of the load average.
     load_smoothing_s: f64,
-    /// Makes droplets slightly different.
+    /// The factor for this droplet's CPU time, so that droplets differ slightly.
     variation: f64,
     /// Queued work in CPU seconds.
     queue: f64,
     pub(super) busy_vcpus: f64,
     /// The vCPUs that work of its own keeps busy. Only droplets beside the cluster have any.
     pub(super) own_vcpus: Option<f64>,
-    /// When a program started that takes a vCPU as far as requests leave it, in seconds since 1970.
+    /// When a runaway program started, in seconds since 1970. It uses up to one idle vCPU.
     pub(super) runaway_since_s: Option<i64>,
     pub(super) conditions: Conditions,
     pub(super) application: Application,
@@ -284,14 +284,14 @@ impl Machine {
         self.metrics
     }
 
-    /// Returns the share of its processors that it needs while the database works. Above 1,
+    /// Returns the share of its CPU that the droplet needs while the database works. Above 1,
     /// requests fail.
     #[doc(hidden)]
     pub fn demand(&self) -> f64 {
         self.demanded_vcpus / self.vcpus
     }
 
-    /// Returns true if it drops requests that it has no room for, or fails its check for that.
+    /// Returns true if overload makes the droplet drop requests or fail its health check.
     #[doc(hidden)]
     pub fn is_overloaded(&self) -> bool {
         self.application.is_overloaded()

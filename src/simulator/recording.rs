@@ -15,10 +15,10 @@ use crate::model::cluster::{Sample, elapsed};
 pub struct Trace {
     /// The file, relative to the scenario.
     pub file: PathBuf,
-    /// How many times faster than recorded it runs.
+    /// How many times faster than recorded the trace is replayed.
     #[serde(default = "one")]
     pub speed: f64,
-    /// The factor for each number.
+    /// The factor by which each recorded rate is multiplied.
     #[serde(default = "one")]
     pub scale: f64,
     /// How to read the file, if that is ambiguous.

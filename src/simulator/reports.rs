@@ -26,7 +26,7 @@ pub struct ReportsConfig {
     #[serde(deserialize_with = "optional::deserialize")]
     health_lag: Option<Duration>,
     health: HealthForm,
-    /// Health is the share of the checks that have passed in this time.
+    /// The period over which the reported health averages the checks. Zero reports the last result.
     #[serde(deserialize_with = "required::deserialize")]
     health_window: Duration,
     /// How long the last health of a droplet is repeated after it has left.
@@ -135,7 +135,7 @@ pub(super) struct CheckLog {
 
 #[derive(Debug)]
 struct Checks {
-    /// `None` for the droplets that were members at the start.
+    /// When the droplet joined the load balancer. `None` if it was a member at the start.
     joined_at_ms: Option<i64>,
     results: VecDeque<CheckResult>,
 }

@@ -24,7 +24,7 @@ const BALANCER_SERIES: [(LoadBalancerSeries, [&str; 2]); 4] = [
     (LoadBalancerSeries::Responses, ["Responses", "frontend_http_responses"]),
 ];
 
-/// What a request asks for.
+/// The kind of an API request, by which a lasting fault selects the requests that fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestKind {
     ListDroplets,

@@ -34,7 +34,7 @@ pub struct Scenario {
     pub versions: Vec<VersionConfig>,
     #[serde(default)]
     pub load_balancer: BalancerConfig,
-    /// The firewall of its base droplet.
+    /// The firewall of the base droplet.
     #[serde(default)]
     pub firewall: Option<FirewallConfig>,
     /// Boot and shutdown of droplets.
@@ -71,9 +71,9 @@ fn region() -> String {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AccountConfig {
-    /// How many droplets it may have.
+    /// How many droplets the account may have.
     pub droplet_limit: usize,
-    /// How many SSH keys it has.
+    /// How many SSH keys the account has.
     pub ssh_keys: u32,
     /// The valid token; any token if missing.
     pub token: Option<String>,
@@ -129,8 +129,8 @@ pub struct ClusterConfig {
     pub old_clones: u32,
     /// Whether the base droplet was rebuilt after the snapshot was taken.
     pub rebuilt: bool,
-    /// Before the start, the cluster had a droplet for each of these many requests per second.
-    /// Without it, the number of droplets never changed.
+    /// The requests per second for which the cluster had one droplet before the start. If this is
+    /// missing, the number of droplets never changed.
     pub requests_per_droplet: Option<f64>,
 }
 
@@ -158,15 +158,14 @@ impl Default for ClusterConfig {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SnapshotConfig {
-    /// How long ago it was taken. Without it, it is a little newer than the base droplet.
+    /// The age of the snapshot. By default, it is a little newer than the base droplet.
     #[serde(deserialize_with = "optional::deserialize")]
     pub age: Option<Duration>,
-    /// The only region where it is available; the cluster's if missing.
+    /// The only region where the snapshot is available; the cluster's if missing.
     pub region: Option<String>,
-    /// The smallest disk it fits on, in GiB.
+    /// The smallest disk that the snapshot fits on, in GiB.
     pub min_disk: Option<u64>,
-    /// How long it takes to take a new one. DigitalOcean needs 1 to 3 minutes per GB of used disk
-    /// space.
+    /// How long a new snapshot takes. DigitalOcean needs 1 to 3 minutes per GB of used disk space.
     #[serde(deserialize_with = "required::deserialize")]
     pub time: Duration,
 }
@@ -184,7 +183,7 @@ pub struct VersionConfig {
     pub name: String,
     #[serde(default)]
     pub flaw: Flaw,
-    /// Whether it was taken from another droplet than the base, as Packer does.
+    /// Whether the snapshot was taken from another droplet than the base, as Packer does.
     #[serde(default)]
     pub built_elsewhere: bool,
 }
@@ -195,9 +194,9 @@ pub struct BalancerConfig {
     pub name: String,
     /// The tag that selects its droplets; without it they are added by id.
     pub tag: Option<String>,
-    /// Whether it only forwards TCP, so that it does not measure requests.
+    /// Whether the load balancer only forwards TCP, so that it does not measure requests.
     pub network: bool,
-    /// How long it rejects changes after a change.
+    /// How long the load balancer rejects further changes after a change.
     #[serde(deserialize_with = "required::deserialize")]
     pub busy: Duration,
     /// How long a droplet must pass health checks to be healthy.
@@ -205,15 +204,15 @@ pub struct BalancerConfig {
     pub healthy_after: Duration,
     /// The port of the health check. The droplets only answer on port 80.
     pub health_port: u16,
-    /// Its VPC; that of the droplets if missing.
+    /// The load balancer's VPC; that of the droplets if missing.
     pub vpc: Option<String>,
-    /// How long a new one takes to get its address.
+    /// How long a new load balancer takes to get its address.
     #[serde(deserialize_with = "required::deserialize")]
     pub starts_in: Duration,
-    /// How long it takes to notice that a droplet has got or lost its tag.
+    /// How long the load balancer takes to notice that a droplet has got or lost its tag.
     #[serde(deserialize_with = "required::deserialize")]
     pub(super) follows_tag_after: Duration,
-    /// When its status is `errored` and it forwards nothing, counted from the start of the scenario.
+    /// How long after the scenario's start the load balancer turns `errored` and stops forwarding.
     #[serde(deserialize_with = "optional::deserialize")]
     pub(super) errored_from: Option<Duration>,
     #[serde(deserialize_with = "optional::deserialize")]
@@ -247,7 +246,7 @@ impl Default for BalancerConfig {
 #[serde(deny_unknown_fields)]
 pub struct FirewallConfig {
     pub name: String,
-    /// The tag of the droplets that it protects; without it, it lists the base droplet.
+    /// The tag of the protected droplets. Without a tag, the firewall lists the base droplet.
     pub tag: Option<String>,
     /// A tag whose droplets may connect.
     pub source_tag: Option<String>,
@@ -260,7 +259,7 @@ pub struct BootConfig {
     /// The time from the request to `active`.
     #[serde(deserialize_with = "required::deserialize")]
     pub time: Duration,
-    /// The random variation of this time, from 0 to 1.
+    /// The random variation of the boot time, from 0 to 1.
     pub jitter: f64,
     /// The time from `active` to the first response.
     #[serde(deserialize_with = "required::deserialize")]
@@ -335,7 +334,7 @@ pub struct ConsistencyConfig {
     /// How old the data of a late read is.
     #[serde(deserialize_with = "required::deserialize")]
     pub lag: Duration,
-    /// The share by which that is shorter at random, from 0 to 1.
+    /// The share by which `lag` is shortened at random, from 0 to 1.
     pub lag_jitter: f64,
     /// The share of reads that are late.
     pub late_share: f64,
@@ -409,20 +408,20 @@ pub struct OthersConfig {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DropletsConfig {
-    /// Their name. Several get a number.
+    /// The name of the droplets. If there are several, each gets a number.
     pub name: String,
-    /// How many there are.
+    /// The number of droplets.
     pub count: u16,
     pub size: String,
-    /// Their tags. `pool` puts them into the Autoscale Pool.
+    /// The tags of the droplets. `pool` puts them into the Autoscale Pool.
     pub tags: Vec<String>,
-    /// The busy share of their CPU, from 0 to 1.
+    /// The busy share of each droplet's CPU, from 0 to 1.
     pub cpu: f64,
-    /// The used share of the last one's disk.
+    /// The used share of the last droplet's disk, from 0 to 1.
     pub disk: f64,
-    /// Whether they have the metrics agent.
+    /// Whether the droplets have the metrics agent.
     pub agent: bool,
-    /// Whether they are powered off.
+    /// Whether the droplets are powered off.
     pub off: bool,
 }
 

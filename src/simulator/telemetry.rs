@@ -13,7 +13,7 @@ use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 const MAX_SAMPLES: i64 = 400;
 /// The share of a size's memory that its droplets report. The kernel reserves the rest.
 const REPORTED_MEMORY: f64 = 0.97;
-/// One of this many old samples is kept.
+/// The factor by which old samples are thinned out.
 pub const THINNING: i64 = 10;
 
 /// Labels, and samples with their time in seconds since 1970.
@@ -51,7 +51,7 @@ pub struct BalancerSample {
     pub traffic: Traffic,
     /// Whether requests that fail get a response.
     pub answers_failures: bool,
-    /// In percent, by droplet.
+    /// The ID of each droplet, with its health in percent.
     pub health: Vec<(u64, f64)>,
 }
 
@@ -89,7 +89,6 @@ impl<T> Track<T> {
     }
 }
 
-/// Which samples are kept.
 #[derive(Debug, Clone, Copy)]
 struct Retention {
     /// How long all samples are kept.
@@ -112,12 +111,11 @@ pub struct Telemetry {
 pub struct Range {
     pub start: i64,
     pub end: i64,
-    /// Later samples have not arrived yet.
+    /// The time up to which samples have arrived.
     pub arrived_until: i64,
 }
 
 impl Telemetry {
-    /// Returns an empty record.
     pub fn new(step_s: i64, all_s: i64, thinned_s: i64) -> Self {
         let retention = Retention { all_s, thinned_s: thinned_s.max(all_s) };
         Self {

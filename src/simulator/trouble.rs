@@ -14,8 +14,8 @@ use super::database::{Connections, Database, Throughput};
 /// The share of the requests that a droplet gets while connections stay on the others.
 const STICKY_WEIGHT: f64 = 0.01;
 
-/// Rests differ by up to this share. Otherwise droplets would fail in step, and every sample could
-/// show the same moment of their cycle.
+/// The random variation of how long overload fails a health check. Without it, droplets would fail
+/// in step, and every sample could show the same moment of their cycle.
 const REST_VARIATION: f64 = 0.4;
 
 /// A quick error takes this share of the CPU time of a page.
@@ -25,24 +25,24 @@ const ERROR_WORK: f64 = 0.3;
 pub struct Trouble {
     #[serde(flatten)]
     pub kind: TroubleKind,
-    /// The name of the only droplet that it affects.
+    /// The name of the only droplet that the trouble affects.
     #[serde(default)]
     pub droplet: Option<String>,
-    /// The name of the snapshot whose droplets it affects, which makes it the flaw of a version.
+    /// The name of the snapshot whose droplets are affected, which simulates a faulty version.
     #[serde(default)]
     pub snapshot: Option<String>,
-    /// It only lasts while a droplet of this snapshot serves, but can affect the others too.
+    /// The trouble only lasts while a droplet of this snapshot serves, but can affect others too.
     #[serde(default)]
     pub while_serving: Option<String>,
-    /// Its start and its end, counted from the start of the scenario. Without a start, it is there
-    /// during the scenario's `history`, too.
+    /// When the trouble starts, counted from the start of the scenario. Without a start, it is also
+    /// active during the scenario's `history`.
     #[serde(default, deserialize_with = "optional::deserialize")]
     pub from: Option<Duration>,
     #[serde(default, deserialize_with = "optional::deserialize")]
     pub until: Option<Duration>,
 }
 
-/// `cpu` is a share of a droplet's processors.
+/// What goes wrong in a trouble. `cpu` is always a share of a droplet's processors.
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum TroubleKind {
@@ -60,7 +60,7 @@ pub enum TroubleKind {
     },
     /// The CPU time of requests varies by up to this share, from sample to sample.
     Noise { share: f64 },
-    /// Connections stay on the droplets that exist at its start.
+    /// Connections stay on the droplets that exist when the trouble starts.
     Sticky {},
     /// This many programs wait for a mount, which raises the load average.
     Hang { programs: f64 },
@@ -92,7 +92,7 @@ pub enum TroubleKind {
         #[serde(deserialize_with = "required::deserialize")]
         period: Duration,
     },
-    /// Like a crash, but only on the droplets that exist at its start.
+    /// Like a crash, but only on the droplets that exist when the trouble starts.
     Exit {},
     /// The application has `count` workers, which are all busy once the requests use the share
     /// `cpu`. Further requests wait, and fail after `timeout`. Of several limits, the lowest counts.
@@ -111,7 +111,7 @@ pub enum TroubleKind {
     /// Overloaded droplets and databases go on working for visitors who have left, so few requests
     /// succeed.
     Collapse {},
-    /// Droplets that are created after its start fail every request, but pass their health check.
+    /// Droplets created after the trouble starts fail every request, but pass their health check.
     OutdatedSnapshot {},
     /// The host takes this share of the processors, which the metrics show as `steal`.
     Steal { cpu: f64 },
@@ -148,11 +148,11 @@ pub struct Conditions {
     pub waiting_programs: f64,
     pub failing_share: f64,
     pub delay_s: f64,
-    /// Its share of the requests, compared with the other droplets.
+    /// The droplet's share of the requests, relative to the other droplets.
     pub weight: f64,
     pub is_down: bool,
     pub workers: Option<Workers>,
-    /// How long overload makes it fail the health check, if it does so at all.
+    /// How long overload makes the droplet fail the health check, if it does so at all.
     pub rest_s: Option<f64>,
     pub can_collapse: bool,
     /// Whether requests time out in front of a database that has collapsed.
@@ -190,9 +190,9 @@ pub struct Subject<'a> {
     pub now_s: f64,
     pub created_at_s: f64,
     pub ready_at_s: f64,
-    /// Differs for each droplet and each sample.
+    /// A random seed that differs for each droplet and each sample.
     pub noise_seed: u64,
-    /// Differs for each sample.
+    /// A random seed that differs for each sample, but is the same for all droplets.
     pub sample_seed: u64,
 }
 
@@ -334,7 +334,7 @@ pub fn database_at(now_s: f64, troubles: &[Trouble]) -> Database {
 }
 
 impl Trouble {
-    /// The trouble behind the demo's key.
+    /// The stalled database that a key of the demo turns on and off.
     pub const STALLED_DATABASE: Self = Self {
         kind: TroubleKind::Database { failing: 0.4, work: 0.2, delay: Duration::from_secs(2) },
         droplet: None,

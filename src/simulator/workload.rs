@@ -46,7 +46,7 @@ pub struct Wave {
     pub period: Duration,
     /// The height relative to the base, from 0 to 1.
     pub amplitude: f64,
-    /// Where in the period it starts, from 0 to 1; 0 is rising through the base.
+    /// Where in its period the wave starts, from 0 to 1. At 0, it is rising through the base rate.
     #[serde(default)]
     pub phase: f64,
     /// How much lower single peaks can be, from 0 to 1.
@@ -60,7 +60,7 @@ pub struct Wave {
 pub struct Ramp {
     #[serde(deserialize_with = "required::deserialize")]
     pub at: Duration,
-    /// How long it takes.
+    /// How long the rise or fall takes.
     #[serde(deserialize_with = "required::deserialize")]
     pub over: Duration,
     /// The additional requests per second.
@@ -179,7 +179,7 @@ impl Workload {
         )
     }
 
-    /// Depends on the second and the seed only.
+    /// Returns the random factor for the rate, which depends only on the second and the seed.
     fn noise(&self, t: f64) -> f64 {
         if self.config.noise == 0.0 {
             return 1.0;

@@ -15,7 +15,7 @@ pub struct Request {
     /// The decoded parts of the path after `/v2/`.
     pub path: Vec<String>,
     pub query: BTreeMap<String, String>,
-    /// Null if there is none.
+    /// The JSON body, or null if the request has none.
     pub body: Value,
     /// Scheme and host, for links in the response.
     pub origin: String,
@@ -24,7 +24,6 @@ pub struct Request {
 /// A successful response: status and body.
 pub type Response = (u16, Option<Value>);
 
-/// A response without a body.
 pub const NO_CONTENT: Response = (204, None);
 
 impl Request {

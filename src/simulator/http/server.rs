@@ -20,7 +20,7 @@ use super::{routes, scopes};
 use crate::simulator::world::Admission;
 use crate::simulator::{ApiError, ApiFault, SharedWorld, World};
 
-/// More than any valid request has: cloud-init accepts 64 KiB.
+/// The size limit of a request body, far above the 64 KiB that cloud-init accepts.
 const MAX_BODY_BYTES: usize = 1 << 20;
 /// The time that a request without a response stays open.
 const HANG: Duration = Duration::from_secs(600);
@@ -120,7 +120,7 @@ fn json_response(
     }
 }
 
-/// Without a latency the request is executed immediately, even if its client disconnects.
+/// Sleeps, but does not yield for zero, so that the request runs even if its client disconnects.
 async fn sleep(duration: Duration) {
     if !duration.is_zero() {
         tokio::time::sleep(duration).await;

@@ -12,12 +12,12 @@ use crate::simulator::trouble::{
     Conditions, Subject, Trouble, database_at, habits_at, slow_pages_at,
 };
 
-/// Load averages would not be smooth with larger steps.
+/// The longest step of the simulation. With longer steps, load averages would not be smooth.
 const MAX_STEP_MS: i64 = 15_000;
-/// The load is not calculated more often, since only samples show it.
+/// The shortest time between two calculations of the load, which only the samples show.
 const MIN_LOAD_STEP_MS: i64 = 1000;
-/// Droplets and load balancers are updated at most once in a millisecond for each of this many
-/// droplets. Otherwise every request to a large account would update all of them.
+/// How many droplets add one millisecond to the time between updates of the account. Otherwise
+/// every request to a large account would update all droplets.
 const DROPLETS_PER_MS: usize = 100;
 /// The port on which the server of each droplet listens.
 const SERVER_PORT: u16 = 80;

@@ -16,7 +16,7 @@ pub struct Certificate {
     pub id: String,
     pub name: String,
     pub domains: Vec<String>,
-    /// Whether it is from Let's Encrypt.
+    /// Whether the certificate is from Let's Encrypt.
     pub is_managed: bool,
     pub issued_at_ms: i64,
     pub expires_at_ms: i64,
@@ -33,7 +33,7 @@ pub struct TlsSettings {
 #[derive(Default)]
 pub(super) struct Tls {
     certificates: Vec<Certificate>,
-    /// By the ID of the load balancer.
+    /// The HTTPS settings of each load balancer, by its ID.
     settings: BTreeMap<String, TlsSettings>,
     moved_domains: Vec<String>,
 }

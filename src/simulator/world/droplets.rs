@@ -52,7 +52,7 @@ impl World {
         self.now_ms - ms(self.scenario.consistency.list_lag)
     }
 
-    /// Returns all droplets in their current state.
+    /// Returns all droplets in their current state, even those that the API cannot find yet.
     pub fn droplets(&self) -> impl Iterator<Item = &Droplet> {
         self.droplets.values()
     }

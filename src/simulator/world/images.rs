@@ -13,12 +13,12 @@ pub const SNAPSHOT_GB: f64 = 2.36;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Flaw {
-    /// Nothing.
+    /// The application works.
     #[default]
     None,
-    /// It never answers.
+    /// The application never responds.
     Dead,
-    /// It passes the health check and answers all other requests with an error.
+    /// The application passes the health check, but answers all other requests with an error.
     Errors,
 }
 
@@ -63,7 +63,7 @@ impl BaseImage {
         }
     }
 
-    /// It is unknown what DigitalOcean does for Debian.
+    /// Returns true if droplets can be created without an SSH key. For Debian, this is a guess.
     pub(super) fn has_root_password(self) -> bool {
         matches!(self, Self::Ubuntu | Self::Debian)
     }
@@ -73,13 +73,13 @@ impl BaseImage {
 pub struct Image {
     pub id: u64,
     pub name: String,
-    /// When it was created, in milliseconds since 1970.
+    /// When the image was created, in milliseconds since 1970.
     pub created_at_ms: i64,
-    /// The droplet it was made from.
+    /// The ID of the droplet that the image was taken from.
     pub droplet: u64,
-    /// The smallest disk it fits on.
+    /// The smallest disk that the image fits on.
     pub min_disk_gib: u64,
-    /// Where droplets can be created from it.
+    /// The region in which droplets can be created from the image.
     pub region: String,
     pub flaw: Flaw,
 }

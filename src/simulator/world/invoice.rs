@@ -53,11 +53,11 @@ pub struct Charge {
     pub description: String,
     /// The price in US dollars.
     pub amount: f64,
-    /// How many hours it existed.
+    /// How many hours the resource existed in the billed period.
     pub hours: f64,
-    /// Since when it is charged, in milliseconds since 1970.
+    /// The start of the charge, in milliseconds since 1970.
     pub from_ms: i64,
-    /// Until when it is charged, in milliseconds since 1970.
+    /// The end of the charge, in milliseconds since 1970.
     pub until_ms: i64,
 }
 

@@ -119,7 +119,7 @@ impl World {
     }
 }
 
-/// Returns `None` for changes, and for metrics, which have a lag of their own.
+/// Classifies a read. Returns `None` for writes, and for metrics, which have a lag of their own.
 fn kind_of_read(call: &Call) -> Option<LateReads> {
     if call.method != "GET" {
         return None;

@@ -43,11 +43,11 @@ const FIRST_IMAGE_ID: u64 = 130_000_000;
 pub struct Action {
     pub id: u64,
     pub droplet: u64,
-    /// The API's name for it.
+    /// The action's `type` in the API, such as `create`.
     pub kind: &'static str,
-    /// When it started, in milliseconds since 1970.
+    /// When the action started, in milliseconds since 1970.
     pub started_at_ms: i64,
-    /// When it finishes, in milliseconds since 1970; `None` if it fails.
+    /// When the action finishes, in milliseconds since 1970; `None` if it fails.
     pub completed_at_ms: Option<i64>,
 }
 
@@ -95,7 +95,6 @@ pub struct World {
     updated_ms: i64,
     /// Until when the load of the droplets is calculated.
     load_ms: i64,
-    /// When the scenario starts.
     scenario_start_ms: i64,
     /// When the simulation starts: earlier than the scenario by its `history`.
     simulation_start_ms: i64,
@@ -156,7 +155,6 @@ impl std::fmt::Debug for World {
     }
 }
 
-/// Converts a duration to milliseconds.
 fn ms(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }

@@ -33,7 +33,7 @@ const REACTIONS_BEFORE_REMOVAL: i64 = 4;
 const WORKLOAD_SAMPLES: u32 = 64;
 const MAX_PAST_DROPLETS: f64 = 20.0;
 
-/// Other droplets have no agent, or work of their own.
+/// Returns true for the cluster's droplets. The others have no agent, or a load of their own.
 fn is_in_cluster(droplet: &Droplet) -> bool {
     droplet.monitoring && droplet.machine.own_vcpus.is_none()
 }

@@ -218,7 +218,7 @@ impl World {
         })
     }
 
-    /// Returns the IDs of the clones.
+    /// Adds the cluster's snapshots and clones, and returns the IDs of the clones.
     fn add_snapshots_and_clones(&mut self, scenario: &Scenario, base: u64) -> Vec<u64> {
         let cluster = &scenario.cluster;
         let old_image = if cluster.old_clones > 0 {
