@@ -9,26 +9,26 @@ use super::{
     short_list,
 };
 
-/// The usual times, for an estimate.
+/// The usual durations of an operation's steps, which are used to estimate its remaining time.
 const CREATION_TIME: Duration = Duration::from_secs(60);
 const JOINING_TIME: Duration = Duration::from_secs(60);
 const REMOVAL_TIME: Duration = Duration::from_secs(90);
 const RETURN_TIME: Duration = Duration::from_secs(180);
 
-/// Lists show the clones of an addition within this time after its lock.
+/// How long after an addition has taken the lock its clones can be missing from the droplet list.
 const TIME_TO_SHOW: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone)]
 pub(crate) struct Activity<'a> {
-    /// What it does, such as `adding`.
+    /// What the operation does, such as `adding`.
     verb: &'static str,
     droplets: Vec<&'a Member>,
     time_left: Duration,
-    /// `None` if it adds no clone.
+    /// Why the operation adds clones. `None` if it adds none.
     pub addition: Option<Addition>,
 }
 
-/// Whom an addition is for.
+/// The reason why an operation adds clones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Addition {
     /// Autoscaling, or the recovery of clones that were handed over. Only this one steps aside.
@@ -40,7 +40,7 @@ pub(crate) enum Addition {
 }
 
 impl Activity<'_> {
-    /// Says what it does, without the time.
+    /// Describes the operation without its remaining time, such as `adding web003`.
     pub fn describe(&self) -> String {
         format!("{} {}", self.verb, short_list(&self.droplets, |it| it.droplet.name.clone()))
     }

@@ -102,7 +102,7 @@ impl Observation {
         }
     }
 
-    /// Returns false as soon as a recovery can finish the addition, or has to undo it.
+    /// Returns true while a clone that was handed over waits for the load balancer to confirm it.
     pub(super) fn awaits_balancer(&self, member: &Member) -> bool {
         let Some(balancer) = &self.load_balancer else { return false };
         let is_waiting = member.stage() == Stage::Joining
@@ -148,8 +148,8 @@ impl Observation {
         member.is_pending() && !self.is_stuck_addition(member) && !self.needs_substitute(member)
     }
 
-    /// Returns true for an unconfirmed clone that fails its health check. That only applies to the
-    /// oldest batch of them, so that a slow load balancer or a broken snapshot causes no pile.
+    /// Returns true for an unconfirmed clone that fails its health check. Only the oldest batch
+    /// counts, so that clones don't pile up behind a slow load balancer or a broken snapshot.
     pub(crate) fn needs_substitute(&self, member: &Member) -> bool {
         let fails =
             |clone: &Member| clone.health == Health::Unhealthy && clone.lacks_confirmation();

@@ -31,7 +31,6 @@ pub enum StuckDrain {
 }
 
 impl Droplet {
-    /// The operation that marked it as finishing.
     pub(crate) fn finishing(&self) -> Option<OperationTag> {
         self.tags.iter().find_map(|tag| OperationTag::parse_finishing(tag))
     }
@@ -56,7 +55,7 @@ impl Droplet {
 }
 
 impl Member {
-    /// Returns true while its removal waits for its jobs. No operation has anything to do with it
+    /// Returns true while the clone's removal waits for its jobs. No operation works on it
     /// meanwhile.
     pub(crate) fn is_finishing(&self) -> bool {
         self.stage() == Stage::Finishing
@@ -69,8 +68,8 @@ impl Observation {
     }
 
     /// Returns the clone that is frozen: it is the only one that did not drain, and it fails
-    /// `clone.check` while the others pass. A second one points to the command, which may stop each
-    /// worker before it fails.
+    /// `clone.check` while other droplets pass. If several clones are stuck, the drain command is
+    /// the likely cause, because it may stop each queue worker before it fails.
     pub(crate) fn frozen_clone(&self, spec: &ClusterSpec) -> Option<&Member> {
         let mut stuck = self.finishing().filter(|member| self.stuck_drain(member, spec).is_some());
         let only = stuck.next()?;

@@ -27,7 +27,7 @@ pub struct Member {
     /// Since when the health check has failed without a break, or the creation of a droplet that has
     /// never passed it. `None` unless it fails now.
     pub failing_since: Option<Timestamp>,
-    /// During a release, the droplet whose place it takes, as long as that exists.
+    /// During a release, the droplet that this one replaces, as long as that droplet exists.
     pub replaces: Option<DropletId>,
     /// False if its metrics are not read at the moment, because the cluster is too large to read
     /// every droplet.
@@ -131,9 +131,9 @@ impl Member {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, thiserror::Error)]
 #[error("{}, so the check itself may be wrong", self.describe_count())]
 pub struct MassFailure {
-    /// Droplets that fail it.
+    /// How many droplets fail the health check.
     pub failing: usize,
-    /// Droplets that it checks.
+    /// How many droplets are checked.
     pub checked: usize,
 }
 

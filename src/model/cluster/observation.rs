@@ -46,17 +46,17 @@ pub struct Observation {
     pub markers: Vec<Marker>,
     /// The locks, oldest first, including expired ones.
     pub locks: Vec<Lock>,
-    /// The backoffs; the last one counts.
+    /// The backoffs after failed additions. The last one counts.
     pub backoffs: Vec<Backoff>,
     /// The pauses, the longest last.
     pub pauses: Vec<Pause>,
-    /// Limits for a while; the last ones count.
+    /// The temporary limits. The last entry counts.
     pub limits: Vec<TemporaryLimits>,
-    /// The machines that scale the cluster, or did. The last one was seen last.
+    /// The machines that scale the cluster or have scaled it, the most recently seen last.
     pub presences: Vec<Presence>,
     /// The release that counts, if there has ever been one.
     pub release: Option<Release>,
-    /// While a release replaces clones, the number with which it began.
+    /// While a release replaces clones, the number with which that release started.
     pub releasing: Option<u32>,
     /// The records of the last releases, oldest first.
     pub release_records: Vec<ReleaseRecord>,
@@ -64,7 +64,7 @@ pub struct Observation {
     pub release_backoffs: Vec<Backoff>,
     /// The tags that another program has taken from the base droplet.
     pub lost: LostTags,
-    /// How the new droplets of a release do, once some of them serve.
+    /// The health checks and responses during a release, once some of its new droplets serve.
     pub trial: Option<Trial>,
     /// The metrics of the load balancer, and the user's own.
     pub cluster_readings: BTreeMap<Metric, Reading>,
@@ -151,8 +151,8 @@ impl Observation {
         self.members.len()
     }
 
-    /// The number of droplets once all that have started to come or to leave have done so. A new
-    /// droplet of a release and its predecessor count as one.
+    /// The number of droplets once all running additions and removals have finished. A new droplet
+    /// of a release and its predecessor count as one.
     pub(crate) fn count_planned(&self) -> usize {
         self.members.iter().filter(|member| !member.is_draining() && !self.is_extra(member)).count()
     }
@@ -222,7 +222,7 @@ impl Observation {
         }
     }
 
-    /// Finds the problem that explains more than a missing name, such as a similar one.
+    /// Returns a problem found during the refresh, which may have details such as a similar name.
     fn reported_problem(&self, is_same: impl Fn(&Problem) -> bool) -> Option<Problem> {
         self.problems.iter().find(|problem| is_same(problem)).cloned()
     }
@@ -377,7 +377,7 @@ impl Observation {
         by_rank.into_values().rev().collect()
     }
 
-    /// The clone with the highest rank is removed first. No two clones have the same.
+    /// Ranks a clone for removal. The highest rank is removed first, and no two ranks are equal.
     fn removal_rank(&self, member: &Member, spec: &ClusterSpec) -> impl Ord + use<> {
         (
             member.lacks_confirmation(),
@@ -483,7 +483,6 @@ impl Observation {
         requested_at
     }
 
-    /// The size with this slug, if it is known.
     pub(crate) fn size(&self, slug: &str) -> Option<&Size> {
         let of_members = self.members.iter().map(|member| &member.droplet.size);
         self.clone_sizes.iter().chain(of_members).find(|size| size.slug == slug)
@@ -502,7 +501,7 @@ impl Observation {
         Some(&last[first_recent..])
     }
 
-    /// Returns true if the droplets report, but their samples from after this time are still to come.
+    /// Returns true if the droplets send metrics, but none from after this time has arrived yet.
     pub(crate) fn awaits_samples_after(&self, at: Timestamp, timing: &Timing) -> bool {
         let newest = self.members.iter().filter_map(|member| member.last_sample).max();
         newest.is_some_and(|it| it <= at && elapsed(it, self.at) <= timing.longest_sample_delay())

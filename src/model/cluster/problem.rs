@@ -34,7 +34,7 @@ pub enum Problem {
     /// Several load balancers have the configured name.
     SeveralLoadBalancers {
         name: String,
-        /// How many have it.
+        /// How many have that name.
         count: usize,
     },
     /// The snapshot was not found.
@@ -47,19 +47,19 @@ pub enum Problem {
     /// The snapshot of the last release was deleted. The one before it is used.
     SnapshotDeleted {
         id: u64,
-        /// The name of the one before it.
+        /// The name of the previous snapshot.
         earlier: String,
     },
     /// There is a newer snapshot with the configured name than that of the last release.
     NotReleased {
         name: String,
-        /// The id of the newer one.
+        /// The id of the newer snapshot.
         newest: u64,
     },
     /// Several snapshots have the configured name. The newest is used.
     SeveralSnapshots {
         name: String,
-        /// How many have it.
+        /// How many have that name.
         count: usize,
         /// The id of the newest.
         newest: u64,
@@ -142,7 +142,7 @@ impl Problem {
         }
     }
 
-    /// Describes what follows from it. Empty if the problem says it.
+    /// Describes the problem's effect. Empty if the description of the problem already includes it.
     pub fn consequence(&self) -> &'static str {
         match self {
             Self::UnusedTag { .. } | Self::NoBaseDroplet { .. } => "The cluster cannot be scaled.",

@@ -13,7 +13,7 @@ pub enum Remedy {
     AddDroplet,
     ChangeLimits,
     RaiseMaximum,
-    /// These name a clone by its ID, because a later clone can get its name.
+    /// `Detach` and `Replace` name a clone by its ID, because a later clone can get its name.
     Detach(DropletId),
     Replace(DropletId),
     /// `line` names the droplet as a shell needs it, and uses `doctl` for one that dropscale does not manage.
@@ -134,7 +134,7 @@ impl Advice {
         self
     }
 
-    /// Lets it start a sentence. It must not start with a remedy, whose verb is not known yet.
+    /// Capitalizes the first word. The advice must not start with a remedy, whose verb is unknown.
     #[must_use]
     pub fn capitalized(mut self) -> Self {
         if let Some(Part::Words(words)) = self.0.first_mut() {

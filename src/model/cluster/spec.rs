@@ -103,9 +103,9 @@ pub struct CloneSpec {
     pub region: Option<String>,
     /// The VPC's UUID.
     pub vpc: Option<String>,
-    /// Whether it can be reached from the internet.
+    /// Whether a clone can be reached from the internet.
     pub public_networking: Option<bool>,
-    /// Whether it gets an IPv6 address.
+    /// Whether a clone gets an IPv6 address.
     pub ipv6: Option<bool>,
     /// The UUID of its project. `None` means the load balancer's.
     pub project: Option<String>,
@@ -207,7 +207,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// Ten minutes, and one step until the next request.
+    /// How many steps a sample can be late: ten minutes by default, and one until the next request.
     pub(crate) const LONGEST_DELAY_STEPS: u32 = 6;
 
     /// The longest time until a droplet is known to pass the health check. The newest result can be
@@ -236,7 +236,7 @@ impl Timing {
         self.health < Self::default().health
     }
 
-    /// The highest age of a source's newest sample that only means that the source is late.
+    /// The age up to which a source's newest sample counts as late, and not as missing data.
     pub(crate) fn longest_sample_delay(&self) -> Duration {
         self.metrics_step * Self::LONGEST_DELAY_STEPS
     }

@@ -161,8 +161,8 @@ impl Member {
         }
     }
 
-    /// Returns true if an operation has to put it back. This is no stage: the droplet has the tag
-    /// before it leaves, while it is off, and until it has passed the health check again.
+    /// Returns true if an operation has to put the droplet back. This is not a stage, because the
+    /// droplet keeps the tag from before it leaves until it has passed the health check again.
     pub(crate) fn is_rolling(&self) -> bool {
         self.role != Role::Guest
             && [ROLLING_TAG, REBOOTING_TAG].iter().any(|tag| self.droplet.has_tag(tag))

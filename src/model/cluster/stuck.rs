@@ -13,10 +13,10 @@ use super::{
 /// A creation is overdue after this many times the usual duration, within the two limits below.
 const OVERDUE_FACTOR: u32 = 3;
 const EARLIEST_OVERDUE: Duration = Duration::from_secs(5 * 60);
-/// Restoring a large snapshot takes up to half an hour.
+/// The usual upper limit for a creation. Restoring a large snapshot takes up to half an hour.
 const LATEST_OVERDUE: Duration = Duration::from_secs(35 * 60);
 
-/// Stuck additions are billed and cannot serve, so few more are risked beside them.
+/// How many more additions may get stuck after the first. They are billed and cannot serve.
 const MAX_EXTRA_ADDITIONS: usize = 2;
 
 /// The clones of one scale-up are requested within this time.
@@ -69,7 +69,7 @@ impl Observation {
         self.unfinished().filter(|member| !self.is_set_aside(member)).collect()
     }
 
-    /// Returns the record of this work, unless that has succeeded or was given up since.
+    /// Returns the last failure of this work, unless the work has succeeded or was given up since.
     pub(crate) fn current_failure(&self, work: Work, timing: &Timing) -> Option<FailureRecord> {
         let record = self.last_failure(work)?;
         // A record outlasts its delay, because it counts the failures in a row.

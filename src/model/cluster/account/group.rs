@@ -19,11 +19,11 @@ pub struct Resources {
     pub at: Timestamp,
     /// All droplets, including those that dropscale does not manage.
     pub droplets: BTreeMap<DropletId, Droplet>,
-    /// Empty if the token may not read them.
+    /// The load balancers. Empty if the token may not read them.
     pub balancers: Vec<LoadBalancer>,
     /// The Autoscale Pools. Empty if the token may not read them.
     pub pools: Vec<Pool>,
-    /// By the ID of the pool.
+    /// The condition of each pool, by the ID of the pool.
     pub(crate) pool_conditions: BTreeMap<String, PoolCondition>,
 }
 
@@ -59,13 +59,13 @@ pub enum Manager {
 /// Droplets that belong together.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Group {
-    /// What they have in common.
+    /// What the droplets have in common.
     pub id: GroupId,
     /// The name of the load balancer, pool or tag. It need not be unique.
     pub name: String,
-    /// The oldest first.
+    /// The droplets of the group, oldest first.
     pub members: Vec<DropletId>,
-    /// The members that the account lists here. The others are in an earlier group.
+    /// The members that the account page lists under this group. It lists the others elsewhere.
     pub listed: Vec<DropletId>,
     /// The load balancer, if the group is one.
     pub balancer: Option<LoadBalancer>,
@@ -269,8 +269,8 @@ impl Resources {
         self.pools.iter().find(|pool| pool.id == *id)
     }
 
-    /// A tag such as `production` spans droplets with different managers, so all must agree unless
-    /// they share a load balancer.
+    /// Returns what scales these droplets. A tag such as `production` can span several managers, so
+    /// all droplets must have the same one. Behind a load balancer, one droplet is enough.
     fn manager(&self, droplets: &[&Droplet], has_balancer: bool) -> Option<Manager> {
         let agree = |condition: &dyn Fn(&&Droplet) -> bool| {
             if has_balancer {
@@ -340,7 +340,7 @@ impl Resources {
     }
 }
 
-/// Unlike [`LoadBalancer::sends_to`], this includes droplets that are off.
+/// Like [`LoadBalancer::sends_to`], but also true for a droplet that is off.
 fn is_behind(droplet: &Droplet, balancer: &LoadBalancer) -> bool {
     balancer.has(droplet.id)
         || matches!(&balancer.membership, Membership::ByTag(tag) if droplet.has_tag(tag))

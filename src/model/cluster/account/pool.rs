@@ -44,11 +44,11 @@ impl fmt::Display for Pool {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PoolEvent {
     pub at: Timestamp,
-    /// The number of droplets before it.
+    /// The number of droplets before the change.
     pub from: usize,
     /// The number that the pool wanted.
     pub to: usize,
-    /// Whether it is known to have failed.
+    /// Whether the change is known to have failed.
     pub has_failed: bool,
 }
 
@@ -73,7 +73,7 @@ impl fmt::Display for PoolChange {
     }
 }
 
-/// How a pool is by its own account, which the released [`Pool`] lacks.
+/// The status and the errors that a pool reports. The released [`Pool`] has no fields for them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct PoolCondition {
     pub status: PoolStatus,

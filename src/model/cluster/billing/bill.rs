@@ -44,11 +44,11 @@ pub struct InvoiceItem {
     pub droplet: Option<DropletId>,
     /// The UUID of another resource, such as a load balancer.
     pub uuid: Option<String>,
-    /// What it is, such as `web001 (s-1vcpu-2gb)`.
+    /// The resource's description, such as `web001 (s-1vcpu-2gb)`.
     pub description: String,
     /// The price in US dollars, if known.
     pub amount: Option<f64>,
-    /// Until when it is included, if known.
+    /// The end of the period that the amount covers, if known.
     pub until: Option<Timestamp>,
 }
 
@@ -73,11 +73,11 @@ impl InvoiceItem {
 pub struct Bill {
     /// The first day of the month.
     pub month: Date,
-    /// What it has cost so far.
+    /// The cost so far this month.
     pub so_far: f64,
-    /// What it will have cost at the end of the month if nothing changes.
+    /// The cost at the end of the month if nothing changes.
     pub forecast: f64,
-    /// False if deleted droplets or prices are unknown, so that it is more.
+    /// False if deleted droplets or prices are unknown, so that the real cost may be higher.
     pub is_complete: bool,
     /// The part for the droplets that exist.
     pub droplets: BillPart,
@@ -89,9 +89,9 @@ pub struct Bill {
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct BillPart {
-    /// What it has cost so far.
+    /// The cost so far this month.
     pub so_far: f64,
-    /// What it will have cost at the end of the month.
+    /// The expected cost at the end of the month.
     pub forecast: f64,
 }
 

@@ -13,8 +13,8 @@ pub struct Price {
 }
 
 impl Price {
-    /// Returns the most that a month can cost. Only the price of 672 hours is known to be such a
-    /// cap, not that of an average month.
+    /// Returns the most that a month can cost, if there is a cap. A monthly price is only known to
+    /// be a cap if it equals 672 hours, and not if it equals the hours of an average month.
     pub(crate) fn cap(self) -> Option<f64> {
         // Hourly prices are rounded.
         (self.monthly < self.hourly * 700.0).then_some(self.monthly)

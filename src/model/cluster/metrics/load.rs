@@ -78,26 +78,26 @@ impl Estimate {
 pub struct LiveLoad {
     /// The droplets with enough samples in both periods.
     pub measured: Vec<LiveCpu>,
-    /// How many droplets are read. In a large cluster, these are not all.
+    /// How many droplets are read. In a large cluster, only a sample is.
     pub sampled: usize,
     /// How many droplets were known to serve when the samples were taken.
     pub serving: usize,
     /// Whether a droplet has started to serve, and is not measured yet.
     pub awaits_new: bool,
-    /// Whether such a droplet has not answered for a minute.
+    /// Whether a droplet that has started to serve has not answered for a minute.
     pub is_new_silent: bool,
     /// How many droplets cannot be read.
     pub failing: usize,
-    /// The reason for one of them.
+    /// The error of one of the droplets that cannot be read.
     pub error: Option<String>,
 }
 
 /// The CPU usage of one droplet.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct LiveCpu {
-    /// Its mean in each period, the latest last.
+    /// The mean CPU usage in each period, the latest last.
     pub percent: [f64; 2],
-    /// Whether it has started to serve recently.
+    /// Whether the droplet has started to serve recently.
     pub is_new: bool,
 }
 

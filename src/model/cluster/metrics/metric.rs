@@ -129,7 +129,7 @@ pub enum Source {
     /// Series of each droplet.
     Droplet(&'static [DropletSeries]),
     LoadBalancer(&'static [LoadBalancerSeries]),
-    /// None of the API.
+    /// A custom metric, which uses no series of the API.
     Own,
 }
 

@@ -1,4 +1,4 @@
-//! Which droplets differ from the others, so that the sick one of hundreds is at the top.
+//! Finds the droplets that differ from the others, so that a list of hundreds can show them first.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,10 +10,10 @@ use jiff::Timestamp;
 use crate::model::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration, median};
 use crate::util::sort::Sort;
 
-/// With fewer droplets, none of them is usual.
+/// The fewest droplets with a value that are needed to tell what is usual for a metric.
 const MIN_DROPLETS: usize = 5;
 
-/// The distance from the median, in percentage points and as a multiple of the usual distance.
+/// How far an outlier must be from the median: in points, and as a multiple of the usual distance.
 const MIN_DISTANCE: f64 = 20.0;
 const MIN_RATIO: f64 = 4.0;
 
@@ -32,7 +32,7 @@ pub struct Outliers {
 pub enum Oddity {
     /// It has stopped sending metrics for this time, or has never sent any.
     Silent(Option<Duration>),
-    /// A metric is far from the median, which comes last.
+    /// A metric is far from the median. The fields are the metric, its value and the median.
     Far(Metric, f64, f64),
 }
 
@@ -76,7 +76,8 @@ impl Outliers {
         self.oddities.contains_key(&id) && !self.only_busiest.contains(&id)
     }
 
-    /// Silence counts from `started_at`. A droplet only differs by a low value once it `is_settled`.
+    /// Finds the outliers. A droplet that has never sent metrics counts as silent since
+    /// `started_at`. A low value only counts once the droplet `is_settled`.
     pub(crate) fn find_all(
         members: &[Member],
         at: Timestamp,
@@ -151,7 +152,7 @@ impl Outliers {
 struct Usual {
     metric: Metric,
     median: f64,
-    /// A value is unusual from this distance on.
+    /// The distance from the median beyond which a value is unusual.
     distance: f64,
 }
 

@@ -61,7 +61,6 @@ impl Metric {
         if let Self::Own(own) = self { own.access.clone() } else { ServerAccess::default() }
     }
 
-    /// Its kind, if it is a user's metric.
     pub(crate) fn own_kind(self) -> Option<OwnKind> {
         if let Self::Own(own) = self { Some(own.kind) } else { None }
     }

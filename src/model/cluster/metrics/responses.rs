@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use super::statistics::quantile;
 use crate::model::cluster::LabelledSeries;
 
-/// Fewer server errors are no problem, whatever their share.
+/// The number of server errors below which their share is not treated as a problem.
 pub(crate) const FEW_ERRORS: f64 = 10.0;
-/// With fewer responses in a step, their times and their number are chance.
+/// The number of responses in a step below which their times and their count are mostly noise.
 pub(crate) const FEW_RESPONSES: f64 = 60.0;
 
 /// The responses in one step of the API.
@@ -18,13 +18,13 @@ pub(crate) const FEW_RESPONSES: f64 = 60.0;
 pub struct Responses {
     /// The end of the step.
     pub at: Timestamp,
-    /// How many there were, more than 0.
+    /// The number of responses, always more than 0.
     pub all: f64,
-    /// Those with a status of 5xx.
+    /// The number of responses with a status of 5xx.
     pub server_errors: f64,
-    /// Those with a status of 4xx.
+    /// The number of responses with a status of 4xx.
     pub client_errors: f64,
-    /// The 95th percentile of their times, if known.
+    /// The 95th percentile of the response times, if known.
     pub p95_ms: Option<f64>,
 }
 
@@ -74,7 +74,7 @@ impl Responses {
         status_class(series).is_some_and(|class| class.starts_with('2'))
     }
 
-    /// Adds up several steps. Of their times, the median counts.
+    /// Adds up the counts of several steps. The response time is the median of the steps' times.
     pub(crate) fn sum(steps: &[Self]) -> Option<Self> {
         let sum = |count: fn(&Self) -> f64| steps.iter().map(count).sum();
         Some(Self {

@@ -28,7 +28,7 @@ fn select(values: &mut [f64], index: usize) -> Option<f64> {
     Some(*value)
 }
 
-/// Returns the last items, at most this many.
+/// Returns the last `count` items, or all of them if there are fewer.
 pub(crate) fn last<T>(items: &[T], count: usize) -> &[T] {
     &items[items.len().saturating_sub(count)..]
 }

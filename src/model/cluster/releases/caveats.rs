@@ -9,7 +9,7 @@ use super::verdict::group_digits;
 use crate::model::cluster::tags::fields::parse_unix_seconds;
 use crate::model::cluster::{Observation, ReleaseRecord, Responses, Tag, TagValue};
 
-/// The history has 20 releases, and each takes at least two numbers.
+/// How many release numbers the history spans: 20 releases, each of which takes at least two.
 const NUMBERS_IN_HISTORY: u32 = 40;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +36,7 @@ impl Caveats {
         Self { was_overloaded: true, ..Self::default() }
     }
 
-    /// A version that is to blame has no excuse left.
+    /// Returns the caveats without the overload, so that a rejection is not shown as a withdrawal.
     pub fn after_rejection(self) -> Self {
         Self { was_overloaded: false, ..self }
     }
@@ -46,7 +46,7 @@ impl Caveats {
         if self.was_overloaded { "withdrawn" } else { "rejected" }
     }
 
-    /// Only the last two hours are read, so a long release keeps its highest count.
+    /// Keeps the highest count of server errors, because only the last two hours are read.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts")]
     pub fn note_errors(&mut self, sum: &Responses) {
         let errors = sum.server_errors.round() as u64;
@@ -93,7 +93,7 @@ impl Caveats {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CaveatsTag {
-    /// The number with which the release began.
+    /// The number with which the release started.
     pub release: u32,
     pub at: Timestamp,
     pub caveats: Caveats,
@@ -117,7 +117,7 @@ impl CaveatsTag {
         Some(Self { release: release.parse().ok()?, at: parse_unix_seconds(at)?, caveats })
     }
 
-    /// Returns true if the history needs it to tell a withdrawal from a rejection, even after this release.
+    /// Returns true if the history still needs the tag, after this release, to show a withdrawal.
     pub fn outlasts(&self, release: u32) -> bool {
         self.caveats.was_overloaded
             && (1..NUMBERS_IN_HISTORY).contains(&release.saturating_sub(self.release))
@@ -142,7 +142,7 @@ impl CaveatsTag {
 }
 
 impl Observation {
-    /// Returns those on the base droplet, including what earlier releases have left.
+    /// Returns the caveats tags on the base droplet, including those of earlier releases.
     pub(crate) fn caveats_tags(&self) -> impl Iterator<Item = CaveatsTag> {
         let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
         tags.filter_map(|tag| match Tag::parse(tag)?.value {

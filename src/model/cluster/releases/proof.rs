@@ -24,7 +24,7 @@ use crate::model::cluster::{DropletId, Image, Observation, Tag, TagValue};
 pub(crate) struct SnapshotProof {
     pub base: DropletId,
     pub image: u64,
-    /// Whoever renames a snapshot has a use for it, so the proof ends with that.
+    /// The checksum of the snapshot's name. A renamed snapshot is still wanted, so its proof ends.
     name_checksum: u64,
 }
 
@@ -38,7 +38,6 @@ impl SnapshotProof {
         Some(Self::new(image.droplet?, image.id, &image.name))
     }
 
-    /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::SnapshotProof(proof) = Tag::of(prefix, tag)?.value {
             Some(proof)
@@ -104,7 +103,6 @@ impl SnapshotRequest {
         Self { base, at, name_checksum: checksum(name) }
     }
 
-    /// Parses a tag that belongs to this clone prefix.
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::SnapshotRequest(request) = Tag::of(prefix, tag)?.value {
             Some(request)
@@ -136,8 +134,8 @@ impl SnapshotRequest {
         format!("dropscale-taking:{prefix}:{base}:{}:{name_checksum:016x}", at.as_second())
     }
 
-    /// Returns the proof for the snapshot that this request has started. Its droplet, its name and
-    /// its time must all agree, and those of no other snapshot.
+    /// Returns the proof for the snapshot that this request has started. Exactly one snapshot must
+    /// match the request's droplet, name and time.
     pub fn proof(&self, snapshots: &[Image]) -> Option<SnapshotProof> {
         let mut started = snapshots.iter().filter(|image| self.may_have_started(image));
         let only = started.next()?;

@@ -79,7 +79,7 @@ pub struct ReleaseRecord {
 }
 
 impl ReleaseRecord {
-    /// What follows from a release alone.
+    /// Derives a record from a release alone, with defaults for everything else.
     pub(crate) fn implied(release: &Release, at: Timestamp) -> Self {
         let is_rejected = release.state == ReleaseState::Rejected;
         Self {
@@ -157,7 +157,7 @@ impl ReleaseRecord {
         })
     }
 
-    /// Its tag. The name of the machine is cut where a tag ends.
+    /// Returns the record's tag. The machine's name is cut short if the tag would be too long.
     pub(crate) fn tag(&self, prefix: &str) -> String {
         let version = |version: &Version| format!("{}:{}", version.image, version.size);
         let parts = [

@@ -10,11 +10,11 @@ use crate::model::cluster::{
     format_duration,
 };
 
-/// Why a snapshot must not return to service unasked. It reads like "rejected 5m ago: …".
+/// Why a snapshot was rejected or rolled back. It is displayed like "rejected 5m ago: …".
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Rejection {
     age: Option<Duration>,
-    /// `None` if a person has rolled it back.
+    /// The reason for the failure. `None` if a person has rolled the snapshot back.
     failure: Option<String>,
     caveats: Caveats,
     host: String,

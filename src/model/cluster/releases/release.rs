@@ -106,7 +106,7 @@ impl Release {
         )
     }
 
-    /// The version that the clones get.
+    /// The version that the release moves the clones to: the canary's, or else the one in use.
     pub(crate) fn target(&self) -> &Version {
         if self.state == ReleaseState::Trial { &self.other } else { &self.in_use }
     }
@@ -197,15 +197,15 @@ pub struct Trial {
     /// The share of responses that were server errors before the droplets were created, from 0
     /// to 1. `None` without requests.
     pub errors_before: Option<f64>,
-    /// The same since all of them serve.
+    /// The share of server errors since all new droplets serve.
     pub errors_since: Option<f64>,
     /// The mean response time in milliseconds before the droplets were created.
     pub response_time_before: Option<f64>,
-    /// The same since all of them serve.
+    /// The mean response time in milliseconds since all new droplets serve.
     pub response_time_since: Option<f64>,
     /// The responses of the hours before the release.
     pub before: Vec<Responses>,
-    /// The last responses since its start, from before the new version served.
+    /// The last responses between the start of the release and the time the new version served.
     pub between: Vec<Responses>,
     /// The last responses since the new version serves.
     pub since: Vec<Responses>,

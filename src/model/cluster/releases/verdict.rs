@@ -17,7 +17,7 @@ pub enum Verdict {
         requests: f64,
         /// The share of server errors before, from 0 to 1, if there were requests.
         before: Option<f64>,
-        /// The share since.
+        /// The share of server errors since the new droplets serve.
         since: f64,
     },
     /// It has only passed the health check.
@@ -79,20 +79,20 @@ pub enum ReleaseFailure {
         before * 100.0
     )]
     ClientErrors {
-        /// Their share before, from 0 to 1.
+        /// The share of responses with a status of 4xx before the release, from 0 to 1.
         before: f64,
-        /// Their share now.
+        /// The share of responses with a status of 4xx now.
         since: f64,
     },
     /// Responses take much longer.
     #[error("responses took {since_ms:.0} ms, {before_ms:.0} ms before (p95)")]
     Slow {
-        /// The 95th percentile before.
+        /// The 95th percentile of the response times before the release.
         before_ms: f64,
-        /// The same now.
+        /// The 95th percentile of the response times now.
         since_ms: f64,
     },
-    /// It could not be checked, and a person has asked for that.
+    /// The responses could not be checked, and `--strict` requires that check.
     #[error("the responses could not be checked, which --strict requires")]
     Strict,
 }
@@ -111,7 +111,7 @@ impl ReleaseFailure {
 }
 
 impl Verdict {
-    /// Returns it in the characters of a tag. Shares are in hundredths of a percent.
+    /// Encodes the verdict for a tag. Shares are in hundredths of a percent.
     pub(super) fn code(&self) -> String {
         let points = |share: &f64| (share * BASIS_POINTS).round();
         match self {
@@ -177,7 +177,7 @@ impl Verdict {
         })
     }
 
-    /// The answer without its reason.
+    /// Returns the result without its reason, such as `works`.
     pub(crate) fn word(&self) -> &'static str {
         match self {
             Self::Works { .. } => "works",

@@ -166,13 +166,12 @@ impl Observation {
         self.release_record()?.previous.filter(|previous| *previous != release.in_use)
     }
 
-    /// Returns true if a cluster without a release uses the same snapshot with this one.
+    /// Returns true for a release at its canary whose old version is the current snapshot.
     pub(crate) fn is_first_canary(&self, release: &Release) -> bool {
         release.state == ReleaseState::Trial
             && self.snapshot.as_ref().is_some_and(|image| image.id == release.in_use.image)
     }
 
-    /// Returns true if a snapshot was taken from the base droplet.
     pub(crate) fn is_of_base(&self, image: &Image) -> bool {
         image.droplet.is_some() && image.droplet == self.base
     }

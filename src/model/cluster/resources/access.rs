@@ -1,4 +1,4 @@
-//! Whom firewalls, databases and load balancers let connect.
+//! The sources from which firewalls, databases and load balancers accept connections.
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -7,7 +7,7 @@ use crate::model::cluster::{Address, Droplet, Firewall};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum TrustedSource {
-    /// By its ID.
+    /// A droplet, by its ID.
     Droplet(String),
     Tag(String),
     /// An address, or a network such as `10.114.0.0/20`.
@@ -17,7 +17,7 @@ pub(crate) enum TrustedSource {
 }
 
 impl TrustedSource {
-    /// The API ignores the case of tags.
+    /// Returns true if the source is this tag, ignoring case as the API does.
     pub fn is_tag(&self, tag: &str) -> bool {
         matches!(self, Self::Tag(own) if own.eq_ignore_ascii_case(tag))
     }
@@ -40,7 +40,7 @@ impl TrustedSource {
         self.network().is_some_and(|network| network.prefix_bits > 0 && network.contains(address))
     }
 
-    /// IPv6 does not count, because the private network and most connections use IPv4.
+    /// Returns true for all of IPv4. IPv6 does not count, because most connections use IPv4.
     pub fn is_everyone(&self) -> bool {
         self.network().is_some_and(|network| network.prefix_bits == 0 && network.start.is_ipv4())
     }

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Certificate {
     pub name: String,
-    /// `None` until Let's Encrypt has issued it.
+    /// The expiry, or `None` until Let's Encrypt has issued the certificate.
     pub expires_at: Option<Timestamp>,
     /// Whether it is from Let's Encrypt, so that DigitalOcean renews it.
     pub is_managed: bool,

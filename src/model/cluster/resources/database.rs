@@ -1,4 +1,4 @@
-//! Managed databases, and whom they let connect.
+//! Managed databases, and the sources that may connect to them.
 
 use super::access::TrustedSource;
 
@@ -6,7 +6,7 @@ use super::access::TrustedSource;
 pub(crate) struct Database {
     pub id: String,
     pub name: String,
-    /// Without any, everyone may connect.
+    /// The sources that may connect. If the list is empty, everyone may.
     pub sources: Vec<TrustedSource>,
 }
 

@@ -240,8 +240,8 @@ impl Droplet {
         OperationTag::parse_pending(self.pending_tag()?)
     }
 
-    /// The tag of the operation that is adding it. One that was left to DigitalOcean may still have
-    /// its first tag.
+    /// The tag of the operation that is adding the droplet. A clone that was handed over during its
+    /// creation may have both an adding and a pending tag, and then the adding tag counts.
     pub fn pending_tag(&self) -> Option<&String> {
         let left = self.tags.iter().find(|tag| OperationTag::parse_adding(tag).is_some());
         left.or_else(|| self.tags.iter().find(|tag| OperationTag::parse_pending(tag).is_some()))

@@ -110,7 +110,7 @@ pub struct LoadBalancer {
 }
 
 impl LoadBalancer {
-    /// Follows the command of a health check, which runs on the droplet and so passes no firewall.
+    /// The advice after a health check command, which runs on the droplet and so tests no firewall.
     pub(crate) const FIREWALL_ADVICE: &str =
         "If it does, check that ufw and your cloud firewalls admit the load balancer to that port";
 

@@ -12,7 +12,7 @@ use crate::model::cluster::{Backoff, DropletId, FailureClass, Observation, Timin
 
 pub(super) const START: &str = "dropscale-failed:";
 
-/// A tag has room for this many IDs beside a message.
+/// The most droplet IDs in a failure tag, which also needs room for a message.
 const MAX_DROPLETS: usize = 6;
 
 /// Most faults of the API pass within this time.
@@ -27,9 +27,9 @@ pub(crate) enum Work {
     Addition,
     /// A removal that has left its clone in service.
     Removal,
-    /// The rest of operations that have left a droplet unfinished.
+    /// Resuming operations that have left a droplet unfinished.
     Recovery,
-    /// A step of a release that a request has failed.
+    /// A step of a release in which an API request has failed.
     Release,
     /// The tags that autoscaling writes and deletes between operations.
     Upkeep,
@@ -112,7 +112,6 @@ impl Reply {
     }
 }
 
-/// One failed attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FailedAttempt {
     pub step: FailedStep,
@@ -129,7 +128,7 @@ pub(crate) struct FailureRecord {
     pub work: Work,
     /// The time of the first failure.
     pub since: Timestamp,
-    /// The time of the last one.
+    /// The time of the last failure.
     pub at: Timestamp,
     /// The earliest time of the next attempt.
     pub until: Timestamp,
@@ -275,7 +274,7 @@ fn append_text(tag: &mut String, text: &str) {
     }
 }
 
-/// Anyone with a token can write a tag, so this accepts only characters that are safe to print.
+/// Decodes a text from a tag. Anyone with a token can write tags, so only printable ASCII passes.
 fn parse_text(escaped: &str) -> Option<String> {
     let mut text = String::new();
     let mut characters = escaped.chars();

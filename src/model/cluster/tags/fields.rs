@@ -5,7 +5,7 @@ use jiff::Timestamp;
 /// The most characters that DigitalOcean accepts in a tag.
 pub(crate) const MAX_TAG_LENGTH: usize = 255;
 
-/// The longest name of a machine in a tag.
+/// The most characters of a machine's name that a tag stores.
 const MAX_HOST: usize = 40;
 
 /// Returns the name of a machine without its domain, and with the characters that every tag allows.

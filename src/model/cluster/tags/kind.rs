@@ -8,12 +8,12 @@ use super::tag::TagValue;
 /// A row of the table.
 #[derive(Debug)]
 pub(crate) struct TagKind {
-    /// The whole tag, if it has no fields and no scope.
+    /// The text that such tags start with. Without fields and scope, this is the whole tag.
     pub start: &'static str,
     pub scope: TagScope,
     /// What follows the start and the prefix, for the manual.
     pub fields: &'static str,
-    /// Parses that part.
+    /// Parses the fields, which follow the start and the prefix.
     pub read: fn(&str) -> Option<TagValue<'_>>,
     pub carrier: Carrier,
     pub meaning: &'static str,
@@ -34,7 +34,7 @@ pub(crate) enum TagScope {
     Clones,
     /// The clone prefix and `:` precede its fields.
     Prefix,
-    /// The same, with `_release` after the prefix. No clone prefix contains `_`.
+    /// Like `Prefix`, with `_release` after the clone prefix. No clone prefix contains `_`.
     ReleasePrefix,
     /// The clone prefix and `-` precede its only field.
     MarkerPrefix,
@@ -70,8 +70,8 @@ pub(crate) enum Sign {
     Base,
     /// The account page shows the droplet's group as managed by dropscale.
     Managed,
-    /// It still says something when no droplet has it: as history, or as state that the base
-    /// droplet has lost.
+    /// The tag still matters when no droplet has it: as history, or as state that the base droplet
+    /// has lost.
     Lasting,
 }
 
@@ -85,7 +85,7 @@ impl TagKind {
         SECTIONS.iter().flat_map(|(_, kinds)| *kinds)
     }
 
-    /// Most starts begin with the same word, so their last byte rules them out much sooner.
+    /// Returns true if a text has this kind's start. Testing the last byte first is faster.
     #[inline]
     pub(super) fn is_start_of(&self, text: &str) -> bool {
         let [earlier @ .., last] = self.start.as_bytes() else { return true };

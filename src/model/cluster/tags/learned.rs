@@ -1,5 +1,5 @@
-//! The load at which autoscaling has found the application to be full. It follows from the
-//! responses, but those are only read for hours. Earlier releases ignore the tag.
+//! The load at which autoscaling has found the application to be full. A tag stores it, because the
+//! responses that it is learned from are only read for hours. Earlier releases ignore the tag.
 
 use std::time::Duration;
 
@@ -10,23 +10,23 @@ use crate::model::cluster::{ClusterSpec, Observation, Tag, TagValue, elapsed};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Certainty {
-    /// No sample has shown the limit, so it keeps droplets for a day and is not renewed.
+    /// No sample has shown the limit. It only prevents scaling down for a day, and is not renewed.
     Assumed,
-    /// It keeps droplets.
+    /// The limit prevents scaling down, but adds no droplets.
     Measured,
-    /// It adds droplets too.
+    /// The limit prevents scaling down, and also adds droplets.
     Confirmed,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LearnedLimit {
-    /// The start of the trouble that has taught it.
+    /// The start of the incident from which the limit was learned.
     pub at: Timestamp,
     pub until: Timestamp,
     /// In requests per second for each droplet.
     pub load: f64,
     pub certainty: Certainty,
-    /// The size of the clones, for which alone it applies.
+    /// The size of the clones. The limit only applies to this size.
     pub size: String,
 }
 
@@ -39,7 +39,7 @@ impl LearnedLimit {
         size: &str,
     ) -> Self {
         let until = at.checked_add(lifetime).unwrap_or(at);
-        // The machine that learns it must decide like one that reads the tag.
+        // Round as the tag does, so that this machine decides like those that read the tag.
         let load = (load * 100.0).round() / 100.0;
         Self { at, until, load, certainty, size: size.to_owned() }
     }
@@ -86,10 +86,10 @@ pub(crate) struct LimitReset {
 }
 
 impl LimitReset {
-    /// Outlasts a limit that has just been renewed.
+    /// How long a reset applies: longer than a limit that has just been renewed.
     const LIFETIME: Duration = Duration::from_secs(9 * 86_400);
 
-    /// A reset that is dated further ahead would prevent lessons until then, so it does not count.
+    /// How far in the future a reset may be dated. A later one would block learning until then.
     const CLOCK_TOLERANCE: Duration = Duration::from_secs(300);
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {

@@ -23,10 +23,10 @@ pub struct TemporaryLimits {
 }
 
 impl TemporaryLimits {
-    /// Says when they may end.
+    /// The message for an end time that is in the past or too far away.
     pub const PERIOD: &'static str = "the limits must end within the next 90 days";
 
-    /// A limit that is left to the schedule.
+    /// The value of `min` or `max` that means that the schedule decides.
     pub(crate) const OPEN: usize = 0;
 
     /// Returns the minimum and the maximum, with these values for open ones.

@@ -98,7 +98,7 @@ impl TagSearch<'_> {
         Some(image) != configured && self.has_clone_of(image)
     }
 
-    /// Without a record, it is only known that a release is younger than its snapshot.
+    /// Returns when a release started or, without a record, when its snapshot was created.
     fn earliest_start(&self, release: &Release) -> Option<Timestamp> {
         match self.record(release) {
             Some((_, record)) => Some(record.at),

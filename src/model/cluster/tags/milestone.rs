@@ -31,7 +31,7 @@ impl Milestone {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MilestoneTag {
     pub milestone: Milestone,
-    /// The number with which the release began.
+    /// The number with which the release started.
     pub release: u32,
     pub at: Timestamp,
 }
@@ -47,7 +47,7 @@ impl MilestoneTag {
 }
 
 impl Observation {
-    /// Returns those on the base droplet, including what earlier releases have left.
+    /// Returns the milestone tags on the base droplet, including those of earlier releases.
     pub(crate) fn milestones(&self, spec: &ClusterSpec) -> impl Iterator<Item = MilestoneTag> {
         let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
         tags.filter_map(|tag| MilestoneTag::parse(&spec.clone_prefix, tag))

@@ -4,7 +4,7 @@
 use super::scalings::RecordedReason;
 use crate::model::cluster::Metric;
 
-/// A longer name would leave no room in the tag, or in the line that shows it.
+/// The longest droplet name in a motive. A longer one would not fit in the tag or on its line.
 const MAX_NAME_LENGTH: usize = 40;
 
 /// The reason for a scaling. `WORDS` says what each variant without fields means.
@@ -78,7 +78,7 @@ static WORDS: [(Motive, &str, &str); 19] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
     Failed,
-    /// For so long that it is removed.
+    /// The droplet has failed its health check for so long that it is removed.
     Unhealthy,
     Off,
     Detached,

@@ -10,7 +10,7 @@ use super::fields::parse_unix_seconds;
 use super::table::{OWNERSHIP, UNCONFIRMED};
 use super::tag::{BINDING, Tag, TagValue};
 
-/// Parses only tags that can decide a droplet's stage, which each frame asks for.
+/// Parses a tag only if it can decide a droplet's stage. This is fast, since each frame needs it.
 pub(crate) fn binding_value(tag: &str) -> Option<TagValue<'_>> {
     if !tag.starts_with(BINDING) || tag.starts_with(OWNERSHIP) {
         return None;
@@ -65,7 +65,7 @@ pub struct OperationTag {
 }
 
 impl OperationTag {
-    /// Stands in a plan for the tag that the operation will have.
+    /// Returns a placeholder that a plan uses until the operation has its own tag.
     pub(crate) fn placeholder(at: Timestamp) -> Self {
         Self { at, nonce: Nonce::new(0) }
     }
@@ -88,7 +88,6 @@ impl OperationTag {
         if let TagValue::Draining(operation) = binding_value(tag)? { Some(operation) } else { None }
     }
 
-    /// Parses the tag of a clone that finishes its jobs before it is removed.
     pub(crate) fn parse_finishing(tag: &str) -> Option<Self> {
         if let TagValue::Finishing(operation) = binding_value(tag)? {
             Some(operation)

@@ -17,9 +17,9 @@ pub struct Presence {
     pub at: Timestamp,
     /// False if it has stopped.
     pub is_on: bool,
-    /// Its minimum.
+    /// The minimum droplet count that the machine uses.
     pub min: usize,
-    /// Its maximum.
+    /// The maximum droplet count that the machine uses.
     pub max: usize,
     pub host: String,
 }
@@ -92,7 +92,7 @@ impl Presence {
         None
     }
 
-    /// Returns true if this needs no new tag: another one says the same, and was written recently.
+    /// Returns true if no new tag is needed, because the other presence is equal and recent enough.
     pub fn is_covered_by(&self, other: &Self) -> bool {
         let is_recent = elapsed(other.at, self.at) < Self::INTERVAL;
         (is_recent || !self.is_on) && Self { at: other.at, ..self.clone() } == *other

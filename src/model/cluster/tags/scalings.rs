@@ -14,7 +14,7 @@ use super::table::SCALING_RECORD;
 use crate::model::cluster::{Busy, Metric, Tag, TagValue, elapsed};
 use crate::util::sort::Sort;
 
-/// Older entries are deleted.
+/// How long a scaling record is kept.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 const MAX_ENTRIES: usize = 100;
 
@@ -22,12 +22,12 @@ const MAX_ENTRIES: usize = 100;
 pub struct ScalingRecord {
     /// When it started, by the server's clock.
     pub at: Timestamp,
-    /// How many droplets there were.
+    /// The droplet count before the scaling.
     pub from: usize,
-    /// How many there should be afterwards.
+    /// The desired droplet count.
     pub to: usize,
     pub reason: RecordedReason,
-    /// The machine that did it.
+    /// The machine that scaled the cluster.
     pub host: String,
 }
 
@@ -165,7 +165,7 @@ impl ScalingRecord {
         format!("{SCALING_RECORD}{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
     }
 
-    /// Returns the entries that are no longer needed. The newest one comes last.
+    /// Returns the entries that are no longer needed. `entries` must be sorted, oldest first.
     pub fn expired(entries: &[Self], now: Timestamp) -> &[Self] {
         let old = entries.partition_point(|entry| elapsed(entry.at, now) > KEPT_FOR);
         &entries[..old.max(entries.len().saturating_sub(MAX_ENTRIES))]

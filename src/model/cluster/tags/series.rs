@@ -41,7 +41,7 @@ impl SeriesHold {
         format!("dropscale-series:{prefix}:{}:{nonce}:{host}", until.as_second())
     }
 
-    /// A hold that ends much later than a new one was written with a wrong clock.
+    /// Returns true until the hold ends, unless its end is so far away that a clock was wrong.
     pub fn applies(&self, now: Timestamp) -> bool {
         self.until > now && elapsed(now, self.until) <= Self::LIFETIME * 2
     }
@@ -53,7 +53,6 @@ impl SeriesHold {
         })
     }
 
-    /// Says why nothing scales down.
     pub fn describe(&self, now: Timestamp) -> String {
         let whereabouts = self.whereabouts(now);
         format!("nothing scales down while a command works on the droplets{whereabouts}")
@@ -64,7 +63,7 @@ impl SeriesHold {
         format!("Waiting for another command that works on {clone}{}", self.whereabouts(now))
     }
 
-    /// The series may have been killed, so this names the tag's end.
+    /// Says where the series runs, and when its hold ends in case the series was killed.
     fn whereabouts(&self, now: Timestamp) -> String {
         let place = if self.host.is_empty() { String::new() } else { format!(" on {}", self.host) };
         let minutes = elapsed(now, self.until).as_secs().div_ceil(60).max(1);

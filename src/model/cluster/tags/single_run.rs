@@ -45,7 +45,7 @@ impl Observation {
         runs.map(|run| run.at).max().filter(|at| *at >= scaler.at)
     }
 
-    /// Returns the machine that claims to scale. A service counts before a single run.
+    /// Returns the machine that scales the cluster. A service takes precedence over a single run.
     pub(crate) fn main_scaler<'a>(
         &self,
         oldest_first: impl DoubleEndedIterator<Item = &'a Presence> + Clone,

@@ -18,8 +18,8 @@ pub(super) const BINDING: &str = "dropscale:";
 /// Follows the clone prefix in the backoff of a release.
 pub(super) const OF_RELEASE: &str = "_release";
 
-/// A release deletes the approvals and requests of snapshots, but none may follow, or an earlier
-/// version may make its steps.
+/// How long the approval or request of a snapshot stays if no release deletes it. There may be no
+/// further release, or an earlier version that ignores these tags may run it.
 const SNAPSHOT_TAG_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A tag that this version can read.
@@ -45,7 +45,7 @@ pub(crate) enum TagValue<'a> {
     Pending(OperationTag),
     Adding(OperationTag),
     Preparing(OperationTag),
-    /// Its time is the end of the wait.
+    /// A clone waits for the load balancer. The time in the tag is the end of that wait.
     Unconfirmed(OperationTag),
     Draining(OperationTag),
     Finishing(OperationTag),
@@ -65,7 +65,7 @@ pub(crate) enum TagValue<'a> {
     Presence(Presence),
     SingleRun(SingleRun),
     Release(Release),
-    /// The number with which a running release began, and when.
+    /// The number with which a running release started, and when.
     Releasing(u32, Timestamp),
     ReleaseBackoff(Backoff),
     Milestone(MilestoneTag),
@@ -97,7 +97,7 @@ impl<'a> Tag<'a> {
         if !Self::looks_like_ours(text) {
             return None;
         }
-        // A tag is large, and each droplet's stage needs this, so no adapter passes it on.
+        // Plain loops avoid moving the large `Tag` through iterator adapters in this hot path.
         for (_, kinds) in SECTIONS {
             for kind in *kinds {
                 if kind.is_start_of(text)

@@ -1,6 +1,6 @@
-//! The time at which a person has taken a droplet out. Errors from before it describe another
-//! cluster. The base droplet has the tag, because the other one may soon be gone. Earlier releases
-//! ignore it.
+//! The time at which a person has taken a droplet out. Earlier errors may have been that droplet's,
+//! so autoscaling ignores them. The tag is on the base droplet, because the detached droplet may
+//! soon be gone. Earlier releases ignore the tag.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::fields::parse_unix_seconds;
 use crate::model::cluster::{ClusterSpec, Observation, Tag, TagValue, elapsed, last};
 use crate::util::sort::Sort;
 
-/// A script can take out one droplet after another.
+/// How many of these tags are kept. A script can take out many droplets in a row.
 const MAX_TAGS: usize = 5;
 
 const BASE_SUFFIX: &str = ":base";
@@ -23,10 +23,10 @@ pub(crate) struct TakeOut {
 }
 
 impl TakeOut {
-    /// As long as responses are read.
+    /// How long the tag applies, which is as far back as responses are read.
     const LIFETIME: Duration = Duration::from_secs(12 * 3600);
 
-    /// A tag that is dated further ahead would hold additions back until then.
+    /// How far in the future a tag may be dated. A later one would delay additions until then.
     const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 
     pub(super) fn from_fields(fields: &str) -> Option<Self> {
@@ -49,7 +49,7 @@ impl TakeOut {
 }
 
 impl Observation {
-    /// Returns those that count, the newest last.
+    /// Returns the times at which droplets were taken out and that still apply, the newest last.
     pub(crate) fn take_outs(&self, spec: &ClusterSpec) -> Vec<TakeOut> {
         let mut take_outs = self.all_take_outs(spec);
         take_outs.retain(|take_out| take_out.applies(self.at));

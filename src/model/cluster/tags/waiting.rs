@@ -12,12 +12,12 @@ use crate::model::cluster::{ClusterSpec, Nonce, Observation, Tag, TagValue, elap
 /// What steps aside for a change that waits. Each level includes those before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
-    /// Nothing does. The change runs before autoscaling's next operation.
+    /// Nothing steps aside. The change runs before autoscaling's next operation.
     #[default]
     Next,
-    /// Autoscaling's addition does.
+    /// An addition by autoscaling steps aside.
     Now,
-    /// A release does too.
+    /// A release steps aside, as does an addition by autoscaling.
     Rollback,
 }
 
@@ -63,7 +63,7 @@ impl WaitingPerson {
         format!("dropscale-waiting:{prefix}:{}:{urgency}:{nonce}:{host}", until.as_second())
     }
 
-    /// A tag that ends later than a minute from now was written with a wrong clock.
+    /// Returns true until the wait ends, unless its end is so far away that a clock was wrong.
     pub fn applies(&self, now: Timestamp) -> bool {
         self.until > now && elapsed(now, self.until) <= Duration::from_secs(60)
     }
