@@ -66,7 +66,7 @@ impl<'a> Rollout<'a> {
         self.release.target()
     }
 
-    /// Returns true if the cluster had this release before.
+    /// Returns true if an earlier observation already shows this release.
     pub fn is_continued_from(&self, before: &Observation) -> bool {
         before.release_record().is_some_and(|record| record.id == self.record.id)
     }
@@ -101,8 +101,8 @@ impl<'a> Rollout<'a> {
             && matches!(self.record.kind, ReleaseKind::Release | ReleaseKind::Cancel)
     }
 
-    /// The sizes that new droplets may have instead. Who asks for another size gets exactly that
-    /// one.
+    /// The sizes to try if the version's size is unavailable. A release that changes the size has
+    /// none, because the user has asked for exactly that size.
     pub fn fallback_sizes(&self) -> &'a [String] {
         if self.observation.is_resized() { &[] } else { &self.spec.clone.fallback_sizes }
     }
@@ -185,7 +185,6 @@ impl<'a> Rollout<'a> {
         !will_be_served
     }
 
-    /// The price of a new droplet, if known.
     pub fn price(&self) -> Option<Price> {
         self.observation.size(&self.target().size)?.price
     }

@@ -15,7 +15,7 @@ use crate::model::policy::Policy;
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
-/// In US dollars a month. The API does not tell it.
+/// The monthly price of a gigabyte of snapshots, in US dollars. The API does not report it.
 const PRICE_PER_GB: f64 = 0.06;
 
 /// What the configuration says about snapshots.
@@ -37,7 +37,7 @@ pub(crate) struct SnapshotUses {
     pub tags: Vec<String>,
     /// The image of every droplet.
     pub droplets: BTreeMap<DropletId, u64>,
-    /// By name or ID.
+    /// The images that Autoscale Pools use, by name or ID.
     pub pool_images: Vec<String>,
 }
 
@@ -273,8 +273,8 @@ impl SnapshotUses {
     }
 }
 
-/// Returns the snapshots that have one of the places of `keep_snapshots`. Rejected ones have none,
-/// and of those that were never tried, only the newest has one.
+/// Returns the snapshots that `keep_snapshots` keeps. Rejected snapshots don't count. Of those that
+/// were never tried, only the newest counts, because the user may still want to release it.
 fn retained<'a>(
     newest_first: impl Iterator<Item = &'a Image>,
     places: usize,
@@ -394,7 +394,7 @@ impl UnneededSnapshot {
         words.join(" ")
     }
 
-    /// Returns what they cost each month, as far as that is known.
+    /// Returns the monthly cost of these snapshots, as far as it is known.
     pub fn monthly(all: &[Self]) -> f64 {
         all.iter().filter_map(|snapshot| snapshot.monthly).fold(0.0, |sum, monthly| sum + monthly)
     }

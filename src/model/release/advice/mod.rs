@@ -16,9 +16,9 @@ use crate::util::advice;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AdvisedCommand {
     pub line: String,
-    /// Whether it is still harmless after other releases and rollbacks.
+    /// Whether the command is still harmless after other releases and rollbacks.
     pub is_lasting: bool,
-    /// Whether it does nothing but roll the release back.
+    /// Whether the command does nothing but roll the release back.
     pub is_rollback: bool,
 }
 

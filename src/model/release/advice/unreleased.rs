@@ -40,7 +40,7 @@ impl Deployment {
         }
     }
 
-    /// The advice for a snapshot that exists.
+    /// Says how to release a snapshot that was taken, but not released.
     pub(crate) fn advise_release(&self) -> String {
         let name = &self.snapshot;
         format!(
@@ -49,7 +49,7 @@ impl Deployment {
         )
     }
 
-    /// The advice for a snapshot that was requested.
+    /// Says how to release a snapshot that was requested, but has not appeared yet.
     pub(crate) fn advise_waiting(&self) -> String {
         format!("Nothing was released. If the snapshot appears, `{}` releases it", self.command())
     }

@@ -8,7 +8,7 @@ use crate::model::release::rollout::TEMPORARY;
 use crate::model::release::step::batches::{batches_within, release_step_duration};
 use crate::model::release::{BaseProblem, Rollout};
 
-/// Droplets that are not judged only wait for their health check, which saves this many samples.
+/// How many samples shorter a round is if its droplets only wait for their health check.
 const SAMPLES_FOR_VERDICT: u32 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,13 +136,13 @@ impl Rollout<'_> {
         batches_within(successors, room)
     }
 
-    /// Estimates this many rounds, and the return of the base droplet if that is still to come.
+    /// Estimates the time for this many rounds, and for a pending return of the base droplet.
     pub(super) fn duration_of(&self, rounds: usize) -> Duration {
         let rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
         self.round_duration().saturating_mul(rounds).saturating_add(self.attach_duration())
     }
 
-    /// The base droplet's first health check is reported after half a step, on average.
+    /// Estimates the base droplet's return. Its first health check is reported after half a step.
     fn attach_duration(&self) -> Duration {
         let problem = self.observation.base_member().and_then(BaseProblem::of);
         let is_to_come = matches!(problem, Some(BaseProblem::Outside | BaseProblem::HealthUnknown));

@@ -128,7 +128,7 @@ pub(crate) struct PastRelease {
     pub record: ReleaseRecord,
     pub snapshot: String,
     pub result: &'static str,
-    /// If that fails, nothing is known against the snapshot.
+    /// Whether the release was a renewal. A failed renewal does not count against the snapshot.
     pub is_renewal: bool,
     /// What has become of a version that did not fail its trial.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -203,7 +203,6 @@ impl PastRelease {
     }
 }
 
-/// Names some droplets of a cluster.
 pub(crate) fn droplet_names(ids: &[DropletId], observation: &Observation) -> String {
     short_list(ids, |id| {
         observation.droplet(*id).map_or_else(|| id.to_string(), |droplet| droplet.name.clone())
@@ -371,7 +370,7 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Mes
         .with_remarks(&remark_on_stuck(observation))
 }
 
-/// Like [`describe_end`], for a list of events in which the verdict stands already.
+/// Like [`describe_end`], for a list of events that already shows the verdict.
 pub(crate) fn describe_end_briefly(observation: &Observation, spec: &ClusterSpec) -> String {
     if let (Some(release), Some(record)) = (&observation.release, observation.release_record())
         && record.has_failed()

@@ -35,7 +35,7 @@ pub(crate) enum StepStatus {
     Pending,
     Running,
     Done,
-    /// It has achieved less than it should.
+    /// The step has finished, but has achieved less than it should.
     Incomplete,
     Failed,
 }
@@ -44,7 +44,7 @@ pub(crate) enum StepStatus {
 pub(crate) struct OutlineStep {
     pub kind: StepKind,
     pub status: StepStatus,
-    /// What it works on, and later what it has achieved or why it has failed.
+    /// What the step works on, and later what it has achieved or why it has failed.
     pub text: String,
     pub count: Option<ReplacedCount>,
 }
@@ -160,7 +160,7 @@ impl Outliner<'_> {
         OutlineStep::new(StepKind::Canary, status, text)
     }
 
-    /// A rejection replaces the canary's verdict, but each verdict takes a number.
+    /// Returns the steps up to the failed one. The record's number shows if the canary had passed.
     fn steps_up_to_rejection(&self, why: &str) -> Vec<OutlineStep> {
         let Rollout { observation, record, .. } = &self.rollout;
         let reason = format!("{why}{}", remark_on_times(observation));
@@ -196,7 +196,7 @@ impl Outliner<'_> {
         let is_awaited = is_its_turn && observation.lock().is_some();
         match problem {
             BaseProblem::Outside if is_its_turn => step(StepStatus::Running, name.clone()),
-            // It comes last after a failed attempt, and with earlier versions of dropscale.
+            // The base droplet returns last after a failed attempt, and with earlier versions.
             BaseProblem::Outside if self.is_running => step(StepStatus::Pending, name.clone()),
             BaseProblem::Unhealthy | BaseProblem::HealthUnknown if is_awaited => {
                 step(StepStatus::Running, name.clone())
@@ -245,7 +245,7 @@ impl Outliner<'_> {
         OutlineStep { kind, status: StepStatus::Running, text, count: Some(self.count()) }
     }
 
-    /// A clone that a person has protected, detached or powered off stays as it is.
+    /// Returns the finished step. It is incomplete if old clones remain, such as protected ones.
     fn ended_replacement(&self, kind: StepKind, text: String) -> OutlineStep {
         let stays = |clone: &&Member| self.rollout.is_outdated(clone) && !clone.is_draining();
         let left: Vec<&Member> = self.clones().filter(stays).collect();

@@ -13,7 +13,7 @@ use crate::model::release::{NextStep, PacedStep, Rollout, StepAction, Waiting, n
 pub(crate) struct TimeLeft {
     /// The rest of the running step. It counts down between two observations.
     current: Duration,
-    /// What cannot start before that has ended, however late it is.
+    /// The time for the later steps. It does not count down, even if the running step is late.
     later: Duration,
 }
 
@@ -78,7 +78,7 @@ impl Rollout<'_> {
         )
     }
 
-    /// A batch is judged as a whole, so its newest droplet counts.
+    /// Returns when the batch's newest droplet was created, because a batch is judged as a whole.
     fn batch_started_at(&self) -> Option<Timestamp> {
         self.observation.replacements().map(|clone| clone.droplet.created_at).max()
     }

@@ -8,7 +8,7 @@ pub(crate) struct WaitingBase<'a> {
     pub version: String,
     /// Whether the canary has yet to pass.
     pub is_untried: bool,
-    /// Whether the release is known to put it back.
+    /// Whether the release is known to put the base droplet back.
     pub returns: bool,
 }
 

@@ -12,9 +12,9 @@ use crate::model::release::{NextStep, Rollout, StepAction};
 pub(crate) enum ReleaseStart {
     /// Nothing: the cluster is as it should be.
     Unneeded,
-    /// Nothing: it is running.
+    /// Nothing: the requested release is already running.
     Running,
-    /// The release that this cluster has. It is a prediction of the cluster right after the start.
+    /// The release in this observation, which predicts the cluster right after the start.
     Write(Box<Observation>),
 }
 
@@ -111,7 +111,7 @@ impl Deployment {
         Ok(ReleaseStart::Write(Box::new(after)))
     }
 
-    /// Gives a running release new options, and new attempts.
+    /// Applies the request's options to a running release, and lets it retry after failures.
     fn amend(&self, running: &Rollout<'_>) -> Result<ReleaseStart, Refusal> {
         let has_extra = running.release.has_extra || self.release.has_extra;
         let retires_base = self.retires_base.unwrap_or(running.record.retires_base);

@@ -31,7 +31,7 @@ pub struct Deployment {
     pub is_fresh: bool,
     /// Whether a version that cannot be checked is refused.
     pub is_strict: bool,
-    /// Whether it only continues what is running.
+    /// Whether the request only continues the running release.
     pub is_resumed: bool,
     /// Whether the base droplet leaves if it runs another version. `None` means as in the running
     /// release, or as configured.
@@ -134,7 +134,6 @@ impl Deployment {
         advice::command(arguments)
     }
 
-    /// Returns true until its snapshot has been taken.
     pub(crate) fn lacks_snapshot(&self) -> bool {
         self.is_fresh && self.release.other.image == NOT_TAKEN
     }
@@ -212,7 +211,7 @@ impl Deployment {
         Self { retires_base, ..self }
     }
 
-    /// Returns it with `--retire-base` if that is undecided, makes a difference and is possible.
+    /// Returns the request with `--retire-base`, if that is undecided, possible and has an effect.
     pub(crate) fn with_retirement(
         &self,
         observation: &Observation,

@@ -47,8 +47,8 @@ impl Rollout<'_> {
         is_renewal(self.release, &self.record)
     }
 
-    /// Returns true if a renewal does not want a clone. One that has stopped only drops those that
-    /// have not replaced theirs yet: any successor would be created like them.
+    /// Returns true if a renewal removes this clone. A stopped renewal only removes new clones that
+    /// have not replaced an old one yet, because any successor would be created like them.
     pub(crate) fn is_dropped_by_renewal(&self, clone: &Member) -> bool {
         if !self.is_renewal() {
             return false;

@@ -69,8 +69,8 @@ impl<'a> Rollout<'a> {
         self.can_do_without(&all_bad)
     }
 
-    /// The cluster ran without its base droplet before the release, so a clone only takes its place
-    /// if the minimum or the load has come to need it.
+    /// Returns true if the minimum or the load needs a clone in place of a bad base droplet.
+    /// Usually neither does, because the cluster ran without its base droplet before the release.
     pub(crate) fn needs_successor_of_bad_base(&self, base: &Member) -> bool {
         if !base.serves() {
             return false;

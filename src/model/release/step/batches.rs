@@ -9,7 +9,7 @@ use crate::model::cluster::Timing;
 const FIRST_BATCH: BatchSize = BatchSize { part: 20, least: 3 };
 const LATER_BATCHES: BatchSize = BatchSize { part: 5, least: 6 };
 
-/// The first of the three samples of a canary ends half a step after the droplets serve, on average.
+/// How long a canary is watched, in half steps: three samples, plus half a step on average.
 pub(super) const CANARY_HALF_STEPS: u32 = 7;
 
 struct BatchSize {
@@ -29,7 +29,7 @@ pub fn release_batches(clones: usize) -> Vec<usize> {
     batches_within(clones, usize::MAX)
 }
 
-/// Like [`release_batches`], with room for only so many additional droplets.
+/// Like [`release_batches`], with at most `room` additional droplets at a time.
 pub(crate) fn batches_within(clones: usize, room: usize) -> Vec<usize> {
     let mut batches = vec![1];
     let mut replaced = 1;

@@ -11,11 +11,11 @@ use crate::model::release::advice::AdvisedCommand;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Blockage {
     pub refusal: Refusal,
-    /// What to do, up to the command. Empty if the reason says it.
+    /// The words that precede the command. Empty if the refusal already says what to do.
     advice: &'static str,
-    /// The command that lets it go on or end, if dropscale has one.
+    /// The command that lets the release continue or end, if dropscale has one.
     pub command: Option<String>,
-    /// The same command, with what is known about it.
+    /// `command`, together with whether it stays harmless and whether it is a rollback.
     advised: Option<AdvisedCommand>,
 }
 
@@ -35,7 +35,6 @@ impl Blockage {
     }
 }
 
-/// The advice and the command of a [`Blockage`].
 #[derive(Default)]
 struct WayOut {
     advice: &'static str,
@@ -207,7 +206,7 @@ impl Rollout<'_> {
         !is_lasting && !self.release.has_extra && self.observation.count() == self.policy.max
     }
 
-    /// Where a place or money is missing, names a clone that can be spared.
+    /// Advises on a spending or droplet limit, and names a clone that can be removed to make room.
     fn make_room(&self, refusal: &Refusal) -> WayOut {
         let spare = self.outdated().into_iter().find(|clone| {
             !clone.serves() || self.observation.can_spare(clone.droplet.id, self.policy.min)

@@ -30,8 +30,8 @@ use crate::model::policy::{NotReleased, Policy, Refusal};
 /// After this many failures in a row, a release creates no more droplets until a person asks again.
 const MAX_FAILURES: u32 = 3;
 
-/// About how many API requests the replacement of a clone takes, and how many of an hour stay for
-/// scaling.
+/// About how many API requests it takes to replace a clone, and how many of the hourly budget are
+/// reserved for scaling.
 const REQUESTS_PER_CLONE: usize = 30;
 const RESERVED_REQUESTS: usize = 500;
 
@@ -59,7 +59,7 @@ pub enum StepAction {
         /// The version of the new droplets.
         version: Version,
         replaced: Vec<DropletId>,
-        /// Clones of a bad version that are removed without waiting for that.
+        /// Clones of a bad version that are removed without waiting for their successors.
         leaving: Vec<DropletId>,
     },
     /// Store this verdict, which decides about the version in use.
@@ -91,7 +91,7 @@ pub enum Waiting {
     Jobs(Vec<DropletId>),
     /// The new droplets have not served long enough.
     Verdict,
-    /// More samples, because the last ones may be worse than before.
+    /// The release waits for more samples, because the last ones may be worse than before.
     Doubt(ReleaseFailure),
 }
 
@@ -200,7 +200,7 @@ impl Rollout<'_> {
             | NextStep::Wait(Waiting::Verdict | Waiting::Doubt(_)) => true,
             NextStep::Do(StepAction::Finish) => self.is_rolling_back() && self.can_leave_stuck(),
             NextStep::Do(_) => self.is_rolling_back(),
-            // The way out of a full cluster helps more than the time of the next attempt.
+            // Advice on how to make room is more useful than the time of the next recovery.
             NextStep::Blocked(_) => {
                 self.is_rolling_back()
                     && self.observation.delay(Work::Recovery, &self.spec.timing).is_some()
@@ -326,7 +326,7 @@ impl Rollout<'_> {
 
     /// Removes new droplets whose version is no longer wanted.
     fn remove_needless(&self, needless: Vec<&Member>) -> Result<NextStep, Refusal> {
-        // As an ordinary clone of that version, it gets a successor of its own.
+        // A needed droplet stays as an ordinary outdated clone, so that it gets its own successor.
         if let Some(needed) = needless.iter().find(|clone| self.needs_own_successor(clone)) {
             return Ok(keep(needed));
         }
@@ -448,8 +448,8 @@ impl Rollout<'_> {
         Ok(NextStep::Wait(waiting))
     }
 
-    /// Lets the predecessors of working droplets leave. Where one has to stay, both do, unless that
-    /// exceeds the maximum.
+    /// Removes the predecessors of new droplets that work. If a predecessor has to stay, its
+    /// successor stays too, unless the cluster is above its maximum.
     fn hand_over(&self, successors: &[&Member]) -> Result<NextStep, Refusal> {
         let observation = self.observation;
         let is_above_maximum = observation.count() > self.policy.max;

@@ -23,7 +23,7 @@ use crate::model::release::{NextStep, Rollout, StepAction, Waiting, droplet_name
 
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
-/// Samples of a steady load differ by this much.
+/// How many percentage points of CPU usage the samples of a steady load can differ by.
 pub(crate) const NOISE_PERCENT: f64 = 3.0;
 
 /// The next step of a release, as far as the load allows it.
@@ -94,7 +94,7 @@ impl PacedStep {
     }
 }
 
-/// The released type has no variant for a hold, so it reports the step as pending.
+/// `NextStep` is released and has no variant for a hold, so a hold is reported as a wait.
 impl From<PacedStep> for NextStep {
     fn from(paced: PacedStep) -> Self {
         match paced {
@@ -218,7 +218,7 @@ impl Rollout<'_> {
         PacedStep::Forced(StepAction::Keep(kept), load)
     }
 
-    /// Covers the overload that the CPU usage does not show.
+    /// Delays a removal while requests queue and fail although the CPU usage looks fine.
     fn hold_in_overload(&self, leaving: &[DropletId]) -> Option<LoadHold> {
         // A droplet that fails its check in an overload soon serves again, so it is needed too.
         let is_needed = |id: &DropletId| {
@@ -305,14 +305,14 @@ impl Rollout<'_> {
         Some(usage_of_smallest(mean, &old))
     }
 
-    /// Returns the last one, unless it was stale at that time.
+    /// Returns the last sample of the CPU usage up to this time, unless it was stale by then.
     fn cpu_sample_before(&self, at: Timestamp) -> Option<&LoadSample> {
         let history = &self.observation.history;
         let sample = history.iter().rfind(|sample| sample.at <= at && cpu(sample).is_some())?;
         (elapsed(sample.at, at) <= self.policy.stale_after).then_some(sample)
     }
 
-    /// The wait begins with the verdict on the newest droplets.
+    /// Returns the rest of the wait for less load, which starts with the newest droplets' verdict.
     fn time_left_to_wait(&self) -> Duration {
         let observation = self.observation;
         let newest = observation.replacements().map(|clone| observation.booted_at(clone)).max();

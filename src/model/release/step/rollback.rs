@@ -20,7 +20,7 @@ impl Rollout<'_> {
     }
 
     /// Returns the clones of the bad version that scaling is still adding, and that have no
-    /// successor. A queue worker that has booted takes jobs, so undoing it goes first.
+    /// successor. Queue workers that have booted are left out, because they already take jobs.
     pub(crate) fn bad_additions(&self) -> Vec<&Member> {
         if !self.is_rolling_back() {
             return Vec::new();
@@ -78,8 +78,8 @@ impl Rollout<'_> {
             && clone.attached
     }
 
-    /// Returns true if a clone may leave before its successor serves. If most droplets fail
-    /// whatever their version, none does.
+    /// Returns true if a clone may leave before its successor serves. That is only so in a
+    /// rollback, and not if most droplets fail their health check whatever their version.
     fn may_remove_first(&self) -> bool {
         if !self.is_rolling_back() {
             return false;
@@ -127,7 +127,6 @@ impl Rollout<'_> {
         has_room.then_some(id)
     }
 
-    /// Returns the cluster as it would be after the removal of a droplet.
     fn observation_without(&self, id: DropletId) -> Observation {
         let mut without = self.observation.clone();
         without.members.retain(|member| member.droplet.id != id);

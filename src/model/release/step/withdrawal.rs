@@ -55,7 +55,7 @@ impl Rollout<'_> {
             }
         }
 
-        // Beside full processors or workers, a canary that works would have let more requests succeed.
+        // If the old droplets are full, a working canary would have let more requests succeed.
         let sum = Responses::sum(recent)?;
         let load = CanaryLoad::new(self, &baseline);
         let are_old_full =

@@ -63,8 +63,8 @@ impl RejectingErrors {
         }
     }
 
-    /// `left_at` is a time at which the version served no more. A sample covers the step before its
-    /// time.
+    /// Tells whether the errors have outlasted the version, which no longer served at `left_at`. A
+    /// sample covers the step before its time.
     pub fn aftermath(self, samples: &[Responses], left_at: Timestamp, step: Duration) -> Aftermath {
         let Some(newest) = samples.last() else { return Aftermath::Unknown };
         if newest.error_share() < self.before.midpoint(self.since) {

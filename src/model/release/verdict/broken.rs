@@ -8,13 +8,13 @@ use super::overload::CanaryLoad;
 use crate::model::cluster::{ReleaseFailure, Responses, Trial, elapsed};
 use crate::model::release::Rollout;
 
-/// With fewer old droplets, a short outage of all of them looks too much like a broken canary.
+/// The fewest old droplets that are needed to tell a broken canary from a short outage of all.
 const LEAST_OLD_DROPLETS: usize = 3;
 
-/// Like [`MATCH`], where an outage could look the same.
+/// A stricter [`MATCH`], for errors that a short outage could also explain.
 const EXACT_MATCH: f64 = 0.02;
 
-/// Like [`MATCH`], where an overload could look the same.
+/// A stricter [`MATCH`], for errors that an overload could also explain.
 const LASTING_MATCH: f64 = 0.05;
 
 /// An outage of all droplets for half a step leaves at least this share of errors in two samples

@@ -12,7 +12,7 @@ use super::{CHECKS, JUDGED_STEPS, passed_checks, since_joining};
 use crate::model::cluster::{Caveats, Member, ReleaseFailure, Responses, Trial, elapsed, last};
 use crate::model::release::Rollout;
 
-/// A doubt ends while its first samples are still read.
+/// The most steps that a doubt can last. It must end while its first samples are still read.
 const LONGEST_DOUBT_STEPS: u32 = JUDGED_STEPS - 10;
 
 /// What the responses say about a version so far.
@@ -37,8 +37,8 @@ impl Rollout<'_> {
         self.observation.trial.as_ref()
     }
 
-    /// A broken canary speaks against a version, and so do three bad samples in a row. If they are
-    /// only worse together, it is in doubt, but not for ever.
+    /// Judges the responses. A broken canary or three bad samples in a row reject the version. If
+    /// the samples are only worse when added up, the version is in doubt for a limited time.
     fn weigh(
         &self,
         responses: &[Responses],

@@ -8,16 +8,16 @@ use super::{CHECKS, since_joining};
 use crate::model::cluster::{Responses, Trial, last, quantile};
 use crate::model::release::Rollout;
 
-/// A scanner hardly keeps to the canary's share for this many whole samples.
+/// How many whole samples of client errors must match the canary's share to rule out a scanner.
 const LASTING_SAMPLES: usize = 5;
 
-/// Like [`MATCH`], where a scanner could look the same.
+/// A stricter [`MATCH`], for client errors that a scanner could also explain.
 const CLOSE_MATCH: f64 = 0.04;
 
 /// A batch tells a version from a scanner if it multiplies the canary's share by this.
 const TELLING_GROWTH: f64 = 2.0;
 
-/// A smaller rise in the share of client errors is not worth a remark.
+/// The smallest rise in the share of client errors that the result of a release mentions.
 const NOTABLE_RISE: f64 = 0.02;
 
 impl Rollout<'_> {

@@ -42,8 +42,8 @@ const QUIET_RESPONSE_LAG: usize = 2;
 /// This long after its boot, a droplet has failed if its health is still unknown or unsteady.
 const LONGEST_CANARY_S: u64 = 3600;
 
-/// Describes in what the new droplets are clearly worse than the others. That alone does not reject
-/// their version. Response times are from different times, so they need a similar load.
+/// Lists the metrics in which the new droplets are clearly worse than the others. That alone does
+/// not reject their version. Response times are only compared if the load is similar to before.
 pub fn differences(observation: &Observation, is_load_similar: bool) -> Vec<String> {
     let (new_droplets, old_droplets): (Vec<&Member>, Vec<&Member>) = observation
         .serving()
@@ -266,8 +266,8 @@ impl Rollout<'_> {
         samples.len() < needed && has_traffic && is_early
     }
 
-    /// Without a time for doubts, only a clear failure counts. The first sample cannot show one,
-    /// because the new droplets served only during a part of it.
+    /// Returns how many samples a verdict needs. Without `doubt_minutes`, only a clear failure
+    /// counts, and the first sample is too incomplete to show one, so one more is needed.
     pub(super) fn samples_needed(&self) -> usize {
         if self.policy.release.doubt_minutes.is_none() { CHECKS + 1 } else { CHECKS }
     }

@@ -16,16 +16,16 @@ use crate::model::release::step::pace::NOISE_PERCENT;
 /// If new droplets are full while the old ones stay below this, the version needs more CPU.
 const ROOMY_CPU_PERCENT: f64 = BUSY_PERCENT;
 
-/// An older sample of the CPU usage says nothing about the responses.
+/// How many steps older than the responses a sample of the CPU usage may be to explain them.
 const STALE_CPU_STEPS: u32 = 3;
 
-/// A lower CPU usage is mostly that of the system, and says nothing about the requests.
+/// The lowest CPU usage that reflects the requests. Below it, most is the system's own work.
 const TELLING_CPU_PERCENT: f64 = 10.0;
 
 /// A droplet that handles its requests does at least this share of another one's work.
 const LEAST_SHARE_OF_WORK: f64 = 0.8;
 
-/// An hour of samples. A release does not wait longer for samples that count.
+/// How many samples of an overload a release waits through, which is an hour by default.
 pub(super) const LONGEST_OVERLOAD_STEPS: usize = 30;
 
 /// The samples of a trial, divided by what they say about the version.
@@ -121,7 +121,7 @@ impl<'a> CanaryLoad<'a> {
             return true;
         }
 
-        // Their processors have room, but their workers have none.
+        // The old droplets' processors have room, but the application's workers are all busy.
         if old_percent < CROWDED_PERCENT && self.baseline.is_overloaded(sample) {
             return false;
         }
@@ -205,7 +205,7 @@ impl<'a> CanaryLoad<'a> {
             .is_some_and(|(new, old)| new >= old * LEAST_SHARE_OF_WORK)
     }
 
-    /// A crowded cluster can still be compared with itself, as long as it gets no busier.
+    /// Returns true if this CPU usage means full, or crowded and busier than before the release.
     fn lacks_room(&self, percent: f64) -> bool {
         let is_as_before =
             self.rollout.usage_at_start().is_some_and(|before| percent <= before + NOISE_PERCENT);

@@ -12,7 +12,7 @@ use super::{passed_checks, response_lag};
 use crate::model::cluster::{FEW_ERRORS, Health, Member, Responses, elapsed, last};
 use crate::model::release::Rollout;
 
-/// A failed check may belong to any of this many samples of responses.
+/// How many of the last samples of responses can explain a failed health check.
 const RECENT_STEPS: usize = 2;
 
 /// A new droplet can be the first to fail by chance. After this many samples of an overload, the
@@ -32,7 +32,7 @@ impl Rollout<'_> {
         let samples = [&trial.between[..], &trial.since].concat();
         let recent = last(&samples, RECENT_STEPS);
 
-        // The responses of that moment may still be on their way. Meanwhile, it gets no requests.
+        // The responses of that time may be late. Meanwhile, the failing clone gets no requests.
         let newest_at = recent.last().map(|sample| sample.at);
         if newest_at.is_some() && newest_at < clone.failing_since {
             return failing_time < self.duration_of_steps(response_lag(trial) + 1);

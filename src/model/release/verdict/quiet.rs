@@ -19,7 +19,7 @@ const BROKEN_SHARE: f64 = 0.5;
 pub(super) struct ScatteredErrors {
     pub first_at: Timestamp,
     pub failure: ReleaseFailure,
-    /// How many the site would have had without the release, and how many more it had.
+    /// How many errors the site would have had without the release, and how many more it had.
     usual: f64,
     additional: f64,
     samples_with_errors: usize,
@@ -52,7 +52,8 @@ impl ScatteredErrors {
         self.additional >= self.requests_to_new_droplets * SUSPICIOUS_SHARE
     }
 
-    /// One visitor can cause several errors at once, so they have to be from several samples.
+    /// Returns true if the errors reject the version. They must come from several samples, because
+    /// one visitor can cause several errors at once.
     pub fn are_conclusive(&self) -> bool {
         let by_chance = DEVIATIONS * self.usual.sqrt();
         self.samples_with_errors >= CHECKS

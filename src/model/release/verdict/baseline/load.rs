@@ -11,10 +11,10 @@ use crate::model::release::Rollout;
 /// Droplets with up to this many times as many requests have a similar load.
 const SIMILAR_LOAD: f64 = 1.3;
 
-/// From this factor on, a rise in the requests for each droplet is no noise.
+/// The factor by which the requests per droplet must rise to count as more than noise.
 pub(super) const RISEN_LOAD: f64 = 1.1;
 
-/// From this share of a load on, the difference is noise.
+/// A load that is at least this share of another one counts as the same load.
 const SAME_LOAD: f64 = 0.95;
 
 /// Droplets that fail their check in turns still give this share of the usual successful responses.
@@ -109,7 +109,7 @@ impl Baseline<'_> {
         Some(load / self.known_good_load?)
     }
 
-    /// The history has no sample of a step in which no droplet served.
+    /// Returns true if no droplet served during a step, which shows as a gap in the load history.
     fn lacks_droplets(&self, step: &Responses) -> bool {
         let history = measured_history(self.observation);
         let next = history.partition_point(|load| load.at < step.at);
@@ -161,7 +161,8 @@ pub(super) fn successes_per_droplet(sample: &Responses, observation: &Observatio
     load_of(sample, observation) * sample.successes() / sample.all
 }
 
-/// Leaves out the older counts. Only some machines read those, and all must reach the same verdict.
+/// Returns the load history without its older part, which only has droplet counts. Not every
+/// machine reads that part, and all must reach the same verdict.
 fn measured_history(observation: &Observation) -> &[LoadSample] {
     let history = &observation.history;
     &history[history.partition_point(|sample| sample.values.is_empty())..]

@@ -24,7 +24,7 @@ const MORE_TRAFFIC: f64 = 1.3;
 /// By how much, relative to the new droplets' share, errors can differ from it and still match it.
 pub(super) const MATCH: f64 = 0.15;
 
-/// Smaller changes are not gross, whatever the share of the new droplets.
+/// The smallest slowdown and rise of client errors that can count against a version.
 const LEAST_SLOWDOWN_MS: f64 = 25.0;
 const LEAST_CLIENT_ERRORS: f64 = 0.1;
 
@@ -33,7 +33,7 @@ pub(super) fn newly_failing(sample: &Responses, errors_before: f64) -> f64 {
     (sample.error_share() - errors_before) / (1.0 - errors_before)
 }
 
-/// What responses are compared with.
+/// The responses before a release, with which those of the new version are compared.
 pub(crate) struct Baseline<'a> {
     observation: &'a Observation,
     limits: &'a ReleasePolicy,
@@ -51,7 +51,7 @@ pub(crate) struct Baseline<'a> {
     requests: Option<f64>,
     /// Responses per sample for each droplet.
     load: Option<f64>,
-    /// The most of those that were fine, unless they are so few that one scanner multiplies them.
+    /// The highest load per droplet that was fine, unless it is so low that a scanner distorts it.
     known_good_load: Option<f64>,
     /// The successes for each droplet in an overload before the trial, if old droplets were added since.
     capacity_before_growth: Option<f64>,
@@ -127,7 +127,7 @@ impl<'a> Baseline<'a> {
         self.errors.map(|usual| usual.level)
     }
 
-    /// Returns in what these samples are worse together.
+    /// Returns how these samples, taken together, are worse than the baseline, if they are.
     pub fn compare(&self, steps: &[Responses]) -> Option<ReleaseFailure> {
         let sum = Responses::sum(steps)?;
         self.check_errors(&sum).or_else(|| self.deterioration(steps))
@@ -218,8 +218,8 @@ impl<'a> Baseline<'a> {
         None
     }
 
-    /// An overload that has ended must not hide a broken canary. Other errors may be those of a version
-    /// that came during the overload, so nothing is known to compare them with.
+    /// Returns the usual errors from before an overload, if the current errors match the canary's
+    /// share. Otherwise the errors of an overload that has ended could hide a broken canary.
     fn errors_beside_overload(&self, sum: &Responses) -> Option<UsualValue> {
         let usual = self.errors_before_overload?;
         let is_share_failing = (newly_failing(sum, usual.level) / self.share - 1.0).abs() <= MATCH;
@@ -281,8 +281,8 @@ impl<'a> Baseline<'a> {
         is_gross.then_some(ReleaseFailure::ClientErrors { before, since: before + rise })
     }
 
-    /// A scanner adds client errors to the traffic. A broken version turns successful requests into
-    /// them.
+    /// Returns a failure if client errors have replaced successful responses. A broken version does
+    /// that, whereas a scanner only adds client errors to the traffic.
     fn check_client_errors(&self, sum: &Responses, traffic: f64) -> Option<ReleaseFailure> {
         let has_lost_successes = traffic < 1.0 - self.unusual_client_errors(sum)? / 2.0;
         if has_lost_successes { self.gross_client_errors(sum) } else { None }

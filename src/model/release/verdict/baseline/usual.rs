@@ -19,7 +19,6 @@ pub(super) const MOST_USUAL_RISE: f64 = 0.1;
 const SPREAD_TO_DEVIATION: f64 = 1.48;
 const JUMP_TO_DEVIATION: f64 = 0.62;
 
-/// A value before the release.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct UsualValue {
     pub level: f64,
@@ -29,11 +28,11 @@ pub(super) struct UsualValue {
 
 /// The samples that a baseline is made of.
 pub(super) struct EarlierSamples {
-    /// Without the times of versions that were rolled back.
+    /// The samples before the new version served, except those in which a bad version may have.
     pub calm: Vec<Responses>,
-    /// The last ones before the new version served.
+    /// The last samples before the new version served.
     pub latest: Vec<Responses>,
-    /// The last ones since then.
+    /// The last samples since the new version serves.
     now: Vec<Responses>,
     /// The share of the traffic that the old droplets get.
     old_share: f64,
