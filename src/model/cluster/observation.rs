@@ -1,4 +1,27 @@
 //! The cluster at one moment: everything that a decision or an operation starts from.
+//!
+//! The methods of `Observation` are spread over several modules, by topic. This table says which
+//! module answers which question. Paths start at `cluster`, except for those in `release`.
+//!
+//! | Question | Module |
+//! |---|---|
+//! | Which droplets exist, serve or may be removed? What do they report and cost? | this one |
+//! | Is anything missing? Does a lock, cooldown, backoff, pause or limit apply? | this one |
+//! | How do droplets get work? How does a message name one? | `intake`, `advice` |
+//! | What is the running operation doing? Which clones are on their way? | `activity`, `arrival` |
+//! | Which clones are finishing their jobs? | `finishing` |
+//! | What is stuck, what has failed, and when is it retried? | `stuck`, `tags::failure` |
+//! | Which version is in use, and which droplet runs which? | `releases::versions` |
+//! | Which versions were rejected or withdrawn? | `releases::rejection`, `releases::caveats` |
+//! | Is a snapshot being taken? What has a release done? | `releases::proof`, `tags::milestone` |
+//! | Can the new version still be rejected? | `release::rollout` |
+//! | Is the release a renewal? | `release::request::renewal` |
+//! | Will the release put the base droplet back? | `release::step::base_return` |
+//! | Do new clones need `clone.prepare`? | `tags::preparation` |
+//! | Which load limit has autoscaling learned? | `tags::learned` |
+//! | Does a series or a waiting person delay autoscaling? | `tags::series`, `tags::waiting` |
+//! | When did a person take a droplet out? | `tags::take_out` |
+//! | Is the cluster scaled by a service or by single runs? | `tags::single_run` |
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
