@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::util::sandbox::explain_io;
 
-/// These variables replace the system's certificates, except on macOS.
+/// This variable and `SSL_CERT_DIR` replace the system's certificates, except on macOS.
 const FILE_VARIABLE: &str = "SSL_CERT_FILE";
 const FOLDER_VARIABLE: &str = "SSL_CERT_DIR";
 
@@ -30,7 +30,7 @@ pub fn explain_client_error(cause: &str) -> String {
     "this system has no certificates of authorities".to_owned()
 }
 
-/// Says how an HTTP client gets certificates.
+/// Returns advice for a user whose system has no usable certificate authorities.
 pub fn advise_on_certificates() -> String {
     let variables = [FILE_VARIABLE, FOLDER_VARIABLE];
     match variables.into_iter().find(|variable| read_variable(variable).is_some()) {
@@ -41,7 +41,7 @@ pub fn advise_on_certificates() -> String {
     }
 }
 
-/// Returns `None` unless `SSL_CERT_FILE` is set and names no readable file.
+/// Describes the problem if `SSL_CERT_FILE` is set but names no readable file.
 pub fn describe_unreadable_file() -> Option<String> {
     let path = read_variable(FILE_VARIABLE)?;
     if path.as_os_str().is_empty() {

@@ -19,12 +19,12 @@ pub(crate) struct AccountCertificate {
     /// The ID changes with each renewal, unlike the name.
     pub id: String,
     pub name: String,
-    /// In lower case. Empty if unknown, which is usual for an uploaded certificate.
+    /// The covered domains, in lower case. Empty if unknown, as is usual for uploaded certificates.
     pub domains: Vec<String>,
     pub state: CertificateState,
     /// `None` unless the certificate is issued.
     pub expires_at: Option<Timestamp>,
-    /// Whether it is from Let's Encrypt, so that DigitalOcean renews it.
+    /// Whether the certificate is from Let's Encrypt, so that DigitalOcean renews it.
     pub is_managed: bool,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct NewCertificate {
 }
 
 impl AccountCertificate {
-    /// Returns true if browsers accept it for this domain.
+    /// Returns true if browsers accept the certificate for this domain.
     pub fn covers(&self, domain: &str) -> bool {
         covers_domain(&self.domains, domain)
     }
@@ -45,7 +45,7 @@ impl AccountCertificate {
         self.name == name_or_id || self.id == name_or_id
     }
 
-    /// Returns true if it is valid, or may still be issued.
+    /// Returns true if the certificate is valid, or may still be issued.
     pub fn is_usable(&self, now: Timestamp) -> bool {
         self.state != CertificateState::Failed && self.expires_at.is_none_or(|at| at > now)
     }

@@ -47,10 +47,10 @@ impl fmt::Display for WrongClock {
 
 const UNKNOWN: i64 = i64::MIN;
 
-/// A larger jump of the server's time needs a second response.
+/// A jump of the server's time by this much is ignored until a second response confirms it.
 const PLAUSIBLE_JUMP: SignedDuration = SignedDuration::from_hours(1);
 
-/// Differences up to this come from the whole seconds of the `Date` header.
+/// The largest clock difference that is ignored, because the `Date` header only has whole seconds.
 const JITTER: SignedDuration = SignedDuration::from_millis(1500);
 
 struct ResponseDate {
@@ -102,9 +102,9 @@ impl ServerClock {
         }
     }
 
-    /// Corrects the clock by the `Date` header of a response. The header has whole seconds, so
-    /// smaller differences are ignored: otherwise the clock would jitter. So is a single date that
-    /// is far off, since tags and files would seem to have expired.
+    /// Corrects the clock by the `Date` header of a response. Small differences are ignored,
+    /// because the header only has whole seconds. A single date that is far off is ignored too,
+    /// because it would make tags and files seem to have expired.
     pub fn sync(&self, date: Timestamp) {
         let measured = date.duration_since(self.local.now());
         let known = self.offset().unwrap_or_default();

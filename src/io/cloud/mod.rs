@@ -47,7 +47,7 @@ use crate::model::cluster::{
 pub const TOKEN_VARIABLES: [&str; 3] =
     ["DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "API_TOKEN"];
 
-/// How long a new tag may be missing.
+/// How long tagging is retried while the API does not find a tag that was just created.
 const NEW_TAG_TIMEOUT: Duration = Duration::from_secs(10);
 const NEW_TAG_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -79,8 +79,8 @@ pub trait Cloud: Send + Sync + 'static {
 
     fn all_droplets(&self) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
 
-    /// Like [`Self::all_droplets`], but with gaps instead of errors. Only for watching: hidden tags
-    /// look like none.
+    /// Like [`Self::all_droplets`], but leaves out what cannot be read instead of failing. Use it
+    /// only for watching, because a droplet whose tags are hidden seems to have none.
     #[doc(hidden)]
     fn readable_droplets(&self) -> impl Future<Output = Result<DropletListing>> + Send {
         async {
@@ -271,7 +271,7 @@ pub trait Cloud: Send + Sync + 'static {
 
     fn tags(&self) -> impl Future<Output = Result<Vec<TagSummary>>> + Send;
 
-    /// Returns the number of droplets with this tag, which may not exist.
+    /// Returns the number of droplets with this tag, or 0 if the tag does not exist.
     fn count_tagged(&self, tag: &str) -> impl Future<Output = Result<u64>> + Send;
 
     /// Creates a tag. Succeeds if it exists.
@@ -330,8 +330,8 @@ pub trait Cloud: Send + Sync + 'static {
         window: Window,
     ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
 
-    /// Returns what runs the user's commands, for the types of `compat`, which have no parameter
-    /// for that.
+    /// Returns the runner of the user's hooks. The types in `compat` get it from here, because they
+    /// have no parameter for it.
     #[doc(hidden)]
     fn hooks(&self) -> Arc<dyn Hooks> {
         Arc::new(Processes)

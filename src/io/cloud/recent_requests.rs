@@ -1,5 +1,5 @@
-//! Records the requests of an operation for the journal: those that change something and those that
-//! fail, with the request ids that DigitalOcean's support asks for.
+//! Records the requests of an operation for the history file: those that change something and those
+//! that fail, with the request ids that DigitalOcean's support asks for.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-/// Only the last requests are kept until [`RecentRequests::take`] is called.
+/// How many requests are kept between calls of [`RecentRequests::take`]. Older ones are dropped.
 const MAX_REQUESTS: usize = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct SentRequest {
 }
 
 impl SentRequest {
-    /// Returns the tag that it has put on a droplet, if it was such a request and has succeeded.
+    /// Returns the tag if this request has successfully added one to a droplet.
     pub(crate) fn attached_tag(&self) -> Option<&str> {
         if !matches!(self.status, Some(200..300)) {
             return None;
@@ -30,7 +30,7 @@ impl SentRequest {
     }
 }
 
-/// The last requests. Clones share them.
+/// A list of the most recent requests, which all of its clones share.
 #[derive(Debug, Clone, Default)]
 pub struct RecentRequests(Arc<Mutex<VecDeque<SentRequest>>>);
 

@@ -20,7 +20,7 @@ pub struct ApiRequest {
     pub body: Option<Value>,
     /// The scope that the token needs.
     pub scope: &'static str,
-    /// Whether sending it twice has the same effect as sending it once.
+    /// Whether sending the request twice has the same effect as sending it once.
     pub is_idempotent: bool,
 }
 
@@ -49,7 +49,7 @@ impl ApiRequest {
         self
     }
 
-    /// The same request, which must not be sent twice.
+    /// Marks the request as one that must not be sent twice.
     #[must_use]
     pub fn not_idempotent(self) -> Self {
         Self { is_idempotent: false, ..self }
@@ -91,7 +91,7 @@ impl ApiRequest {
         Self::droplet_action(droplet, "image:create", json!({ "type": "snapshot", "name": name }))
     }
 
-    /// It also needs `image:delete`.
+    /// Deletes a snapshot, for which the token needs `image:delete` as well as `snapshot:delete`.
     pub(crate) fn delete_snapshot(id: u64) -> Self {
         Self::delete(&["snapshots", &id.to_string()], "snapshot:delete")
     }
@@ -148,7 +148,7 @@ impl Display for ApiRequest {
     }
 }
 
-/// Serializes it as a dry run shows it.
+/// Serializes the method, the path and the body, as a dry run shows them.
 impl Serialize for ApiRequest {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let field_count = if self.body.is_some() { 3 } else { 2 };

@@ -22,12 +22,12 @@ pub struct DropletListing {
     pub(crate) invalid: Option<CloudError>,
 }
 
-/// The Autoscale Pools of an account, with how each of them is.
+/// The Autoscale Pools of an account, with the condition of each.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct PoolListing {
     pub(crate) pools: Vec<Pool>,
-    /// By the ID of the pool, and without the histories.
+    /// The condition of each pool, by its ID. The pools' histories are not included.
     pub(crate) conditions: BTreeMap<String, PoolCondition>,
 }
 
@@ -49,9 +49,9 @@ pub struct NewDroplet {
     pub image: u64,
     /// The VPC's UUID; the region's default VPC if missing.
     pub vpc: Option<String>,
-    /// Whether it can only be reached from its VPC.
+    /// Whether the droplet can only be reached from its VPC.
     pub is_private: bool,
-    /// Whether it gets an IPv6 address.
+    /// Whether the droplet gets an IPv6 address.
     pub has_ipv6: bool,
     /// Ids or fingerprints of SSH keys.
     pub ssh_keys: Vec<String>,
@@ -59,7 +59,7 @@ pub struct NewDroplet {
     pub user_data: Option<String>,
     /// Whether to install the metrics agent.
     pub monitoring: bool,
-    /// Its tags. The API creates those that do not exist yet.
+    /// The droplet's tags. The API creates those that do not exist yet.
     pub tags: Vec<String>,
 }
 
@@ -134,7 +134,7 @@ impl NewLoadBalancer {
                 "target_protocol": "http", "target_port": port,
             }],
             "health_check": { "protocol": "http", "port": port, "path": health_path },
-            // Otherwise a certificate from Let's Encrypt moves the domain, even one added later.
+            // Keeps a Let's Encrypt certificate, even one added later, from changing DNS records.
             "disable_lets_encrypt_dns_records": true,
         });
         if let Some(vpc) = &self.vpc {
@@ -218,9 +218,9 @@ pub struct Window {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SnapshotListing {
     pub images: Vec<crate::model::cluster::Image>,
-    /// By the ID of the image, as far as they are known.
+    /// The billed size of each snapshot, by its ID. Unknown sizes are left out.
     pub sizes_gb: BTreeMap<u64, f64>,
-    /// The IDs of those that have the protection tag.
+    /// The IDs of the snapshots that have the protection tag, or whose tags cannot be read.
     pub protected: std::collections::BTreeSet<u64>,
 }
 
@@ -243,8 +243,8 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Returns true if a request for metrics would have to wait. They leave a part of each minute
-    /// to operations.
+    /// Returns true if this many requests for metrics would have to wait. Metrics leave a part of
+    /// each minute's limit to operations.
     pub(crate) fn is_minute_full_for_metrics(&self, requests: f64) -> bool {
         f64::from(self.minute_left) - requests < f64::from(Self::minute_reserve(self.minute_limit))
     }

@@ -125,8 +125,8 @@ impl Cloud for ConsistentCloud {
     }
 
     async fn delete_droplet(&self, id: DropletId) -> Result<()> {
-        // A droplet can refuse its deletion for minutes, and what is known about it must last until
-        // the next attempt.
+        // This bypasses `write`, which would forget all facts about the droplet at once. They are
+        // still needed, because DigitalOcean can refuse the deletion for minutes.
         self.cloud.delete_droplet(id).await?;
         self.record([Fact::Droplet { id, exists: false }]);
         Ok(())

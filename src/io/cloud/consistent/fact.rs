@@ -7,7 +7,7 @@ use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Image, LoadBalancer, LoadBalancerId,
 };
 
-/// Something that current responses show.
+/// The effect of a write, which every up-to-date response has to show.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact {
     Droplet { id: DropletId, exists: bool },
@@ -22,7 +22,7 @@ pub enum Fact {
     SnapshotDeleted(u64),
 }
 
-/// A kind of request. One can be late while the others are on time.
+/// A kind of read. DigitalOcean can return stale data for one kind while the others are current.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Query {
     Droplet(DropletId),
@@ -41,7 +41,7 @@ impl Query {
     }
 }
 
-/// The resources in a response. One with status 404 has none.
+/// The resources in a response. The list is empty after status 404.
 #[derive(Debug, Clone, Copy)]
 pub enum Content<'a> {
     Droplets(&'a [Droplet]),
@@ -66,12 +66,12 @@ impl Fact {
         }
     }
 
-    /// Returns true if DigitalOcean needs time for it after the request.
+    /// Returns true if the fact only becomes true some time after its request, as a boot does.
     pub fn takes_time(&self) -> bool {
         matches!(self, Self::Booted(_) | Self::Status(..) | Self::Snapshot(_))
     }
 
-    /// Returns true if no person or other machine undoes it.
+    /// Returns true if no person or other machine is expected to undo the fact, as with a deletion.
     pub fn is_final(&self) -> bool {
         matches!(
             self,
@@ -106,7 +106,7 @@ impl Fact {
         }
     }
 
-    /// Returns whether a response shows it, or `None` if the response says nothing about it.
+    /// Returns whether a response shows the fact, or `None` if it says nothing about the fact.
     pub fn is_shown(&self, query: &Query, content: Content<'_>) -> Option<bool> {
         match (self, content) {
             (_, Content::Droplets(droplets)) => self.is_shown_by_droplets(query, droplets),

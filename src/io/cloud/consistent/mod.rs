@@ -23,13 +23,13 @@ use writes::{Attempt, CONFIRMATIONS, Stamp, Writes};
 use super::{DynCloud, Result};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, DropletStatus, Timing};
 
-/// A shorter wait is not reported.
+/// The shortest wait for an up-to-date response that is reported as a delay.
 const NOTICEABLE: Duration = Duration::from_secs(1);
 
 /// How many responses are compared to find out whether only some are late.
 const SAMPLES: usize = 8;
 
-/// What all handles of one client share.
+/// The recent writes and the notification of delays, which all handles of one client share.
 #[derive(Debug)]
 struct SharedWrites {
     writes: Mutex<Writes>,
@@ -45,16 +45,16 @@ pub(crate) struct ConsistentCloud {
 }
 
 impl ConsistentCloud {
-    /// Returns a handle for watching. While the API is on time, it soon believes that another
-    /// machine has undone a write.
+    /// Returns a handle for watching. If a write disappears from responses while no read has been
+    /// stale, the handle soon concludes that another machine has undone the write.
     pub fn new(cloud: Arc<dyn DynCloud>, timing: &Timing) -> Self {
         let shared =
             SharedWrites { writes: Mutex::new(Writes::new(timing)), delayed: Notify::new() };
         Self { cloud, shared: Arc::new(shared), strict_since: None }
     }
 
-    /// Returns a handle for making changes. If one of them is missing, it waits for the longest lag
-    /// before it believes that.
+    /// Returns a handle for making changes. If a response lacks a write that was made after this
+    /// call, the handle waits for the longest lag before it considers the write undone.
     pub fn strict(&self) -> Self {
         Self { strict_since: Some(self.now()), ..self.clone() }
     }
@@ -64,7 +64,7 @@ impl ConsistentCloud {
         Self { cloud, ..self.clone() }
     }
 
-    /// The client, whose reads never wait.
+    /// Returns the wrapped client, which does not repeat stale reads.
     pub fn client(&self) -> &Arc<dyn DynCloud> {
         &self.cloud
     }
@@ -107,9 +107,9 @@ impl ConsistentCloud {
         self.shared.delayed.notified().await;
     }
 
-    /// Waits until no response can list a load balancer's earlier droplets, if some responses are
-    /// older than others. Unlike for tags, the next holder of the lock has no write of its own by
-    /// which it could tell.
+    /// Waits until no response can list a load balancer's previous droplets, if only some reads are
+    /// stale. The next holder of the lock has not written to the load balancer, so it could not
+    /// recognise a stale list of members.
     pub async fn settle_load_balancer(&self) {
         self.outwait_old_responses(|fact| matches!(fact, Fact::Member { .. })).await;
     }
@@ -190,8 +190,8 @@ impl ConsistentCloud {
         }
     }
 
-    /// Sends a write that makes these facts true. After an error, neither they nor their opposites
-    /// are known.
+    /// Sends a write that makes `facts` true. The facts that they replace are forgotten first,
+    /// because a request that fails may still have taken effect.
     async fn write<T>(
         &self,
         facts: Vec<Fact>,

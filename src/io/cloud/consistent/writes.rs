@@ -15,16 +15,16 @@ pub const CONFIRMATIONS: u32 = 3;
 
 const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
 
-/// This many reads can wait for late responses without slowing each other down.
+/// How many reads can retry stale responses at once before their pauses are made longer.
 const FEW_WAITING_READS: usize = 4;
 
-/// The server's clock is known from headers with whole seconds.
+/// How far the server's time may be off, since it comes from headers with whole seconds.
 const CLOCK_ERROR: Duration = Duration::from_secs(2);
 
-/// How long a write is kept that no response has shown. A snapshot can take hours.
+/// How long a write is remembered while no response shows it. A snapshot can take hours.
 const LONGEST_WAIT: Duration = Duration::from_secs(6 * 3600);
 
-/// A point in time by three clocks.
+/// A point in time, as a sequence number, by the monotonic clock and by the server's clock.
 #[derive(Debug, Clone, Copy)]
 pub struct Stamp {
     /// Orders the events of one instant.
@@ -34,7 +34,7 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    /// The server's clock also runs while this machine is suspended.
+    /// Returns the elapsed time. Only the server's clock keeps running while this machine sleeps.
     fn since(self, earlier: Self) -> Duration {
         let by_server = elapsed(earlier.server, self.server).saturating_sub(CLOCK_ERROR);
         self.instant.saturating_duration_since(earlier.instant).max(by_server)
@@ -47,7 +47,7 @@ pub struct Attempt<'a> {
     /// The start of the first attempt. Later writes need not be shown.
     pub called_at: Stamp,
     pub sent_at: Stamp,
-    /// For writes after this time, it waits even if someone has probably undone them.
+    /// Writes requested after this time are waited for even if someone has probably undone them.
     pub strict_since: Option<Stamp>,
 }
 
@@ -55,11 +55,11 @@ pub struct Attempt<'a> {
 #[derive(Debug, Default)]
 struct Visibility {
     first_shown: Option<Stamp>,
-    /// How many of the last responses lacked it.
+    /// How many responses in a row have lacked the write.
     misses: u32,
-    /// How late the last of them was at least.
+    /// The age of the write at the last miss, which is a lower bound for the API's lag.
     lag: Duration,
-    /// Whether it was missing again after it had been shown.
+    /// Whether a response has lacked the write after an earlier one had shown it.
     has_regressed: bool,
 }
 
@@ -83,7 +83,7 @@ impl Visibility {
 #[derive(Debug)]
 struct Write {
     fact: Fact,
-    /// Since when the fact is true. `None` until one that takes time has been shown.
+    /// When the fact became true. `None` while a slow write, such as a boot, has not shown up yet.
     at: Option<Stamp>,
     requested_at: Stamp,
     was_shown: bool,
@@ -147,7 +147,7 @@ impl Write {
         self.queries.entry(query.clone()).or_default().mark_shown(now);
     }
 
-    /// Returns true if a response may lack it because a person or another machine has undone it.
+    /// Returns true if a response may lack the write because someone else has undone it.
     fn may_be_undone(&self) -> bool {
         !self.fact.is_final() && self.was_shown
     }
@@ -200,7 +200,7 @@ impl Writes {
         SHORTEST_PAUSE.min(self.step_poll)
     }
 
-    /// Forgets what is unknown from the moment at which this write is sent.
+    /// Forgets the earlier writes that `fact` replaces, because they may no longer be true.
     pub fn forget_replaced(&mut self, fact: &Fact) {
         self.recent.retain(|write| !fact.replaces(&write.fact));
     }

@@ -27,13 +27,13 @@ pub enum ApiUrlError {
     /// The token would be sent unencrypted.
     #[error("http is only allowed for localhost; use https for {0:?}")]
     NotEncrypted(String),
-    /// It has a user name or a password.
+    /// The URL contains a user name or a password.
     #[error("remove the user name and password from the URL; pass the token with --token-file")]
     Credentials,
-    /// It has a query or a fragment.
+    /// The URL has a query or a fragment, which starts with this character.
     #[error("remove the `{0}` and everything after it")]
     Trailing(char),
-    /// It has the version, which each request adds.
+    /// The URL ends in `/v2`, which the client adds to each request itself.
     #[error("remove /v2 from the URL")]
     Version,
 }

@@ -26,9 +26,9 @@ use crate::model::cluster::{
 };
 use crate::util::sort::Sort;
 
-/// The API's maximum.
+/// The largest page size that the API allows.
 pub(super) const PER_PAGE: u32 = 200;
-/// Larger pages of load balancers are known to time out.
+/// The page size for load balancers, whose larger pages are known to time out.
 pub(super) const BALANCERS_PER_PAGE: u32 = 50;
 
 /// A client of the API. Clones share connections, rate limits and clock.
@@ -78,7 +78,7 @@ impl Client {
             .map(|(_, value, headers)| (value, headers))
     }
 
-    /// Returns the writes from now on, each at the moment when the API accepts it.
+    /// Subscribes to future writes. Each is reported as soon as the API accepts it.
     pub(crate) fn subscribe_to_writes(&self) -> broadcast::Receiver<AcceptedWrite> {
         self.connection.writes.subscribe()
     }

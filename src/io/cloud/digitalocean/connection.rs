@@ -25,11 +25,11 @@ use crate::util::text;
 
 /// The longest wait for the minute's limit: one minute and some margin.
 const MAX_MINUTE_WAIT: Duration = Duration::from_secs(70);
-/// This many characters of the token at the end of a text that was cut off are removed as well.
+/// The shortest start of the token that is still redacted at the end of a truncated text.
 const MIN_TOKEN_PART: usize = 6;
 
-/// Connections, rate limits, clock and token, which clones share. Each may have its own recent
-/// requests.
+/// The HTTP connections, rate limits, clock and token that all clones of a client share. Each clone
+/// can have its own list of recent requests.
 #[derive(Clone)]
 pub struct Connection {
     http: Arc<Http>,
@@ -107,7 +107,6 @@ impl Connection {
         self.rate_limiter().others_this_minute(self.elapsed())
     }
 
-    /// Sends a request and returns the status and the JSON of the response.
     pub async fn json(&self, request: &ApiRequest) -> Result<(u16, Value)> {
         self.json_with_headers(request).await.map(|(status, value, _)| (status, value))
     }
@@ -226,7 +225,7 @@ impl Connection {
         result
     }
 
-    /// Keeps writes and failures for the journal, and reports accepted writes to subscribers.
+    /// Keeps writes and failures for the history file, and reports accepted writes to subscribers.
     fn record_outcome(
         &self,
         request: &ApiRequest,
@@ -376,7 +375,7 @@ impl Connection {
     }
 
     fn rate_limiter(&self) -> MutexGuard<'_, RateLimiter> {
-        // It is consistent after every statement, so a panic elsewhere does no harm.
+        // The limiter is consistent after every statement, so a poisoned lock does no harm.
         self.rate_limiter.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -34,7 +34,8 @@ impl Client {
         Ok(Database { id, name, sources: rules.iter().map(source).collect() })
     }
 
-    /// An empty list is `null` or missing here, and a database that was just deleted has none.
+    /// Fetches a list that has no pages. A `null` or missing list counts as empty, and so does a
+    /// 404, which means that the database was just deleted.
     async fn list_without_pages(&self, segments: &[&str], key: &str) -> Result<Vec<Value>> {
         let request = ApiRequest::get(segments, SCOPE);
         let (status, mut response) = match self.connection.json(&request).await {

@@ -1,5 +1,5 @@
-//! Lists of droplets. Whatever changes something needs all of them with their tags, while watching
-//! shows what can be read.
+//! Lists droplets. Operations need every droplet with its tags, so they fail on an incomplete list,
+//! while watching shows whatever can be read.
 
 use futures::future;
 use serde_json::Value;
@@ -14,8 +14,8 @@ pub fn droplets_request() -> ApiRequest {
 }
 
 impl Client {
-    /// Returns all droplets as JSON, and the error if those with a GPU are missing. Only a list by
-    /// tag has both kinds.
+    /// Returns all droplets as JSON, and the error if listing the GPU droplets failed. The API
+    /// lists GPU droplets separately, unless the request filters by tag.
     pub(super) async fn account_documents(&self) -> Result<(Vec<Value>, Option<CloudError>)> {
         let list = async |request| self.documents(&request, "droplets", PER_PAGE).await;
         let (items, gpus) =

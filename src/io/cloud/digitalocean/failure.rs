@@ -32,7 +32,7 @@ pub fn error(
 }
 
 impl FailedRequest {
-    /// Returns the meaning of an error response.
+    /// Classifies an error response by its status and its body.
     pub fn from_response(
         request: &ApiRequest,
         status: u16,
@@ -117,7 +117,6 @@ enum Format {
     Other,
 }
 
-/// The body of an error response.
 struct Body {
     format: Format,
     message: String,

@@ -33,7 +33,8 @@ impl Client {
         })
     }
 
-    /// Returns no names unless all are known. The scope for reading them is optional.
+    /// Returns the domains of a load balancer's certificates, or none unless all are known. The
+    /// token may lack the optional scope for reading certificates.
     async fn certificate_names(&self, balancer: &LoadBalancer) -> Vec<String> {
         let mut names = Vec::new();
         for id in self.balancer_details(&balancer.id).certificate_ids {

@@ -22,15 +22,15 @@ use crate::io::cloud::error::NO_REQUEST;
 use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind};
 use crate::model::cluster::format_duration;
 
-/// A page of 200 droplets has about 1 MB.
+/// The largest response that is read. For comparison, a page of 200 droplets has about 1 MB.
 const MAX_BODY_BYTES: usize = 8 << 20;
 const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Servers close idle connections later than this, so no request is written to a connection that is
-/// being closed.
+/// How long an idle connection is kept. Servers wait longer, so no request is written to a
+/// connection that the server is closing.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Connections to the server.
+/// The pool of connections to the API, which is replaced when a connection fails.
 pub struct Http {
     create_client: Box<dyn Fn() -> reqwest::Result<reqwest::Client> + Send + Sync>,
     client: Mutex<Arc<reqwest::Client>>,
@@ -75,7 +75,7 @@ impl Headers {
     }
 }
 
-/// The API sends seconds; a proxy may send a date.
+/// Parses `Retry-After`, in which the API sends seconds and a proxy may send a date.
 fn parse_retry_after(text: &str, now: Timestamp) -> Option<Duration> {
     if let Ok(seconds) = text.parse() {
         return Some(Duration::from_secs(seconds));
@@ -149,8 +149,8 @@ impl Http {
     }
 }
 
-/// Requests that the server refuses without processing them are sent again, which is the default of
-/// `reqwest`.
+/// Configures the HTTP client for the API. By default, `reqwest` resends a request that the server
+/// has refused without processing it.
 fn client_builder(url: &ApiUrl, timeout: Duration) -> ClientBuilder {
     // A dead connection is noticed after a third of the timeout.
     let ping_interval = timeout / 6;

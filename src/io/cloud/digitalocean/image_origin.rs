@@ -9,7 +9,7 @@ use crate::model::cluster::DropletId;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ImageOrigin {
     pub distribution: Option<String>,
-    /// Whether the user has uploaded it.
+    /// Whether the user has uploaded the image.
     pub is_custom: bool,
 }
 

@@ -11,7 +11,7 @@ use crate::model::cluster::InvoiceItem;
 const SCOPE: &str = "billing:read";
 
 pub(crate) struct Invoice {
-    /// In US dollars, if known.
+    /// The total in US dollars, if it is known.
     pub total: Option<f64>,
     pub items: Vec<InvoiceItem>,
 }
@@ -49,7 +49,7 @@ impl Client {
     }
 }
 
-/// Returns `None` unless each invoice has a readable amount.
+/// Adds up the amounts of invoices. Returns `None` if any amount is unreadable.
 fn total_amount(summaries: &[Value]) -> Option<f64> {
     let mut total = 0.0;
     for summary in summaries {

@@ -15,7 +15,7 @@ pub type TokenSource = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
 #[derive(Clone)]
 pub struct ClientOptions {
     pub api_url: ApiUrl,
-    /// The token, which is sent to this address only.
+    /// The token, which is only ever sent to `api_url`.
     pub token: SecretString,
     /// Returns the token again after the server has rejected it.
     pub token_source: Option<TokenSource>,

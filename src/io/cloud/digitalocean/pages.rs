@@ -10,13 +10,13 @@ use serde_json::Value;
 use super::connection::Connection;
 use crate::io::cloud::{ApiRequest, Result};
 
-/// More pages than any account has.
+/// The page limit, which stops a list that never ends. No account has this many pages.
 const MAX_PAGES: u32 = 500;
 
-/// The pages of a long list that are requested in parallel.
+/// How many pages of a long list are requested in parallel.
 const PARALLEL_PAGES: u32 = 8;
 
-/// How often a list is read that gets shorter meanwhile.
+/// How many times a list is read at most if it shrinks while its pages are fetched.
 const MAX_READS: u32 = 3;
 
 /// Returns all items of a list, which the response has under `key`.
@@ -30,8 +30,8 @@ pub async fn fetch_all(
     loop {
         let Listing { items, got_shorter, .. } =
             fetch_once(connection, request, key, per_page).await?;
-        // When an item disappears, the first item of the next page moves to a page that was already
-        // read.
+        // A list that has shrunk is read again: when an item disappears, the first item of the next
+        // page moves to a page that was already read.
         if !got_shorter || reads == MAX_READS {
             return Ok(items);
         }
@@ -39,7 +39,7 @@ pub async fn fetch_all(
     }
 }
 
-/// The pages of a list that have been read so far.
+/// The items of a list that have been read so far.
 #[derive(Default)]
 struct Listing {
     items: Vec<Value>,

@@ -1,5 +1,5 @@
-//! Lets a command wait until the token has requests again, and say so. It also learns of each
-//! request, so that it can tell when the API is slow.
+//! Lets a command wait for the token's rate limit instead of failing, and announce the wait. The
+//! command is also notified of each request, so that it can report a slow API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,18 +8,18 @@ use tokio::time::Instant;
 
 use super::{Client, RetryPolicy};
 
-/// The limit for a minute is over after this time at the latest.
+/// The longest wait for the per-minute rate limit: one minute and some margin.
 const LONGEST_WAIT: Duration = Duration::from_secs(62);
 
-/// Shorter waits, or extensions of a wait, are not announced.
+/// A wait, or the extension of one, is only announced if it is longer than this.
 const NOTICEABLE: Duration = Duration::from_secs(2);
 
 /// Tells the user what requests wait for.
 pub(crate) trait WaitListener: Send + Sync {
-    /// Requests will wait this long for the token's limit.
+    /// Reports that requests will wait this long for the token's rate limit.
     fn wait_for_limit(&self, wait: Duration);
 
-    /// A request has started. It has ended, with all its retries, when the result is dropped.
+    /// Reports the start of a request. Dropping the result reports its end, after all retries.
     fn start_request(&self) -> Box<dyn Send>;
 }
 
@@ -29,7 +29,7 @@ impl Client {
         self.connection.set_patience(Some(listener));
     }
 
-    /// Lets requests fail again. A control loop shows that, and retries at its own pace.
+    /// Makes rate-limited requests fail again. A control loop shows the error and retries later.
     pub(crate) fn stop_waiting_for_limits(&self) {
         self.connection.set_patience(None);
     }

@@ -12,7 +12,7 @@ use crate::io::cloud::authorities::describe_unreadable_file;
 const PROXY_VARIABLES: [[&str; 2]; 2] =
     [["HTTPS_PROXY", "https_proxy"], ["ALL_PROXY", "all_proxy"]];
 
-/// macOS ignores `SSL_CERT_FILE`.
+/// Advice for an unknown certificate authority. It differs on macOS, which ignores `SSL_CERT_FILE`.
 const TRUST_ADVICE: &str = if cfg!(target_os = "macos") {
     "Add its authority to the keychain, and trust it there"
 } else {
@@ -25,7 +25,7 @@ enum Route {
     InvalidProxy {
         variable: &'static str,
     },
-    /// The address is missing if it could be part of a password.
+    /// The connection uses a proxy. `address` is `None` if it could contain part of a password.
     Proxy {
         variable: &'static str,
         address: Option<String>,

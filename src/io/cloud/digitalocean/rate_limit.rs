@@ -11,8 +11,8 @@ use crate::io::cloud::{ApiRequest, Usage};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const MINUTE: Duration = Duration::from_secs(60);
-/// The server counts requests when they arrive, so two of different minutes here can arrive in the
-/// same minute there.
+/// Extra time for which a request counts towards a limit. The server counts requests when they
+/// arrive, so two that are sent a minute apart can arrive within the same minute.
 const MARGIN: Duration = Duration::from_secs(2);
 /// The minute's limit is 5% of the hour's, which can be raised for a token.
 const HOUR_LIMIT_PER_MINUTE_LIMIT: u32 = 20;
@@ -23,7 +23,8 @@ const DEFAULT_PAUSE: Duration = Duration::from_secs(60);
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 impl ApiRequest {
-    /// SSH keys allow 10 requests a minute. Their responses say nothing about the token's limits.
+    /// Returns true for requests for SSH keys, which have a separate limit of 10 a minute. Their
+    /// responses say nothing about the token's limits.
     pub(crate) fn has_own_rate_limit(&self) -> bool {
         self.segments.iter().take(2).eq(["account", "keys"])
     }
@@ -34,14 +35,14 @@ pub enum Priority {
     /// Metrics: they leave a fifth of the minute's and 2% of the hour's requests to scaling
     /// operations.
     Low,
-    /// Everything else.
+    /// Any request that is not for metrics.
     Normal,
 }
 
 /// The decision whether a request may be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
-    /// Send it now. It has been counted.
+    /// The request may be sent now, and has been counted.
     Send,
     /// The minute's limit is reached: try again after this time.
     MinuteFull(Duration),
@@ -184,10 +185,10 @@ impl RateLimiter {
         if resume_at > now { Some(resume_at.saturating_sub(now)) } else { None }
     }
 
-    /// Estimates how many requests other programs have sent in the last minute. The API only tells
-    /// how many they have sent in the hour, and when the first of those was. So this is exact
-    /// within a minute of that one. Later, it assumes that they were either spread evenly, or that
-    /// each earlier minute had half of its limit, which is where read-only commands stop.
+    /// Estimates how many requests other programs have sent in the last minute. The API only
+    /// reports their number in the last hour, and when the oldest was sent. The estimate is exact
+    /// for a minute after that request. Later it is the larger of two guesses: the requests were
+    /// spread evenly, or each earlier minute used half of its limit, where read-only commands stop.
     pub fn others_this_minute(&self, now: Duration) -> u32 {
         let age = HOUR.saturating_sub(self.others_expire_at.saturating_sub(now));
         let earlier_minutes =
@@ -200,7 +201,8 @@ impl RateLimiter {
         if_spread_evenly.max(if_at_half_limit)
     }
 
-    /// The default rises with the hour's limit. Any other value was chosen on purpose.
+    /// Returns the per-minute limit. The default rises with the hourly limit, but a value that was
+    /// configured stays as it is.
     fn minute_limit(&self) -> u32 {
         let limit = self.configured_minute_limit;
         let is_default = limit == Usage::default().minute_limit;

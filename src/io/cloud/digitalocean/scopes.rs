@@ -15,7 +15,7 @@ const NO_DROPLET: u64 = 9_007_199_254_740_991;
 const NO_LOAD_BALANCER: &str = "00000000-0000-4000-8000-000000000000";
 const NO_TAG: &str = "dropscale:scope-check";
 
-/// What the requests for a number of scopes have shown.
+/// The result of checking which scopes the token has.
 #[derive(Debug, Default)]
 pub(crate) struct ScopeCheck {
     pub missing: Vec<&'static str>,
@@ -73,8 +73,8 @@ impl Client {
         check
     }
 
-    /// A request is also denied if its prerequisite is missing. Then the denial does not prove
-    /// that its own scope is missing.
+    /// Removes the scopes that may only seem to be missing. The API also denies a request if the
+    /// token lacks another scope that the request depends on.
     fn forget_unproven_scopes(check: &mut ScopeCheck) {
         for (scope, prerequisite) in [
             ("droplet:create", "image:read"),
@@ -87,7 +87,7 @@ impl Client {
         }
     }
 
-    /// Without this scope, the API lists droplets as if they had no volumes.
+    /// Checks for `block_storage:read`, without which droplets seem to have no volumes.
     pub(crate) async fn check_volume_scope(&self) -> Result<()> {
         let request = ApiRequest::get(&["volumes"], "block_storage:read").with("per_page", 1);
         match self.connection.execute(&request).await {

@@ -29,7 +29,7 @@ impl Client {
         Ok(listing)
     }
 
-    /// Fails if a template has no image, since that could be any.
+    /// Returns the image of each Autoscale Pool. Fails if one is unknown, since it could be any.
     pub(super) async fn list_pool_images(&self) -> Result<Vec<String>> {
         let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
         let pools = self.documents(&request, "autoscale_pools", PER_PAGE).await?;

@@ -18,10 +18,10 @@ const SETTLE_BILL: &str =
 const ASK_SUPPORT: &str =
     "Look for a notice in the control panel, or ask https://cloudsupport.digitalocean.com";
 
-/// The request of an error that has kept the client from being created.
+/// The placeholder for `CloudError::request` if the client could not even be created.
 pub(super) const NO_REQUEST: &str = "no request";
 
-/// Errors do not know where their token came from, but the program only ever has one source.
+/// The advice for a rejected token, which depends on the token's source. A process only has one.
 static TOKEN_ADVICE: OnceLock<String> = OnceLock::new();
 
 /// Replaces the advice after a rejected token, for the rest of this process.
@@ -130,7 +130,7 @@ impl CloudError {
         if self.status.is_none() { Reason::Standard } else { Reason::of(&self.message) }
     }
 
-    /// Returns true if the text for its kind leaves out something that DigitalOcean has said.
+    /// Returns true if DigitalOcean's message adds something to the standard text for this kind.
     fn has_further_reason(&self) -> bool {
         use CloudErrorKind::{InvalidToken, MissingScope, NotFound, RateLimited};
         matches!(self.kind, InvalidToken | MissingScope { .. } | NotFound | RateLimited { .. })

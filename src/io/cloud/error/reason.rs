@@ -72,7 +72,7 @@ impl Reason {
         Self::Other
     }
 
-    /// Returns true if neither waiting nor another token helps.
+    /// Returns true if the whole account is blocked, so that neither waiting nor a new token helps.
     pub fn blocks_account(self) -> bool {
         matches!(self, Self::Billing | Self::LockedAccount)
     }

@@ -86,7 +86,7 @@ struct Size {
     price_monthly: Option<f64>,
 }
 
-/// Such images are public, and have names such as `LEMP on Ubuntu 24.04`.
+/// Recognises Marketplace images, which are public and have names such as `LEMP on Ubuntu 24.04`.
 fn is_from_marketplace(image: &Value) -> bool {
     let is_application = image["type"] == "snapshot"
         || image["name"].as_str().is_some_and(|name| name.contains(" on "));

@@ -51,7 +51,7 @@ fn parse_limits(config: &Value) -> Option<(usize, usize)> {
     Some((fixed, fixed))
 }
 
-/// A setting that does not apply to the kind of pool may be 0.
+/// Parses a droplet count. The API may send 0 for a setting that does not apply to the pool.
 fn parse_count(value: &Value) -> Option<usize> {
     match to_integer(value)? {
         0 => None,

@@ -19,7 +19,7 @@ pub struct LoadBalancer {
     created_at: Option<Timestamp>,
     #[serde(default, deserialize_with = "optional")]
     ip: Option<String>,
-    // A global load balancer has none.
+    // A global load balancer has no region.
     #[serde(default, deserialize_with = "optional")]
     region: Value,
     #[serde(default, deserialize_with = "optional")]
@@ -48,7 +48,7 @@ pub struct LoadBalancer {
     http_idle_timeout_seconds: Option<u64>,
     #[serde(default, deserialize_with = "optional")]
     size_unit: Option<u32>,
-    /// Older load balancers have this instead.
+    /// A name such as `lb-large`, which older load balancers have instead of `size_unit`.
     #[serde(default, deserialize_with = "optional")]
     size: String,
 }
@@ -102,8 +102,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Returns true if its HTTP metrics count the requests of visitors. If those pass through
-    /// encrypted, it only counts the redirects of port 80.
+    /// Returns true if the load balancer's HTTP metrics count the requests of visitors. If HTTPS
+    /// passes through encrypted, they only count the redirects on port 80.
     fn forwards_http(&self) -> bool {
         let rules = &self.forwarding_rules;
         if self.is_network() {
@@ -116,7 +116,7 @@ impl LoadBalancer {
         rules.is_empty() || rules.iter().any(ForwardingRule::reads_http)
     }
 
-    /// Returns true if it counts requests that reach the droplets, whatever else passes through.
+    /// Returns true if the HTTP metrics count any of the requests that reach the droplets.
     fn counts_some_requests(&self) -> bool {
         let reaches_droplets = |rule: &ForwardingRule| {
             let is_redirect = self.redirect_http_to_https && rule.entry_port == Some(80);
@@ -170,7 +170,7 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
     }
 }
 
-/// What the released type of a load balancer has no field for.
+/// Details of a load balancer for which the public `LoadBalancer` type has no fields.
 #[derive(Clone, Default)]
 pub struct BalancerDetails {
     pub billing: cluster::BalancerBilling,
@@ -214,7 +214,7 @@ impl TryFrom<Certificate> for cluster::Certificate {
     type Error = String;
 
     fn try_from(Certificate { name, not_after, state, kind }: Certificate) -> Result<Self, String> {
-        // Before it is issued, the time can be that of the year 1.
+        // Until a certificate is issued, the API can give it an expiry date in the year 1.
         let expires_at = not_after.filter(|at| *at > Timestamp::UNIX_EPOCH);
         if expires_at.is_none() && !["pending", "error"].contains(&state.as_str()) {
             return Err("it has no expiry date".to_owned());
@@ -261,7 +261,6 @@ impl TryFrom<Firewall> for cluster::Firewall {
     }
 }
 
-/// A size that droplets can have.
 #[derive(Deserialize)]
 pub struct Size {
     slug: String,
@@ -309,7 +308,7 @@ pub struct Image {
     regions: Vec<String>,
     #[serde(default, deserialize_with = "optional_integer")]
     min_disk_size: Option<u64>,
-    /// Only snapshots have it.
+    /// The ID of the droplet that a snapshot was taken of. Other images lack this field.
     #[serde(default, deserialize_with = "optional")]
     resource_id: Value,
 }
@@ -389,14 +388,14 @@ impl TryFrom<Tag> for TagSummary {
 pub struct InvoiceItem {
     #[serde(default, deserialize_with = "optional")]
     product: String,
-    /// Any string, also an empty one.
+    /// The ID of the billed resource. The API can send any string here, even an empty one.
     #[serde(default)]
     resource_id: Value,
     #[serde(default, deserialize_with = "optional")]
     resource_uuid: Option<String>,
     #[serde(default, deserialize_with = "optional")]
     description: String,
-    /// A credit is negative.
+    /// The billed amount, which is negative for a credit.
     #[serde(default)]
     amount: Value,
     #[serde(default, deserialize_with = "optional")]
