@@ -1,5 +1,5 @@
-//! Tells who has written a line: which log it belongs to, and where its program stands on the way of a
-//! request.
+//! Finds out which log a line belongs to, and whether a proxy, a web server or an application has
+//! written it.
 
 use std::net::IpAddr;
 
@@ -9,10 +9,10 @@ use crate::model::log_summary::Layer;
 
 const PROXIES: [&str; 4] = ["nginx", "caddy", "traefik", "haproxy"];
 
-/// Words in the names of programs and files that use a web server's format behind one.
+/// Application servers that write access logs in a web server's format, usually behind a proxy.
 const APPLICATIONS: [&str; 3] = ["gunicorn", "uwsgi", "tomcat"];
 
-/// Such programs that a site can also be named after. In a path, they only count as a whole name.
+/// Application servers whose names are common words. In a path, only a whole name counts.
 const COMMON_WORDS: [&str; 3] = ["puma", "unicorn", "node"];
 
 /// Returns the name of a line's log, and the text of its program. Compose merges the logs of several
@@ -31,8 +31,8 @@ fn split_service(line: &LogLine) -> Option<(&str, &str)> {
         return None;
     }
 
-    // The replicas of a service share its requests. Outside of a command's output, only their number
-    // tells a container from any other word.
+    // Replicas such as `web-1` and `web-2` count as one log. A name without such a suffix only
+    // counts in a command's output, because elsewhere it could be any word.
     let without_number = container.trim_end_matches(|c: char| c.is_ascii_digit());
     let service = match without_number.strip_suffix(['-', '_']) {
         Some(service) => service,
@@ -50,7 +50,8 @@ fn split_service(line: &LogLine) -> Option<(&str, &str)> {
     Some((service, text))
 }
 
-/// A file or a container can have any name, so those only show that a program is an application.
+/// Returns the layer that has logged a request. Users choose the names of files and containers, so
+/// such a name is only trusted as a sign of an application.
 pub(super) fn layer(line: &LogLine, request: &Request) -> Layer {
     match line.short_source() {
         "nginx" if request.has_custom_format => Layer::Proxy,

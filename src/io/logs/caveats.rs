@@ -17,7 +17,7 @@ const FIND_THE_ERRORS: &str = "The other errors can be in a log that was not rea
                                droplet, or the load balancer has not reached a droplet";
 const CHECK_THE_SERVER: &str = "Check the health and the web server";
 
-/// The first requests of a clone that has just joined are counted within this time.
+/// How long the first requests of a new clone can take to show up in the summary.
 const FIRST_LINES_DELAY: Duration = Duration::from_secs(10);
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -27,7 +27,7 @@ impl Caveat {
         Self { level, text: text.into() }
     }
 
-    /// Returns the doubt that sticky sessions cast on a summary.
+    /// Returns a warning if droplets are blamed, since with sticky sessions one visitor may be why.
     pub fn of_sticky_sessions(summary: &Summary) -> Option<Self> {
         let Some(Suspect::Droplets { .. }) = summary.suspect else { return None };
         let text = "Sessions are sticky, so one visitor may be the cause, and not the droplet";
@@ -104,7 +104,7 @@ impl Caveat {
     ) -> Option<Self> {
         let readable = summary.silent.iter().filter(|id| !notices.lacks_lines(**id));
         let mut silent: Vec<_> = readable.filter_map(|id| observation.member(*id)).collect();
-        // Without any request, the note about the shortfall says it all.
+        // If no droplet has requests, the note about the shortfall already explains that.
         let has_none = summary.total.requests == 0;
         if silent.is_empty() || (has_none && summary.gaps.shortfall.is_some()) {
             return None;

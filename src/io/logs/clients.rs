@@ -9,7 +9,7 @@ use crate::model::log_summary::fold;
 /// Parts of the agents of health checks. DigitalOcean does not document its own.
 const CHECKER_WORDS: [&str; 5] = ["health", "check", "digitalocean", "envoy", "haproxy"];
 
-/// The networks from <https://www.cloudflare.com/ips/>, each with the length of its prefix.
+/// Cloudflare's networks, from <https://www.cloudflare.com/ips/>, each with its prefix length.
 const CLOUDFLARE_V4: [([u8; 4], u32); 15] = [
     ([173, 245, 48, 0], 20),
     ([103, 21, 244, 0], 22),
@@ -28,7 +28,7 @@ const CLOUDFLARE_V4: [([u8; 4], u32); 15] = [
     ([131, 0, 72, 0], 22),
 ];
 
-/// Of the IPv6 networks, only the first 32 bits matter.
+/// The first 32 bits of Cloudflare's IPv6 networks, each with the length of its prefix.
 const CLOUDFLARE_V6: [([u8; 4], u32); 7] = [
     ([0x24, 0x00, 0xcb, 0x00], 32),
     ([0x26, 0x06, 0x47, 0x00], 32),
@@ -39,19 +39,18 @@ const CLOUDFLARE_V6: [([u8; 4], u32); 7] = [
     ([0x2c, 0x0f, 0xf2, 0x48], 32),
 ];
 
-/// Who has sent a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sender {
     Visitor,
     HealthCheck,
-    /// It has no agent, which only marks a health check if the log has the agents of visitors.
+    /// The request has no agent, which suggests a health check if the log records agents.
     Unsure,
 }
 
 /// The public address that a request has come from.
 pub(super) struct ClientAddress {
     pub address: IpAddr,
-    /// Whether it names yet another address as the source.
+    /// Whether the request was forwarded for another public address, as a proxy would do.
     pub forwards: bool,
 }
 
@@ -83,7 +82,7 @@ impl BalancerTraits {
             return Sender::HealthCheck;
         }
 
-        // Everybody requests the front page, so it takes a sign that this is no visitor.
+        // Visitors request the front page too, so a health check needs further evidence.
         let Some(agent) = agent.map(str::to_lowercase) else { return Sender::Visitor };
         if self.public_hops(request).next().is_some() {
             Sender::Visitor
@@ -96,8 +95,8 @@ impl BalancerTraits {
         }
     }
 
-    /// A visitor can forge all forwarded addresses but the last, so the search starts at the end.
-    /// Cloudflare adds its own client in the same way as the load balancer.
+    /// Returns the last public address in the forwarding chain, because a visitor can forge the
+    /// earlier ones. Cloudflare is skipped, since it appends its client as the load balancer does.
     pub fn client_address(&self, request: &Request) -> Option<ClientAddress> {
         let mut hops = self.public_hops(request).filter(|address| !is_of_cloudflare(*address));
         let address = hops.next()?;

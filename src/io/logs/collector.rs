@@ -18,7 +18,7 @@ use crate::model::cluster::{Droplet, DropletId};
 /// The time between two batches. Each one can redraw a whole screen.
 const BATCH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Readers block when this many reports are queued.
+/// How many reports can be queued before the readers have to wait.
 const MAX_REPORTS: usize = 1024;
 
 /// New lines and notices.
@@ -27,7 +27,7 @@ pub struct LogBatch {
     /// The lines, the oldest first. Those of a slow droplet can be older than the last batch.
     pub lines: Vec<LogLine>,
     pub notices: Vec<(Arc<LogOrigin>, LogNotice)>,
-    /// The number of droplets whose past is still missing.
+    /// The number of droplets that have not sent their existing lines yet.
     pub pending: usize,
     /// The number of droplets beyond [`super::MAX_DROPLETS`].
     pub left_out: usize,
@@ -58,7 +58,7 @@ impl DropletLog {
         }
     }
 
-    /// A repeated notice is no news, unless it counts further skipped lines.
+    /// Returns true if a notice differs from the previous one, or counts further skipped lines.
     fn is_news(&self, notice: &LogNotice) -> bool {
         self.last_notice.as_ref() != Some(notice) || matches!(notice, LogNotice::Skipped(_))
     }
@@ -83,10 +83,10 @@ pub struct Collector {
     reports: mpsc::Receiver<(Arc<LogOrigin>, LogReport)>,
     merger: Merger,
     notices: Vec<(Arc<LogOrigin>, LogNotice)>,
-    /// Shared by the sinks of all droplets.
+    /// The logs that were already reported to have no time stamps, shared by all droplets.
     without_times: Arc<Mutex<BTreeSet<String>>>,
     left_out: usize,
-    /// When a droplet last sent its past.
+    /// When a droplet most recently delivered its existing lines.
     last_past_at: Instant,
     /// True until lines were returned, or all droplets have sent their past.
     is_first_batch: bool,
@@ -96,7 +96,7 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// Starts without any droplet. All droplets share the query's lines from the past.
+    /// Creates a collector without droplets. The query's limit of past lines is split among them.
     pub fn new(reader: Arc<dyn LogReader>, query: LogQuery) -> Self {
         let (sender, reports) = mpsc::channel(MAX_REPORTS);
         let mut ticks = interval(BATCH_INTERVAL);
@@ -262,7 +262,7 @@ impl Collector {
         LogBatch { lines, notices: mem::take(&mut self.notices), pending, left_out: self.left_out }
     }
 
-    /// Droplets connect a few at a time. The first batch waits for them, so that it is sorted.
+    /// Returns true while the first batch waits for more droplets, so that it can be sorted.
     fn should_wait_for_past(&self) -> bool {
         if !self.is_first_batch {
             return false;

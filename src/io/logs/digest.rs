@@ -13,7 +13,7 @@ use super::{LogBatch, LogLine, LogNotice, LogOrigin};
 use crate::model::cluster::{DropletId, Health, Observation, Responses};
 use crate::model::log_summary::{BalancerCounts, Expected, LineFacts, RowKey, Summary, Tally};
 
-/// A new clone can take this long to get its first request.
+/// How long after its boot a new clone may still be waiting for its first request.
 const TIME_TO_JOIN: Duration = Duration::from_secs(600);
 
 /// A line, and what it means for the summary.
@@ -28,12 +28,12 @@ pub struct ParsedBatch {
     pub notices: Vec<(Arc<LogOrigin>, LogNotice)>,
     pub pending: usize,
     pub left_out: usize,
-    /// The second before which a log lacks lines, although the batch can have older ones.
+    /// The Unix time from which all logs are complete. The batch can have older lines of some logs.
     complete_since_s: Option<i64>,
 }
 
 impl ParsedBatch {
-    /// Parses a batch in parts, which are small enough to be handled between two keys.
+    /// Parses a batch in parts that are small enough not to delay the response to a key.
     pub(crate) fn parts(batch: LogBatch, rules: LineRules) -> impl Iterator<Item = Self> {
         const MAX_LINES: usize = 10_000;
 
@@ -54,7 +54,7 @@ impl ParsedBatch {
     }
 }
 
-/// What has been read so far.
+/// The requests, errors and notices that were read so far, from which summaries are made.
 #[derive(Default)]
 pub(crate) struct Digest {
     tally: Tally,

@@ -14,7 +14,7 @@ use super::{LogLine, Severity};
 use crate::model::cluster::{LogSource, Observation};
 use crate::model::log_summary::{LineFacts, Outcome, RequestFacts, fold};
 
-/// Strangers try to log in to every droplet all day, and these programs log that as errors.
+/// The names of the SSH server, which logs the constant login attempts of strangers as errors.
 const SSH_SERVER: [&str; 3] = ["sshd", "sshd-session", "sshd-auth"];
 
 /// Lines that all of Python's stack traces have, which would otherwise be the most frequent errors.
@@ -89,7 +89,8 @@ fn hash_path(target: &str) -> u16 {
     u16::from_le_bytes([low, high])
 }
 
-/// Messages also have statuses: of a process that has exited, or of a call to another service.
+/// Returns true if the droplet has served the request. An ordinary message can have a status too,
+/// such as an exit status or that of a call to another service.
 fn is_served(request: &Request, is_error: bool) -> bool {
     if request.has_server_format {
         return true;
@@ -138,7 +139,7 @@ fn is_bare_level(text: &str) -> bool {
     word.is_empty() || names.any(|name| name.eq_ignore_ascii_case(word))
 }
 
-/// Python quotes each line of code with four spaces before it, and that code often names errors.
+/// Recognises a line of a Python stack trace, including quoted code, which often names errors.
 fn is_inside_python_trace(line: &str) -> bool {
     // The traces in a group of exceptions have a margin.
     let text = line.trim_start_matches([' ', '|', '+']).trim_start_matches("Exception Group ");

@@ -21,8 +21,8 @@ pub struct FetchedFinalLogs {
     pub problem: Option<String>,
 }
 
-/// A command that follows its log never ends. Then the result is what it has printed until the
-/// limit.
+/// Fetches the last lines of a droplet's log and of cloud-init's output. If the log command never
+/// ends, the result has what it printed within `limit`.
 pub async fn fetch_final_logs(
     ssh: &Ssh,
     droplet: &Droplet,

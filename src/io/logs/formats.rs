@@ -19,7 +19,7 @@ pub static TIMES: Formats = Formats::new(&[
     ),
     (r"\b(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4}),? {clock}", "5.12.2026, 04:12:45"),
     (r"\b(?<first>\d\d?)[-/](?<middle>\d\d?)[-/](?<last>\d\d),? {clock}", "26/12/05 04:12:45"),
-    // Further into a line, this could be the end of an IP address.
+    // Only at the start of a line, because later it could be the end of an IP address.
     (r"^(?<first>\d\d?)\.(?<middle>\d\d?)\.(?<last>\d\d),? {clock}", "05.12.26 04:12:45"),
     (r"\b(?<day>\d\d?)[-/]{month}[-/](?<year>\d\d) {clock}", "05-Dec-26 04:12:45"),
     (r"\b{month} (?<day>\d\d?),? (?<year>\d{4}),? {clock}", "Dec 05, 2026 4:12:45 AM"),
@@ -55,7 +55,7 @@ pub static TIME_KEYS: Formats = Formats::new(&[
     (r#""(?:date|StartUTC|start_time|logged_at|msec)": ?"?"#, r#"{"msg":"a \" {","date":""#),
 ]);
 
-/// Stated levels. The first one in a line counts. Each example is a warning.
+/// Patterns for an explicit log level. The first one in a line counts. Each example is a warning.
 pub static LEVELS: Formats = Formats::new(&[
     (r#"^(?:[^"]*?[^\w/"=?-])??({LEVEL})\b"#, "error-mailer WRN sending failed"),
     (r#"^[^"]*?[\[<](?:\w*:)?((?i:{LEVEL})) *[\]>]"#, "[ssl:warn] handshake failed"),

@@ -3,13 +3,13 @@
 
 use super::request::read_request;
 
-/// Longer lines are cut off.
+/// The most characters of a line that are kept.
 pub const MAX_LINE_CHARS: usize = 4000;
 
 /// The lengths to which long words are cut, until the line fits.
 const WORD_LIMITS: [usize; 3] = [2000, 400, 80];
 
-/// The longest escape sequence, which is `\u00e9`.
+/// The length of the longest escape sequence, such as `\u00e9`.
 const ESCAPE_BYTES: usize = 6;
 
 /// What can be kept of a long line.
@@ -45,7 +45,7 @@ pub fn shorten(line: &str) -> LongLine {
     }
 }
 
-/// Keeps the character that ends the word and splits no escape sequence, so that quotes still match.
+/// Shortens a word. Its closing space or quote stays and no escape is split, so quotes still match.
 fn cut_word(word: &str, limit: usize) -> String {
     let content = word.trim_end_matches([' ', '"']);
     let mut start = first_chars(content, limit);

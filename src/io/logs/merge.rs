@@ -15,7 +15,7 @@ pub const MERGE_DELAY: Duration = Duration::from_secs(1);
 /// A time stamp, and a number that keeps lines with the same one in their order.
 type MergeKey = (Timestamp, u64);
 
-/// The lines that wait.
+/// Holds lines back for a moment, so that those of all droplets can be sorted by time.
 #[derive(Default)]
 pub struct Merger {
     lines: BTreeMap<MergeKey, LogLine>,
@@ -24,7 +24,6 @@ pub struct Merger {
 }
 
 impl Merger {
-    /// Adds a line that has just arrived.
     pub fn add(&mut self, line: LogLine) {
         self.count += 1;
         self.arrivals.push_back((Instant::now(), (line.at, self.count)));

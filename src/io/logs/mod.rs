@@ -64,18 +64,18 @@ pub const MAX_DROPLETS: usize = crate::io::ssh::MAX_STREAMS;
 /// The most new lines of one droplet in a second.
 pub const MAX_LINES_PER_SECOND: usize = 1000;
 
-/// The lines to read.
+/// A description of which lines to read from each droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogQuery {
-    /// Where they are.
+    /// The systemd journal, files or command that the lines come from.
     pub source: LogSource,
-    /// The time of the oldest one.
+    /// The time of the oldest line to read.
     pub since: Timestamp,
-    /// Where they end.
+    /// The point at which reading stops.
     pub end: LogEnd,
-    /// A text in lower case that they contain. Empty for all lines.
+    /// A text in lower case that each line must contain. Empty for all lines.
     pub grep: String,
-    /// The most lines from the past. The newest ones are kept.
+    /// How many existing lines are read at most. The newest ones are kept.
     pub max_past_lines: usize,
 }
 
@@ -100,7 +100,7 @@ pub enum LogEnd {
 /// The droplet that a line comes from.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogOrigin {
-    /// Its name, safe to print.
+    /// The droplet's name, safe to print.
     pub name: String,
     pub id: DropletId,
 }
@@ -115,13 +115,13 @@ impl LogOrigin {
 /// A line of a log. Its colours are dropped, and other control characters are escaped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
-    /// Its time stamp, or else the time of its arrival.
+    /// The line's time stamp, or else the time of its arrival.
     pub at: Timestamp,
     /// The droplet.
     pub origin: Arc<LogOrigin>,
     /// The program or file, if known.
     pub source: String,
-    /// Whether it reports a problem.
+    /// Whether the line reports an error, a warning or no problem.
     pub severity: Severity,
     pub text: String,
 }
@@ -144,7 +144,7 @@ pub enum LogReport {
     /// The lines that existed at the time of the connection, the oldest first.
     Past(Vec<LogLine>),
     Line(LogLine),
-    /// Anything else.
+    /// A message about the log itself, such as why lines are missing.
     Notice(LogNotice),
 }
 
@@ -154,7 +154,7 @@ pub struct LogSink {
     /// The droplet.
     pub origin: Arc<LogOrigin>,
     reports: mpsc::Sender<(Arc<LogOrigin>, LogReport)>,
-    /// The sources that were reported to have no times. All droplets share it.
+    /// The logs that were already reported to have no time stamps, shared by all droplets.
     without_times: Arc<Mutex<BTreeSet<String>>>,
 }
 

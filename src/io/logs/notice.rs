@@ -19,18 +19,18 @@ pub enum LogNotice {
     JournalDenied,
     /// A message of the program that reads the log.
     Message(String),
-    /// That program has ended with this exit code.
+    /// The program that reads the log has ended with this exit code.
     Exited(i32),
-    /// The past has more than this many lines.
+    /// The period has more lines than were read. The number is how many were read.
     Truncated(usize),
-    /// This many lines came too quickly.
+    /// The number of new lines that were skipped because they arrived too quickly.
     Skipped(usize),
     /// The droplet has left the cluster.
     Removed,
 }
 
-/// These start the messages that are meant for the summary, and are not shown. Variants of their own
-/// would change the public type.
+/// The prefix of an internal message for the summary, like `BEGINS_AT`. Users never see either.
+/// They are messages because a new variant would change the public `LogNotice` type.
 const COMPLETE_SINCE: &str = "the log is complete since second ";
 const BEGINS_AT: &str = "the log begins at second ";
 

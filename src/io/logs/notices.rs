@@ -12,7 +12,7 @@ use crate::model::cluster::{DropletId, short_list};
 use crate::model::findings::Level;
 use crate::util::sort::Sort;
 
-/// Removed droplets would add up while the page is open for days.
+/// How many removed droplets keep their notice. They would pile up while the page is open for days.
 const MAX_REMOVED: usize = 3;
 
 /// The most messages of one droplet. They have different causes, so one does not replace another.
@@ -30,7 +30,7 @@ pub struct Notices {
     all: Vec<(Arc<LogOrigin>, LogNotice)>,
     /// The number of droplets that are not read, because there are too many.
     pub left_out: usize,
-    /// When the main log of a droplet begins, if no older file was found.
+    /// The time at which each droplet's main log starts, if no older file was found.
     pub(super) beginnings: BTreeMap<DropletId, Timestamp>,
 }
 
@@ -123,7 +123,6 @@ fn add_skipped(sum: &mut LogNotice, other: &LogNotice) {
     }
 }
 
-/// A notice, and the droplets that have it.
 struct Group<'a> {
     notice: LogNotice,
     names: Vec<&'a str>,

@@ -23,13 +23,13 @@ use crate::model::cluster::{LogSource, elapsed};
 use crate::util::text::{escape, is_plain_ascii};
 use crate::util::zone::split_offset;
 
-/// A line without a time continues one that arrived at most this long ago, as in a stack trace.
+/// How long after a line with a time stamp further lines can continue it, as in a stack trace.
 const CONTINUATION: Duration = Duration::from_secs(1);
 
-/// A time stamp that is further in the future is not the time of its line.
+/// How far in the future a time stamp may be and still count as the time of its line.
 const MAX_AHEAD: Duration = Duration::from_secs(60);
 
-/// Time zones differ by multiples of this. A program writes a line within the delay.
+/// The step by which time zones differ: half an hour.
 const ZONE_STEP_S: i64 = 1800;
 const WRITE_DELAY_S: i64 = 300;
 
@@ -64,7 +64,7 @@ pub struct LineParser {
     has_times: BTreeMap<String, bool>,
     /// The log whose older lines the script has left out, until its first line arrives.
     cut_log: Option<String>,
-    /// What has turned out while a line was parsed.
+    /// Notices that came up during parsing and have not been taken yet.
     notices: Vec<LogNotice>,
     /// The logs that lack their older lines.
     pub cuts: Vec<Cut>,
@@ -91,7 +91,7 @@ struct JournalFields<'a> {
 }
 
 impl LineParser {
-    /// Starts with the first line of the script: seconds, time zone and nanoseconds.
+    /// Creates a parser from the script's first line: the droplet's seconds, zone and nanoseconds.
     pub fn new(source: LogSource, origin: Arc<LogOrigin>, first_line: &str) -> Option<Self> {
         let (second, rest) = first_line.split_once(' ')?;
         let (zone, nanosecond) = split_offset(rest)?;
@@ -241,8 +241,8 @@ impl LineParser {
         Some(message(&text))
     }
 
-    /// Returns the zone in which the last line of a file has the time of its last change, unless it
-    /// is that of the droplet.
+    /// Infers a file's time zone by comparing its last line with its modification time. Returns
+    /// `None` if the droplet's own zone fits, or if no real zone does.
     fn other_zone(&self, line: &str, changed_s: i64) -> Option<Offset> {
         let ahead_s = self.second_in(line, self.zone)?.checked_sub(changed_s)?;
         let steps = ahead_s.checked_add(WRITE_DELAY_S)?.div_euclid(ZONE_STEP_S);
@@ -305,7 +305,7 @@ impl LineParser {
         };
         let severity = match stock {
             Some((_, status)) => Severity::of_stock_line(text, status),
-            // Docker and syslog give each line of a stack trace a time, so only its content tells.
+            // Docker and syslog add a time to each line of a trace, so that is left out here.
             None if is_inside_trace(content) => Severity::Info,
             None => Severity::of_text(text),
         };
@@ -323,7 +323,7 @@ impl LineParser {
         self.line(at, source, severity, &content)
     }
 
-    /// Makes sure that the summary can count a long request, or says that it cannot.
+    /// Shortens a long request so that its status survives, or adds a notice if that is impossible.
     fn keep_status<'a>(&mut self, text: &'a str) -> Cow<'a, str> {
         if self.purpose != Purpose::Summary || text.len() <= MAX_LINE_CHARS {
             return text.into();
@@ -338,7 +338,7 @@ impl LineParser {
         text.into()
     }
 
-    /// A line without a time continues the last one that had a time, unless it comes too late.
+    /// Returns the time of the last line that had one, if this line arrived soon enough after it.
     fn time_of_continued_line(&mut self, arrival: Instant) -> Option<Timestamp> {
         let previous = self.previous?;
         if arrival - previous.arrival >= CONTINUATION {
@@ -359,7 +359,7 @@ impl LineParser {
     }
 }
 
-/// A format of one's own can have the time anywhere. Without it, an old request would look new.
+/// Finds the time anywhere in a custom access log format, so that old requests don't look new.
 fn request_time(line: &str) -> Option<Timestamp> {
     let at = find_time_after('[', line)?;
     let request = read_request(line)?;
@@ -381,8 +381,8 @@ fn is_real_zone(zone: Offset) -> bool {
     }
 }
 
-/// The journal writes a text with control characters as a list of bytes, and a repeated field as a
-/// list of values.
+/// Returns a field of the systemd journal as text. The journal writes a text with control
+/// characters as a list of bytes, and a repeated field as a list of values.
 fn field_text(value: &Value) -> Cow<'_, str> {
     match value.as_array().map(Vec::as_slice) {
         Some(bytes @ [Value::Number(_), ..]) => {

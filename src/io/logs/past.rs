@@ -14,17 +14,17 @@ const ERRORS_ARE_CUT: &str = "only the newest lines of the error logs were read"
 
 /// A log that lacks its older lines, because it is too long or its rotated file was not read.
 pub struct Cut {
-    /// The end of its path.
+    /// The end of the log's path.
     pub log: String,
     pub complete_since_s: i64,
-    /// Whether no older file was found, so that the log may also be new. That only earns a note,
-    /// because a new clone would otherwise shorten the period of all droplets.
+    /// Whether no older file was found, so that the log may simply be new. Such a cut only adds a
+    /// note, because a new clone would otherwise shorten the period for all droplets.
     pub is_beginning: bool,
 }
 
 impl Cut {
-    /// Returns true if the log has a good part of the droplet's requests. The cut of a small site's log
-    /// must not shorten the period, in which an outage of the main site could then be missing.
+    /// Returns true if the log has at least a third of the droplet's requests. A cut in a small
+    /// site's log must not shorten the period, which could hide an outage of the main site.
     fn is_of_main_log(&self, lines: &[LogLine]) -> bool {
         let later = lines.iter().filter(|line| line.at.as_second() >= self.complete_since_s);
         let of_files =
@@ -36,7 +36,7 @@ impl Cut {
     /// Returns true if the older lines were read as a log of their own, such as `access.1.log` or
     /// `old/access.log.1`. Such a log starts with the same word, and ends where this one begins.
     fn has_predecessor(&self, lines: &[LogLine]) -> bool {
-        /// A server writes to a rotated file for a moment after it has opened the new one.
+        /// How long a server may still write to a rotated file after it has opened the new one.
         const OVERLAP_S: i64 = 5;
 
         let mut last_seconds = BTreeMap::new();
@@ -114,7 +114,7 @@ impl PastLines {
         self.are_errors_cut |= drain_oldest(&mut self.errors, max_error_lines(query)).len() > 0;
     }
 
-    /// Several files arrive one after another, so the last lines are not always the newest.
+    /// Keeps the newest lines by time stamp. Files arrive one by one, so arrival order won't do.
     fn keep_newest(&mut self, count: usize) {
         let dropped = drain_oldest(&mut self.lines, count);
         if self.has_web_logs {

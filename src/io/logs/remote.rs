@@ -17,7 +17,7 @@ impl LogReader for Ssh {
     }
 }
 
-/// Also reads rotated files, and the logs of web servers unless the query names a source.
+/// A reader for the summary, which adds rotated files and, by default, the logs of web servers.
 pub(crate) struct SummaryReader(pub Ssh);
 
 impl LogReader for SummaryReader {
@@ -35,7 +35,7 @@ async fn read_with_retries(
 ) {
     let is_clone = droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
     if is_clone {
-        // Earlier lines came with its snapshot.
+        // Lines from before the clone's creation were copied with its snapshot.
         query.since = query.since.max(droplet.created_at);
     }
 
@@ -48,7 +48,7 @@ async fn read_with_retries(
 
         let has_failed = end.is_failure();
 
-        // A query with an end gets one attempt, and only its failure is news.
+        // A query with an end gets one attempt, whose end is only reported if it has failed.
         if query.end != LogEnd::Never {
             if has_failed {
                 sink.notify(end).await;

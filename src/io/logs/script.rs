@@ -47,7 +47,7 @@ pub fn command(query: &LogQuery) -> String {
 /// Returns the command for a summary. Besides the lines of [`command`], it prints the rotated parts of
 /// named files, or the logs of web servers if no source is named.
 pub fn command_for_summary(query: &LogQuery) -> String {
-    /// The search for a moment in a file can end this far behind it.
+    /// Extra lines to read, because the search for a time in a file can overshoot.
     const SPARE_LINES: usize = 1000;
 
     let lines = past_lines_to_read(query) + 1;
@@ -87,8 +87,8 @@ fn exec_until_input_closes(script: &str) -> String {
     format!("exec {}", join_for_any_shell(&["sh", "-c", &script]))
 }
 
-/// How many lines the final logs of a failed clone have, and the line between the two parts.
-/// `assets/dispatch.sh` has the same.
+/// How many lines of cloud-init's output the final logs of a failed clone have. This constant and
+/// the next two must match `assets/dispatch.sh`.
 pub const CLOUD_INIT_LINES: usize = 20;
 pub const FINAL_LOG_LINES: usize = 100;
 pub const LOG_FOLLOWS: &str = "dropscale-log-follows";
@@ -129,8 +129,8 @@ pub fn past_lines_to_read(query: &LogQuery) -> usize {
     }
 }
 
-/// First prints the end of each file and when it was changed, which together show the time zone of
-/// its program. `before_lines` is a command that finds the files in `$@`.
+/// Returns the script for log files. It first prints each file's end and modification time, which
+/// reveal its time zone. `before_lines` is a command that gets the files in `$@`.
 fn files(paths: &[String], query: &LogQuery, lines: usize, before_lines: &str) -> String {
     let patterns = quote_patterns(paths);
     let print_change_time =
@@ -175,12 +175,12 @@ const CHECK_JOURNAL: &str = "journalctl --version >/dev/null";
 
 struct JournalScript {
     past: String,
-    /// Empty if the query has an end.
+    /// The command that follows new lines. Empty if the query has an end.
     follow: String,
 }
 
-/// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means
-/// together with `--since`.
+/// Returns the commands for the systemd journal. They read old lines backwards, because versions of
+/// `journalctl` disagree on what `--lines` means together with `--since`.
 fn journal(units: &[String], query: &LogQuery, lines: usize) -> JournalScript {
     let units = unit_options(units);
     let read = format!(

@@ -18,7 +18,7 @@ pub enum Severity {
     Error,
 }
 
-/// Words that decide about a line without a level.
+/// Words that give a line its severity if it has no explicit level.
 const WORDS: [(Severity, &[&str]); 3] = [
     (Severity::Info, &["info", "debug", "notice"]),
     (Severity::Warning, &["warn", "warning"]),
@@ -47,7 +47,7 @@ const WORDS: [(Severity, &[&str]); 3] = [
 struct Wrapper {
     #[serde(alias = "MESSAGE")]
     log: String,
-    /// A record with a level of its own is no wrapper.
+    /// The record's own level. A record that has one is an ordinary entry, not a wrapper.
     #[serde(alias = "severity", alias = "lvl", alias = "levelname")]
     level: Option<IgnoredAny>,
 }
@@ -67,7 +67,7 @@ pub(super) fn wrapped_line(text: &str) -> Option<String> {
     Some(wrapped_line(&wrapper.log).unwrap_or(wrapper.log))
 }
 
-/// rsyslog writes control characters as octal numbers.
+/// Restores the tabs and escape characters that rsyslog writes as octal numbers.
 fn decode_rsyslog(text: &str) -> Cow<'_, str> {
     if !text.contains("#0") {
         return text.into();

@@ -22,12 +22,12 @@ pub const PAST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long an endless output may take to start.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why no more is read.
+/// The reason why reading has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamEnd {
     /// The output has ended.
     Closed,
-    /// It continues, but not with lines that were requested.
+    /// The output is still open, but a deadline or the end of the requested lines was reached.
     Open,
 }
 
@@ -81,8 +81,8 @@ impl LogStream<'_> {
         if self.query.end == LogEnd::Never { self.follow().await } else { StreamEnd::Open }
     }
 
-    /// An endless output does not say where its past ends. Returns how long old lines may pause in
-    /// it.
+    /// Returns the pause after which the existing lines count as complete. An output that never
+    /// ends needs one, unless the script marks where they end.
     fn longest_pause(&self) -> Option<Duration> {
         match (self.query.end, &self.query.source) {
             _ if self.parser.is_past_marked() => None,
@@ -204,7 +204,7 @@ impl LogStream<'_> {
     }
 }
 
-/// Says once for each source that its old lines look new.
+/// Warns once about each log without time stamps, whose old lines are shown as new.
 pub async fn report_missing_times(parser: &LineParser, source: &LogSource, sink: &LogSink) {
     let paths: Vec<&str> =
         parser.sources_without_times().filter(|path| sink.note_missing_times(path)).collect();

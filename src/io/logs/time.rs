@@ -9,7 +9,7 @@ use super::formats::{BEFORE_TIME, TIME_KEYS, TIMES, without_colors};
 use super::request::read_stock_line;
 use crate::util::zone::split_zone;
 
-/// What a year of two digits lacks.
+/// The number that is added to a two-digit year.
 const CENTURY: i16 = 2000;
 
 /// Returns the time of a line, and the line without a time stamp at its start. `zone` applies if
@@ -77,7 +77,7 @@ fn parse_time_value(value: &str, now: Timestamp, zone: Offset) -> Option<Timesta
     find_time(text, now, zone).map(|found| found.at)
 }
 
-/// A position in JSON.
+/// Tracks how deeply nested a position in JSON is, and whether it is inside a string.
 #[derive(Default)]
 struct Nesting {
     depth: usize,
@@ -100,7 +100,6 @@ impl Nesting {
     }
 }
 
-/// A time stamp in a text.
 struct FoundTime<'a> {
     at: Timestamp,
     is_at_start: bool,
@@ -135,12 +134,12 @@ fn find_time(text: &str, now: Timestamp, default_offset: Offset) -> Option<Found
     Some(FoundTime { at, is_at_start: before_stamp.is_empty(), after })
 }
 
-/// An abbreviation can stand for several zones. The default zone wins if it is among them.
+/// Returns the zones to try. Of several that an abbreviation can mean, the default zone wins.
 fn possible_zones(named: Vec<TimeZone>, default: TimeZone) -> Vec<TimeZone> {
     if named.is_empty() || named.contains(&default) { vec![default] } else { named }
 }
 
-/// Of several meanings, the nearest counts, so that a fresh line is not dropped as old.
+/// Picks the reading of an ambiguous time that is nearest to now, so that new lines don't look old.
 fn most_likely(candidates: Vec<Timestamp>, now: Timestamp) -> Option<Timestamp> {
     candidates.into_iter().min_by_key(|at| {
         let ahead = at.duration_since(now);

@@ -23,13 +23,13 @@ use super::time::split_time;
 
 pub(crate) const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 
-/// Caddy logs a failed request a second time, with the cause.
+/// The name of the logger with which Caddy logs a failed request a second time, with the cause.
 const CADDY_ERROR: &str = "\"http.log.error";
 
-/// Caddy gives a failed request the level of an error, but no message.
+/// The name of Caddy's access logger. It gives failed requests the level error, but no message.
 const CADDY_ACCESS: &str = "http.log.access";
 
-/// Caddy's handlers log their own calls to the application, such as health checks.
+/// Marks the lines in which Caddy logs its own calls to the application, such as health checks.
 const CADDY_HANDLER: &str = "\"logger\":\"http.handlers.";
 
 /// What a line says about a request. Each text is as the visitor sent it.
@@ -38,17 +38,17 @@ pub(crate) struct Request<'a> {
     pub method: Option<Cow<'a, str>>,
     /// The path with its query.
     pub target: Option<Cow<'a, str>>,
-    /// Zero if the connection ended without a response.
+    /// The HTTP status, or zero if the connection ended without a response.
     pub status: Option<u16>,
     pub duration_ms: Option<f64>,
-    /// `None` if the format has no agent, and `-` or empty if the client sent none.
+    /// The user agent. `None` if the format has none, and `-` or empty if the client sent none.
     pub agent: Option<Cow<'a, str>>,
     /// The client. Traefik logs the whole list of `X-Forwarded-For` here, with its commas.
     pub address: Option<Cow<'a, str>>,
     pub forwarded_for: Option<Cow<'a, str>>,
     /// Whether the format is that of a web server or proxy, and not of an application.
     pub has_server_format: bool,
-    /// Whether it looks like a format of one's own for nginx, which applications can resemble.
+    /// Whether the line looks like a custom nginx format. An application's line can look the same.
     pub has_custom_format: bool,
     stamp: Option<Stamp>,
 }
@@ -131,7 +131,7 @@ fn is_custom_format(line: &str) -> bool {
     if let Some((method, target)) = find_target(line)
         && (line.contains(&format!("\"{method} ")) || line.contains(&format!("{target} HTTP/")))
     {
-        // After a level, the time and the request are quoted by a message.
+        // A line with a log level is a message that merely quotes a request.
         return !line.split('[').nth(1).is_some_and(starts_with_level);
     }
 
@@ -162,7 +162,7 @@ fn starts_with_level(text: &str) -> bool {
     text.split(['[', ']']).next().is_some_and(is_level)
 }
 
-/// Also accepts a level with its module, as in `php:warn` and `production.ERROR:`.
+/// Returns true for a log level, even with its module, as in `php:warn` and `production.ERROR:`.
 fn is_level(field: &str) -> bool {
     let mut word = field.trim_end_matches([':', ' ']).rsplit(':').next().unwrap_or_default();
     // In lower case, this is a host such as `shop.info`.
@@ -225,7 +225,7 @@ impl Request<'_> {
         if let Some((at, _)) = split_time(line, now, zone) {
             return Some(at);
         }
-        // In a format of one's own, nginx can have the time anywhere.
+        // In a custom format, nginx can have the time anywhere.
         find_time_after(if line.starts_with('{') { '"' } else { '[' }, line)
     }
 

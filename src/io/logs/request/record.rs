@@ -13,7 +13,7 @@ use crate::io::logs::time::parse_unix;
 /// What a field of a record means.
 #[derive(Clone, Copy, PartialEq)]
 enum Field {
-    /// The record itself.
+    /// The outermost object of the record.
     Root,
     /// An object with further fields.
     Group,
@@ -28,7 +28,7 @@ enum Field {
     Status,
     /// A duration, with the milliseconds of its unit.
     Duration(f64),
-    /// Seconds for Caddy, and usually milliseconds for applications.
+    /// A duration without a unit: seconds for Caddy, and usually milliseconds for applications.
     PlainDuration,
     Agent,
     Address,
@@ -100,7 +100,7 @@ pub(super) fn read(json: &str) -> Option<Request<'_>> {
     }
 }
 
-/// Finds the meaning of a name in this object.
+/// Looks up what a key means, given the kind of object that contains it.
 struct NameReader(Field);
 
 impl<'a> DeserializeSeed<'a> for NameReader {
@@ -133,7 +133,7 @@ impl<'a> ValueReader<'_, 'a> {
     fn set_text(self, text: Cow<'a, str>) {
         let request = self.request;
         match self.field {
-            // Django writes the name of an object there.
+            // Django logs a Python object such as `<socket …>` as `request`, not a request line.
             Field::Request if !text.starts_with('<') => {
                 request.has_server_format = true;
                 if let Some((method, target)) = split_request_line(&text) {
@@ -191,7 +191,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
 
     fn visit_map<M: MapAccess<'a>>(self, mut fields: M) -> Result<(), M::Error> {
         if self.field == Field::Headers && self.request.agent.is_none() {
-            // The log has the headers, so without this one the client has sent no agent.
+            // The log records headers, so the agent is empty unless `User-Agent` follows.
             self.request.agent = Some("".into());
         }
         while let Some(field) = fields.next_key_seed(NameReader(self.field))? {
@@ -205,7 +205,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
         Ok(())
     }
 
-    /// Caddy writes each header as a list.
+    /// Reads the first item of a list, because Caddy writes each header as a list.
     fn visit_seq<S: SeqAccess<'a>>(self, mut items: S) -> Result<(), S::Error> {
         if matches!(self.field, Field::Agent | Field::ForwardedFor) {
             items.next_element_seed(self)?;
@@ -228,7 +228,7 @@ impl<'a> Visitor<'a> for ValueReader<'_, 'a> {
         if self.field == Field::Status {
             self.request.status = number.try_into().ok();
         } else if self.field == Field::PlainDuration {
-            // Seconds would have a fraction.
+            // A whole number is in milliseconds, because seconds would have a fraction.
             self.request.duration_ms = Some(number as f64);
         } else {
             self.set_number(number as f64);

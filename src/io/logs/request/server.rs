@@ -17,7 +17,6 @@ const MONTHS: [&[u8; 3]; 12] = [
     b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec",
 ];
 
-/// The time of a request.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Stamp {
     Exact(Timestamp),
@@ -120,7 +119,7 @@ fn split_at_stamp(line: &str) -> Option<(&str, Stamp, &str)> {
     None
 }
 
-/// Many applications start their lines with such a time, so the rest has to be in the common format.
+/// Splits a line at an ISO time in brackets, if a request follows as in the common format.
 fn split_at_iso_time(line: &str) -> Option<(&str, Stamp, &str)> {
     let (before, rest) = line.split_once(" [")?;
     let (time, after) = rest.split_once("] ")?;
@@ -183,9 +182,9 @@ fn read_common<'a>(text: &'a str, request: &mut Request<'a>) -> Option<()> {
     Some(())
 }
 
-/// A whole number without a unit is no duration, because it could also be a size.
+/// Parses a word as a duration. A whole number without a unit is refused, since it could be a size.
 fn duration_of_word_ms(word: &str) -> Option<f64> {
-    /// A larger number is a time since 1970.
+    /// The longest duration that is believed. A larger number is a Unix time.
     const MAX_SECONDS: f64 = 1e6;
 
     if word.bytes().all(|byte| byte.is_ascii_digit()) {
