@@ -18,14 +18,14 @@ use crate::util::input::LimitedReader;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// After more than a week of silence, a part of the log is missing, or a line has a wrong date.
+/// The longest gap that counts as zero traffic. A longer one means missing lines or a wrong date.
 const MAX_SILENT_MINUTES: i64 = 7 * 24 * 60;
 
-/// Ten years.
+/// The most minutes that a log may cover, which is almost ten years.
 const MAX_MINUTES: usize = 5_000_000;
 
-/// An application may mention a request several times, so its mentions only count if they outnumber
-/// the requests with a status by this factor. Those are then only the failed ones.
+/// The factor by which messages that mention a request must outnumber the requests with a status to
+/// be counted instead. Fewer may be repeats, but more mean that only failures have a status.
 const MOST_MENTIONS_PER_REQUEST: usize = 10;
 
 /// Who has logged a request.
@@ -39,7 +39,7 @@ enum Author {
 /// A file in which lines have a time and a request.
 pub struct AccessLog<'a> {
     pub first_request: &'a str,
-    /// Completes dates without a year.
+    /// The current time, which supplies the year for dates that lack one.
     now: Timestamp,
 }
 

@@ -65,13 +65,12 @@ fn parse_year(text: &str) -> Option<i16> {
     }
 }
 
-/// The parts of a date in their order.
 #[derive(Debug, Default)]
 struct DateParts<'a> {
     numbers: Vec<&'a str>,
     /// The month, if it is a name.
     month: Option<i8>,
-    /// The hours before this half of the day.
+    /// The hours to add on a 12-hour clock: 0 for AM and 12 for PM.
     half_day: Option<i8>,
     is_utc: bool,
     /// The character after the first number.
@@ -79,7 +78,7 @@ struct DateParts<'a> {
 }
 
 impl<'a> DateParts<'a> {
-    /// Returns `None` if the text has anything else.
+    /// Splits a text into the parts of a date. Returns `None` if it has a word that no date has.
     fn find(text: &'a str) -> Option<Self> {
         let mut parts = Self::default();
         // Runs of digits alternate with runs of other characters.
@@ -170,13 +169,13 @@ fn parse_time(numbers: &[&str], half_day: Option<i8>) -> Option<Time> {
     Time::new(hour, number(1)?, number(2)?, 0).ok()
 }
 
-/// Returns true for English and German names.
+/// Returns true if a word starts like an English or German weekday.
 fn is_weekday(word: &str) -> bool {
     let start = word.get(..2).unwrap_or_default();
     ["mo", "tu", "we", "th", "fr", "sa", "su", "di", "mi", "do", "so"].contains(&start)
 }
 
-/// Parses an English or German name.
+/// Parses the English or German name of a month.
 fn parse_month(word: &str) -> Option<i8> {
     let start: String = word.chars().take(3).collect();
     match start.as_str() {

@@ -7,11 +7,11 @@ use super::options::{TraceError, UNIT};
 use super::table::TraceTable;
 use super::title::{Meaning, Measures, start_alike};
 
-/// With fewer numbers, a column may only be whole by chance.
+/// How many whole numbers a column needs to be taken for a count. Fewer may be whole by chance.
 const ENOUGH_NUMBERS: usize = 10;
 
-/// Whole numbers that are this many times as large as fractions are a count beside a mean, rather
-/// than a rounded series beside an exact one.
+/// How many times larger a column of whole numbers must be than one of fractions to be taken for a
+/// count beside a mean. Closer columns may be a rounded series and an exact one.
 const COUNT_TO_MEAN: f64 = 20.0;
 
 /// The titles of a column whose cells say what the number beside them measures.
@@ -27,7 +27,7 @@ const METRIC_TITLES: [&str; 9] = [
     "_measurement",
 ];
 
-/// What says that the numbers are requests in some time.
+/// Where the unit of the numbers, such as requests per second, comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnitOrigin {
     Assumed,
@@ -134,7 +134,7 @@ fn is_fraction(cell: &str) -> bool {
 struct SeriesKind {
     name: String,
     measures: Measures,
-    /// Whether its name or its cells have a unit such as `%` or `ms`.
+    /// Whether the name or the cells of the series have a unit such as `%` or `ms`.
     is_other: bool,
 }
 

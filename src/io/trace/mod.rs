@@ -54,7 +54,7 @@ pub struct Trace {
     pub is_unit_assumed: bool,
     /// How many columns were added up.
     pub columns: usize,
-    /// What is known about the times in the file.
+    /// Whether the file has dates, and whether their time zone is known.
     pub zone: TraceZone,
 }
 
@@ -70,11 +70,11 @@ pub enum TraceUnit {
 /// What is known about the times in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TraceZone {
-    /// Their time zone.
+    /// The time zone is known from the file or from an option.
     Known,
-    /// Only the dates, which are taken for UTC.
+    /// The file has dates without a time zone, which are read as UTC.
     Assumed,
-    /// Only the time since the start of the file.
+    /// The file has no dates, only the time since its start.
     NoDates,
 }
 
@@ -104,8 +104,8 @@ fn explain_refusal(error: TraceError, head: &str) -> TraceError {
     access_log::unknown_format(head).unwrap_or(error)
 }
 
-/// A table with numbers is no log even if it is refused. Lines that start with a time can pass for
-/// a table of one column, in which all of them would count.
+/// Returns true if a file that resembles a log is a table, even one that will be refused. A log can
+/// pass for a table of one column, so a table without numbers needs titles or a row filter.
 fn is_csv(head: &str, options: &TraceOptions) -> bool {
     Separators::find(head).has_data(head)
         || read_csv(head.as_bytes(), head, options)
@@ -143,13 +143,13 @@ fn read_json(
         return table;
     };
     match table {
-        // As a table, the lines that are no requests have counted too.
+        // Read as a table, every line has counted, even those that are not requests.
         Ok((_, as_table)) if as_table.has_counted_all_rows() => {
             let (trace, mut source) = log.read(&*start, options)?;
             source.ignored_numbers = as_table.ignored_numbers;
             Ok((trace, source))
         }
-        // If an option would decide, the user has to.
+        // An error that an option can resolve is reported, rather than hidden by a guess.
         Err(error) if error.choices.is_empty() && !starts_as_report(head, options) => {
             log.read(start.chain(input), options)
         }

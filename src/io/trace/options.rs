@@ -101,7 +101,7 @@ pub struct TraceError {
     pub line: Option<u64>,
     /// What is wrong, and how to fix it if that takes no option.
     pub problem: String,
-    /// The options that settle it, if it is ambiguous.
+    /// The options that resolve the problem, if the file is ambiguous.
     pub choices: TraceChoices,
 }
 

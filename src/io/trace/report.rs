@@ -10,7 +10,7 @@ use super::options::TraceError;
 use super::request_table::counts_requests;
 use super::time::is_time;
 
-/// JSON needs twenty times as much memory as its text.
+/// The size limit for JSON, which needs twenty times as much memory when it is parsed.
 pub const MAX_JSON_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Returns true for the CSV report of `GoAccess`, which has several tables.
@@ -20,7 +20,7 @@ pub fn is_goaccess(head: &str) -> bool {
     })
 }
 
-/// Returns the only table that has dates: the hits in each day or hour.
+/// Extracts the hits per day or hour from a `GoAccess` report. Its other tables have no dates.
 pub fn goaccess_to_csv(reader: impl Read) -> Result<Vec<u8>, TraceError> {
     const PANEL_COLUMN: usize = 2;
     const HITS_COLUMN: usize = 3;
@@ -44,7 +44,7 @@ pub fn is_json(head: &str) -> bool {
     ["{\"", "[{", "[["].contains(&start.as_str())
 }
 
-/// Returns true for an object in which no field counts requests.
+/// Returns true if a JSON object can be a single request, because no field counts requests.
 pub fn is_one_request(line: &str) -> bool {
     /// Traefik numbers its requests in this field.
     const SERIAL_NUMBER: &str = "RequestCount";

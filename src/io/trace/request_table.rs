@@ -17,7 +17,7 @@ use crate::io::logs::METHODS;
 const SECOND_MS: i64 = 1000;
 const MINUTE_MS: i64 = 60 * SECOND_MS;
 
-/// Reports rarely have shorter periods, while steady requests often have shorter gaps.
+/// The shortest step that suggests a report. Steady single requests often have shorter gaps.
 const LEAST_PERIOD_MS: i64 = 10 * SECOND_MS;
 
 const COMMON_STATUSES: [&str; 12] =
@@ -43,15 +43,15 @@ const GAUGES: &str = "cpu memory disk load temperature droplets errors avg avera
 /// What a column says about whether each row is a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ColumnHint {
-    /// It counts requests, so the rows need no counting.
+    /// The column counts requests, so its numbers are read instead of counting the rows.
     Count,
-    /// Its numbers may count requests.
+    /// The column has numbers that may count requests.
     MaybeCount,
-    /// It is measured from time to time.
+    /// The column has periodic measurements, such as CPU usage.
     Gauge,
-    /// It describes a request, as a path or a status does.
+    /// The column describes a request, as a path or a status does.
     Detail,
-    /// It has other text, such as the names of servers.
+    /// The column has other text, such as the names of servers.
     Name,
     Nothing,
 }
@@ -81,7 +81,7 @@ impl RequestTable {
         let details = those(ColumnHint::Detail);
         let ignored_numbers = those(ColumnHint::MaybeCount).first().copied();
         let may_have_counts = ignored_numbers.is_some();
-        // Whoever names the unit of the numbers wants them to be read.
+        // A user who passes a unit wants the numbers to be read, not the rows to be counted.
         if may_have_counts && options.unit.is_some() {
             return Ok(None);
         }
@@ -102,7 +102,7 @@ impl RequestTable {
         if timing.has_periods() || (needs_irregular_times && timing.is_scheduled()) {
             return Ok(None);
         }
-        // A single detail may as well name a series, unless that has two rows at one time.
+        // One column of details may just name series, unless a series has two rows at one time.
         if may_have_counts && details.len() == 1 && !timing.repeats(2) {
             return Ok(None);
         }

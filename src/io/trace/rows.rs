@@ -21,12 +21,12 @@ use super::totals::RowFilter;
 use super::{Trace, TraceUnit, TraceZone, time_to_period_end, usual_step};
 use crate::model::cluster::{Sample, elapsed};
 
-/// How many rows show how a file is written. This many minutes are two weeks, so that dates have
-/// days after the 12th.
+/// How many rows are read to detect the format. At one row a minute they cover two weeks, so some
+/// date has a day after the 12th, which shows the order of day and month.
 const HEAD_ROWS: usize = 20_000;
 const HEAD_CELLS: usize = 5_000_000;
 
-/// Ten years of minutes.
+/// The most rows that a file may have, which is almost ten years at one row a minute.
 const MAX_ROWS: usize = 5_000_000;
 
 /// Reads a CSV file. The comment above it may have the titles or the unit.
@@ -147,11 +147,10 @@ fn is_regular(samples: &[Sample], step: Duration) -> bool {
     regular * 2 + 1 >= samples.len()
 }
 
-/// The requests of a row.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Point {
     at_ms: i64,
-    /// Their number or rate.
+    /// The number or the rate of requests, in the file's unit.
     value: f64,
     /// A hash of the name of the series.
     series: u32,
@@ -337,7 +336,6 @@ fn guess_mark(cell: &str, separator: u8, meaning: Meaning) -> Option<DecimalMark
     Some(if has_point { DecimalMark::Comma } else { DecimalMark::Point })
 }
 
-/// Quotes the start of a cell.
 fn quote(cell: &str) -> String {
     format!("{:?}", cell.chars().take(40).collect::<String>())
 }
@@ -400,7 +398,7 @@ fn check_repeated_times(points: &[Point], zone: TraceZone) -> Result<(), TraceEr
     Err(TraceError::at(second.line.into(), format!("{problem}. {fix}")))
 }
 
-/// Converts numbers to requests per second until their time.
+/// Converts the numbers to requests per second, and dates each sample at the end of its period.
 fn convert(mut samples: Vec<Sample>, unit: TraceUnit, step: Duration) -> Vec<Sample> {
     let covered = if let TraceUnit::Per(time) = unit { time } else { step };
     for sample in &mut samples {

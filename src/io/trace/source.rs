@@ -8,14 +8,14 @@ use super::table::{Columns, TraceTable};
 use super::totals::RowFilter;
 use crate::util::amount::plural;
 
-/// More names would fill the screen.
+/// How many columns are named in the description. More would fill the screen.
 const MAX_NAMES: usize = 20;
 
 /// The columns that were read, by their quoted titles or else by their numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct TraceSource {
     time: Vec<String>,
-    /// Empty if each line is one request.
+    /// The columns with the numbers of requests. Empty if each line is one request.
     values: Vec<String>,
     droplets: Option<String>,
     filter: Option<RowFilter>,
@@ -25,7 +25,7 @@ pub(crate) struct TraceSource {
     pub(super) missing_numbers: usize,
     /// Whether the rows that were counted have titles above several columns, which no log has.
     pub(super) has_titles: bool,
-    /// `None` unless the file is a log.
+    /// How many lines were counted as requests. `None` unless the file is a log.
     lines: Option<LineCounts>,
 }
 

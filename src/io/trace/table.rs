@@ -16,7 +16,7 @@ use super::time::{ClockFormat, is_time};
 use super::title::{Meaning, Measures, ends_with_any, is_general};
 use super::totals::RowKeys;
 
-/// How many cells show what a column contains.
+/// How many cells or rows are sampled to find out what a table contains.
 const SAMPLE_CELLS: usize = 50;
 
 /// A column of numbers with at most this many different ones can name series, as status codes do.
@@ -24,13 +24,13 @@ const MAX_CODES: usize = 20;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TraceRow {
-    /// The number of its line, from 1. It is 0 if unknown.
+    /// The row's line number, from 1, or 0 if it is unknown.
     pub line: u64,
     pub cells: StringRecord,
 }
 
 impl TraceRow {
-    /// Returns a cell. Rows may be too short.
+    /// Returns a cell, or an empty text if the row is too short.
     pub fn cell(&self, column: usize) -> &str {
         self.cells.get(column).unwrap_or_default()
     }
@@ -59,7 +59,7 @@ pub struct Separators {
 impl Separators {
     pub const CSV: Self = Self { cell: b',', row: b'\n' };
 
-    /// Finds those that give most rows with data. Old Macs end lines with `\r`.
+    /// Finds the separators that give the most rows with data. Old Macs end lines with `\r`.
     pub fn find(head: &str) -> Self {
         let row = if head.contains('\n') { b'\n' } else { b'\r' };
         // Of equally good separators, the last one wins.
@@ -87,7 +87,7 @@ impl Separators {
         let mut builder = ReaderBuilder::new();
         builder.has_headers(false).flexible(true).comment(Some(b'#')).trim(Trim::All);
         builder.delimiter(self.cell).terminator(Terminator::Any(self.row));
-        // The number of the last line depends on its end.
+        // An added line ending gives the last row the right number even if the file lacks one.
         builder.from_reader(input.chain(Cursor::new([self.row])))
     }
 }
@@ -138,20 +138,20 @@ impl TitleRank {
 /// The first rows of a table.
 #[derive(Debug, Clone, Copy)]
 pub struct TraceTable<'a> {
-    /// The rows above it.
+    /// The rows above the data, which have headings and the titles of columns.
     titles: &'a [TraceRow],
     pub rows: &'a [TraceRow],
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Columns {
-    /// The time, or date and time of day. Empty if there is only one column.
+    /// The column with the time, or those with date and time of day. Empty if there is none.
     pub time: Vec<usize>,
-    /// The requests of one or more series.
+    /// The columns with requests, one for each series.
     pub values: Vec<usize>,
-    /// The number of droplets, if the requests are those of a single one.
+    /// The column with the droplet count, if the file has requests per droplet.
     pub droplets: Option<usize>,
-    /// The names of series in rows.
+    /// The columns that say which series a row belongs to.
     pub labels: Vec<usize>,
     /// What the numbers count.
     pub meaning: Meaning,
@@ -215,7 +215,7 @@ impl<'a> TraceTable<'a> {
             .filter(|(_, cell)| !is_missing(cell))
     }
 
-    /// Returns true if at least half of the first cells of a column are like this.
+    /// Returns true if `is_kind` accepts at least half of the first cells of a column.
     pub fn is_column_of(&self, column: usize, is_kind: impl Fn(&str) -> bool) -> bool {
         let sample: Vec<&str> =
             self.column(column).take(SAMPLE_CELLS).map(|(_, cell)| cell).collect();
@@ -367,7 +367,7 @@ impl<'a> TraceTable<'a> {
         self.prefer_rates(chosen, &candidates, RowKeys { time, labels: &labels }, options)
     }
 
-    /// Returns true for text, and for codes that repeat while times do.
+    /// Returns true if a column can name series: it has text, or a few codes while times repeat.
     fn has_names(&self, column: usize, time: &[usize]) -> bool {
         let is_text =
             |cell: &str| !cell.starts_with(|c: char| c.is_ascii_digit()) && !is_time(cell);
@@ -377,7 +377,7 @@ impl<'a> TraceTable<'a> {
         self.variety(column) <= MAX_CODES && time.iter().all(|time| self.has_repeated_time(*time))
     }
 
-    /// Rows without a time, such as empty ones and dividers, are no repetition.
+    /// Returns true if two rows have the same time. Empty rows and dividers are ignored.
     fn has_repeated_time(&self, column: usize) -> bool {
         let cells = self.column(column).map(|(_, cell)| cell);
         let times: Vec<&str> =

@@ -17,15 +17,15 @@ use super::options::{DATE_ORDER, TraceError, TraceOptions};
 use super::title::{may_be_time, time_in};
 use crate::model::cluster::quantile;
 
-/// The years 2000 to 2099 in spreadsheets, which count days.
+/// The day numbers that spreadsheets use for the years 2000 to 2099.
 const SERIAL_DAYS: std::ops::Range<f64> = 36_526.0..73_051.0;
 
-/// 1970-01-01 in spreadsheets.
+/// The day number that spreadsheets use for 1970-01-01.
 const SERIAL_1970: f64 = 25_569.0;
 
 const MINUTE_MS: f64 = 60_000.0;
 
-/// Numbers that rise by less may as well count rows or minutes, unless requests are per second.
+/// The smallest step at which plain numbers are taken for seconds. Smaller ones may count rows.
 const LEAST_SECONDS: f64 = 10.0;
 
 /// The year 3000. Later times leave no room for calculations.
@@ -58,7 +58,7 @@ enum TimeFormat {
     Serial,
     /// Steps of this many milliseconds.
     Steps(f64),
-    /// None: each row is this many milliseconds after the previous one.
+    /// The times are not read. Each row is this many milliseconds after the previous one.
     Rows(f64),
 }
 
@@ -96,7 +96,7 @@ impl ClockFormat {
             is_local: false,
         };
 
-        // Reading changes a clock, so copies read the first and the last time.
+        // `read` remembers the previous time, so the first and the last time are read by copies.
         let first_ms = cells.first().and_then(|(_, cell)| clock.clone().read(cell));
         let last_ms = cells.last().and_then(|(_, cell)| clock.clone().read(cell));
         if let Some(first_ms) = first_ms {

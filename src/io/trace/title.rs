@@ -18,7 +18,7 @@ pub enum Meaning {
     Unknown,
 }
 
-/// Parts of words, since German joins words: `Seitenaufrufe`.
+/// Words for requests that also match inside a word, since German joins words: `Seitenaufrufe`.
 const REQUESTS: &str = "request anfrage aufruf zugriff pageview";
 
 const SHORT_REQUESTS: &str = "req reqs hit hits view views calls count anzahl";
@@ -37,7 +37,7 @@ const REQUEST_NOUNS: &str = "request hit view pageview call";
 const AUDIENCE: &str =
     "session visitor visit besucher besuch sitzung nutzer click impression connection";
 
-/// What reports count too, but services are also named after.
+/// Things that reports count, but that services are also named after.
 const THINGS: &str = "user event query order signup purchase transaction download";
 
 /// Words that tell a summary from the series that it is made of.
@@ -49,7 +49,7 @@ const SERVICES: &str = "service svc api app server backend frontend pod";
 const TOP_LEVEL_DOMAINS: &str = "com net org dev app cloud shop internal local test example io co \
                                  ai eu de uk fr nl ch at es it pl se ca au br jp";
 
-/// What is never traffic, even if a file has nothing else.
+/// Words for numbers that are never traffic, even if a file has no other column.
 const NO_TRAFFIC: &str = "bounce conversion engagement churn ctr revenue price cost score pct \
                           percentage share absprungrate umsatz";
 
@@ -57,14 +57,14 @@ const NO_TRAFFIC: &str = "bounce conversion engagement churn ctr revenue price c
 const SHARES: &str = "success failure fail miss exit retention open click completion abandonment \
                       growth signup refund";
 
-/// Phrases with such a word that say nothing about the numbers.
+/// Phrases that are removed from a title, because a word in them would wrongly match `OTHER`.
 const IGNORED: [&str; 5] =
     ["over time", "over_time", "load balancer", "load_balancer", "duration_seconds_count"];
 
 impl Meaning {
     pub const PER_SECOND: Self = Self::Rate(Duration::from_secs(1));
 
-    /// Finds out what a title says.
+    /// Classifies the title of a column, the name of a series or a unit.
     pub fn of(title: &str) -> Self {
         let mut title = without_labels(title);
         for phrase in IGNORED {
@@ -89,7 +89,7 @@ impl Meaning {
         if names_requests(&words) { Self::of_requests(&title, &words) } else { Self::Unknown }
     }
 
-    /// Finds out what a title says that names requests, but no rate.
+    /// Classifies a title that names requests, but no rate.
     fn of_requests(title: &str, title_words: &[String]) -> Self {
         if has_any(title_words, "average avg maximum minimum per") {
             return Self::Other;
@@ -216,7 +216,7 @@ pub fn mentions_any(title: &str, list: &str) -> bool {
     has_any(&words(title), list)
 }
 
-/// Returns true if the last word of a title is in such a list.
+/// Returns true if the last word of a title is in a list that is separated by spaces.
 pub fn ends_with_any(title: &str, list: &str) -> bool {
     words(title).last().is_some_and(|word| is_in(word, list))
 }

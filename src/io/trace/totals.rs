@@ -11,7 +11,7 @@ use super::options::{RequestUnit, TraceError, TraceOptions, UNIT};
 use super::table::{TraceRow, TraceTable};
 use super::title::{Meaning, is_general_rate, is_traffic_rate, names_total};
 
-/// Traffic itself can rise for a while, but hardly in this many rows without a fall.
+/// How often a column must rise without a fall to be a running total. Traffic rarely does that.
 const LEAST_RISES_OF_TOTAL: usize = 30;
 
 /// The share by which the growth of a total may differ from its rate, which is rounded or smoothed.
@@ -56,7 +56,7 @@ struct Trend {
 #[derive(Clone, Copy)]
 pub struct RowKeys<'a> {
     pub time: &'a [usize],
-    /// The names of series in rows.
+    /// The columns that say which series a row belongs to.
     pub labels: &'a [usize],
 }
 
@@ -75,8 +75,8 @@ struct Growth {
 }
 
 impl Growth {
-    /// Returns `None` unless the count has grown. It stands still without traffic, and starts again
-    /// with each run of a test.
+    /// Returns the growth between two readings, or `None` if there is none. A running total stands
+    /// still without traffic, and starts again with each run of a test.
     fn between(one: Reading, other: Reading) -> Option<Self> {
         if other.at_ms < one.at_ms {
             return Self::between(other, one);
