@@ -10,13 +10,14 @@ use super::names::NameId;
 use super::tally::Field;
 use crate::util::sort::Sort;
 
-/// Fewer requests can agree by chance.
+/// How many requests a log needs to be compared with others. Fewer can agree by chance.
 const MIN_REQUESTS: usize = 20;
 
-/// Some requests end in one second for the application, and in the next for its proxy.
+/// The share of a log's requests that its copy must have. It is below 1 because an application and
+/// its proxy can log the same request in different seconds.
 const MIN_AGREEING_SHARE: f64 = 0.8;
 
-/// A smaller log is preferred to its copy if it has this many more failures.
+/// How many more failures a log needs to be preferred to a copy that has more requests.
 const MORE_FAILURES: usize = 10;
 
 /// What two logs have in common if they report the same request.
@@ -24,7 +25,7 @@ const MORE_FAILURES: usize = 10;
 struct Sighting {
     second: i64,
     path_hash: u16,
-    /// Some sites have a further log with only the failed requests.
+    /// Whether the request has failed. Some sites have an extra log with only the failed requests.
     has_failed: bool,
 }
 
@@ -34,8 +35,8 @@ struct LogSize {
     failures: usize,
 }
 
-/// Leaves each droplet with one of the logs that have the same requests. All droplets are set up
-/// alike, so one of them proves that, even if the logs differ on another because it hangs.
+/// Keeps only one of the logs that have the same requests. All droplets are set up alike, so copies
+/// that are found on one droplet are removed on all, even where a hang makes the logs differ.
 pub(super) fn remove_copies(droplets: &mut [DropletLog]) {
     let sizes: Vec<_> = droplets.iter().map(count_by_log).collect();
     let mut pairs = BTreeSet::new();
@@ -62,7 +63,7 @@ pub(super) fn remove_copies(droplets: &mut [DropletLog]) {
     }
 }
 
-/// The log that is nearer to the visitors has the requests that hang, and those for static files.
+/// Returns true if `log` is the better copy, as a proxy's is: it also has hung and static requests.
 fn knows_more(log: LogSize, other: LogSize) -> bool {
     // A log of only the failed requests can be ahead of a complete one that is buffered.
     let are_alike = log.requests.min(other.requests) * 2 >= log.requests.max(other.requests);

@@ -19,7 +19,7 @@ pub(super) struct DropletLog<'a> {
     records: &'a [Record],
     /// The records of the requests that count.
     requests: Vec<&'a Record>,
-    /// The seconds in which it has logged no request, although the other droplets predict some.
+    /// The times in which the droplet has logged no request, although the others predict some.
     pub silences: Vec<Range<i64>>,
 }
 
@@ -67,7 +67,7 @@ impl<'a> Counted<'a> {
         Self { tally, paths, period, droplets }
     }
 
-    /// Returns the same requests, but even the busy values of a folded segment have no row.
+    /// Returns the same requests with coarser paths, so that popular products lose their rows.
     pub fn with_families_of_paths(&self) -> Self {
         Self { paths: fold_paths(self.tally, &self.droplets, Detail::Families), ..self.clone() }
     }
@@ -95,7 +95,7 @@ impl<'a> Counted<'a> {
         self.droplets.iter().flat_map(DropletLog::requests)
     }
 
-    /// Returns the requests that are not for static files. Those work while the application is down.
+    /// Returns all requests but those for static files, which work while the application is down.
     pub fn pages(&self) -> impl Iterator<Item = (&Record, RequestFacts)> {
         let static_files = self.tally.names(Field::Path).find(fold::STATIC_FILES);
         self.requests().filter(move |(record, _)| Some(record.name(Field::Path)) != static_files)
@@ -146,8 +146,8 @@ fn choose_requests(tally: &Tally) -> Vec<DropletLog<'_>> {
     droplets
 }
 
-/// Returns false if the application only names requests in error messages. Those can be its own
-/// calls, and give no share in any case. All droplets count, since one may fail every request.
+/// Returns false if the application only names requests in error messages. Those may be its own
+/// calls, and give no failure rate. All droplets are checked, since one may fail every request.
 fn has_application_log(tally: &Tally) -> bool {
     let mut requests = tally.records().filter_map(|record| record.request);
     requests.any(|request| request.layer == Layer::Application && !request.is_in_error_message)

@@ -10,7 +10,7 @@ pub const STATIC_FILES: &str = "static files";
 pub const BROWSERS: &str = "browsers";
 pub const NO_AGENT: &str = "no agent";
 
-/// The servers whose folders are read without a setting.
+/// The web servers whose log folders are read by default.
 pub const WEB_SERVERS: [&str; 4] = ["nginx", "apache2", "httpd", "caddy"];
 
 pub(super) const MAX_SEGMENTS: usize = 3;
@@ -155,7 +155,7 @@ pub fn public_address(text: &str) -> Option<IpAddr> {
     (!is_internal && !address.is_loopback() && !address.is_unspecified()).then_some(address)
 }
 
-/// Masks the words with a digit, `/` or `@`, and joins runs of them.
+/// Turns an error message into a pattern: each run of words with a digit, `/` or `@` becomes `*`.
 pub fn message(text: &str) -> ErrorMessage {
     let words: Vec<&str> = text.split_whitespace().map(without_query).collect();
     let mut masked = Vec::new();
@@ -174,8 +174,8 @@ fn is_variable(word: &str) -> bool {
         || without_error_number(word).contains(|c: char| c.is_ascii_digit() || c == '/' || c == '@')
 }
 
-/// nginx writes `(111: Connection refused)`, and Apache `(111)Connection refused`. That number never
-/// varies.
+/// Removes an error number, so that it is not masked as a variable. nginx writes
+/// `(111: Connection refused)`, and Apache `(111)Connection refused`.
 fn without_error_number(word: &str) -> &str {
     let Some(inside) = word.strip_prefix('(') else { return word };
     let rest = inside.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -216,7 +216,7 @@ fn is_part_of_query(word: &str) -> bool {
     before.trim_end_matches('=').contains(['&', '=']) || before.contains(r"\u0026")
 }
 
-/// Also replaces backticks, because they mark the commands that dropscale advises.
+/// Escapes and shortens a text. Backticks are replaced, because they mark suggested commands.
 fn printable(text: &str, max_chars: usize) -> String {
     let mut text = escape(text).replace('`', "'");
     if let Some((end, _)) = text.char_indices().nth(max_chars) {

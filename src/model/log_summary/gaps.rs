@@ -12,29 +12,30 @@ use super::silence::{MIN_SILENCE_S, find_common_end};
 use super::{Counts, MIN_FAILURES};
 use crate::model::cluster::{DropletId, Responses};
 
-/// Static files are often not logged, so only a gap of this many times counts.
+/// How many requests the load balancer may count per logged one. Static files often go unlogged.
 const MAX_REQUESTS_PER_LINE: f64 = 10.0;
 
-/// With fewer requests, chance decides which droplet gets them.
+/// How many requests must be expected before a shortfall is reported. With fewer, chance decides
+/// which droplet gets them.
 const MIN_EXPECTED_REQUESTS: f64 = 60.0;
 
-/// A load balancer always has a few errors of its own.
+/// The share of responses that unlogged errors must reach. A load balancer has a few of its own.
 const MIN_MISSING_ERROR_SHARE: f64 = 0.01;
 
-/// nginx can keep its lines in a buffer, which guides advise to flush within this time.
+/// How long nginx may keep lines in its buffer, if it is flushed as guides advise.
 const LONGEST_BUFFERING_S: i64 = 60;
 
 /// What the logs should have. The default expects nothing, as is right for a search.
 #[derive(Clone, Default)]
 pub struct Expected {
-    /// The droplets that get requests, with the time from which on they should have.
+    /// The droplets that get requests, each with the time from which its log should show some.
     pub serving: BTreeMap<DropletId, Timestamp>,
     /// The droplets whose logs were not read completely.
     pub unread: BTreeSet<DropletId>,
-    /// Until then, all logs were read. A droplet that was read early lacks the lines after it.
+    /// The time up to which all logs were read. A droplet that was read early lacks later lines.
     pub read_until: Option<Timestamp>,
     pub balancer: Option<BalancerCounts>,
-    /// With sticky sessions, a droplet pauses whenever its few visitors do.
+    /// Whether sessions are sticky, so that a droplet pauses whenever its few visitors do.
     pub has_sticky_sessions: bool,
 }
 
@@ -42,7 +43,7 @@ pub struct Expected {
 #[derive(Clone)]
 pub struct BalancerCounts {
     pub droplets: usize,
-    /// Those that get no requests, because they fail the health check.
+    /// The droplets that get no requests, because they fail the health check.
     pub unhealthy: BTreeSet<DropletId>,
     pub steps: Vec<Responses>,
     pub step: Duration,
@@ -59,11 +60,11 @@ pub enum Shortfall {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Silence {
     pub droplet: String,
-    /// `None` if it began before the period.
+    /// When the silence started. `None` if that was before the period.
     pub since: Option<Timestamp>,
-    /// `None` if it lasts.
+    /// When the silence ended. `None` if it continues.
     pub until: Option<Timestamp>,
-    /// Whether it lasts, and neither a buffer nor sticky sessions explain it.
+    /// Whether the silence continues, and neither a buffer nor sticky sessions explain it.
     pub is_alarming: bool,
 }
 
@@ -73,7 +74,7 @@ pub struct Gaps {
     pub shortfall: Option<Shortfall>,
     /// The names of the serving droplets whose logs were not read completely.
     pub unread: Vec<String>,
-    /// At most one for each droplet: the one that lasts, or else the longest.
+    /// At most one silence for each droplet: the one that continues, or else the longest.
     pub silences: Vec<Silence>,
     /// The time of the last request, if all droplets have been silent since then.
     pub all_silent_since: Option<Timestamp>,
@@ -121,7 +122,7 @@ fn read_until_s(counted: &Counted, expected: &Expected) -> i64 {
     expected.read_until.map_or(until, |at| at.min(until)).as_second()
 }
 
-/// `due` has the seconds in which the droplet has served and was read.
+/// Returns a droplet's current or longest silence. `due` is the time when it served and was read.
 fn find_silence(droplet: &DropletLog, due: &Range<i64>, counted: &Counted) -> Option<Silence> {
     let start_s = counted.period.since.as_second();
     let end_s = counted.period.until.as_second();
@@ -154,7 +155,7 @@ fn find_shortfall(
         it.at.as_second() - length_s >= period.since.as_second() && it.at <= period.until
     });
     let whole = Comparison::of(&steps, counted, length_s)?;
-    // A log that only starts late is the right one.
+    // The last third is compared too, so that a log that starts late is not taken for a wrong one.
     let newest = Comparison::of(&steps[steps.len() * 2 / 3..], counted, length_s)?;
 
     let receiving = read.iter().filter(|droplet| !balancer.unhealthy.contains(&droplet.id)).count();
@@ -192,8 +193,8 @@ struct Comparison {
 }
 
 impl Comparison {
-    /// The steps of the API need not line up with the times in a log. So the logs are also counted a
-    /// step earlier and later, and their highest counts apply.
+    /// Counts the logs for the time of `steps`. The API's steps need not line up with the logs, so
+    /// these are also counted a step earlier and later, and the highest counts apply.
     fn of(steps: &[Responses], counted: &Counted, length_s: i64) -> Option<Self> {
         let responses = Responses::sum(steps)?;
         let seconds = steps.first()?.at.as_second() - length_s..responses.at.as_second();

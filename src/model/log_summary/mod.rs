@@ -48,7 +48,7 @@ use traffic::BusyClient;
 
 use super::cluster::{DropletId, elapsed};
 
-/// Fewer failures, or a smaller share of them, are stray errors.
+/// The fewest failures that are more than stray errors. They must also reach `MIN_FAILING_SHARE`.
 const MIN_FAILURES: usize = 10;
 const MIN_FAILING_SHARE: f64 = 0.05;
 
@@ -76,11 +76,11 @@ pub struct RequestFacts {
     pub outcome: Outcome,
     pub duration_ms: Option<f32>,
     pub is_in_error_message: bool,
-    /// Whether it looks like a health check, but only because it has no agent.
+    /// Whether the request looks like a health check, but only because it has no agent.
     pub may_be_check: bool,
-    /// Whether its client names another public address as the source, as proxies do.
+    /// Whether the client has forwarded the request for another public address, as proxies do.
     pub is_forwarded: bool,
-    /// Tells the same request in another log, by its path before folding.
+    /// A hash of the path before folding, which identifies the same request in another log.
     pub path_hash: u16,
 }
 
@@ -100,7 +100,7 @@ pub struct ErrorMessage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layer {
     Proxy,
-    /// Apache often runs behind nginx.
+    /// Apache, which is a layer of its own because it often runs behind nginx.
     Apache,
     /// An unknown program with the format of a web server.
     OtherServer,
@@ -120,9 +120,10 @@ impl LayerCounts {
         self.0[layer as usize]
     }
 
-    /// Returns the first layer that the traffic passes. A server beside it only has stray requests.
+    /// Returns the outermost layer that the traffic passes, skipping any with only stray requests.
     pub fn choose(&self) -> Option<Layer> {
-        /// For each request, an application can also log several calls to other services.
+        /// The share of the busiest layer's requests that a layer needs. It is low because an
+        /// application can log several calls to other services for each request.
         const MIN_SHARE_OF_BUSIEST: f64 = 0.1;
 
         let least = f64::from(self.0.into_iter().max()?) * MIN_SHARE_OF_BUSIEST;
@@ -179,7 +180,7 @@ impl Counts {
         if outcome == Outcome::Unanswered { self.unanswered } else { self.failed }
     }
 
-    /// Returns true if this many failures among the requests are worth a look.
+    /// Returns true if `failures` are too many among these requests to be stray errors.
     pub fn is_notable(self, failures: usize) -> bool {
         is_notable(failures, self.with_status)
     }
@@ -210,7 +211,7 @@ impl Counts {
         sum
     }
 
-    /// Returns the share that this many requests are, or `None` if no status is known.
+    /// Returns `part` as a share of the requests with a status, or `None` if there are none.
     pub fn share(self, part: usize) -> Option<f64> {
         (self.with_status > 0).then(|| part as f64 / self.with_status as f64)
     }
@@ -263,7 +264,7 @@ impl RowKey {
 pub struct Period {
     pub since: Timestamp,
     pub until: Timestamp,
-    /// Whether it starts later than requested, because only the end of a log was read.
+    /// Whether the period starts later than requested, because only the end of a log was read.
     pub is_shortened: bool,
 }
 
@@ -283,11 +284,11 @@ pub struct Place {
     pub names: Vec<String>,
     /// The number of all droplets, including those that could not be read.
     out_of: usize,
-    /// How many of the others have no log of the time in question.
+    /// How many of the droplets that are not in `names` have no log of the time in question.
     without_logs: usize,
 }
 
-/// The logs of a period. Only the tables are narrowed, and the rest describes all droplets.
+/// The summary of a period's logs. Chosen rows only narrow the tables, and not the other fields.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Summary {
     pub period: Period,

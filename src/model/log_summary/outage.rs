@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use super::{Period, is_notable};
 use crate::util::sort::Sort;
 
-/// Failures belong to an outage if they are at most this many times as far apart as usual.
+/// How many times the median distance failures may be apart and still belong to an outage.
 const TIMES_THE_USUAL_DISTANCE: usize = 4;
 
-/// Failures count as past after this many of their usual intervals, of a second or more.
+/// How many of its usual intervals between failures must pass before an outage counts as over.
 const QUIET_INTERVALS: i64 = 8;
 
 /// The second of a request, and whether it has failed.
@@ -24,7 +24,7 @@ pub(super) struct Attempt {
 pub(super) struct Outage {
     pub seconds: RangeInclusive<i64>,
     failures: usize,
-    /// Whether the failures after it are too many for strays.
+    /// Whether the failures after the outage are too many to be stray errors.
     continues: bool,
 }
 

@@ -30,11 +30,11 @@ impl Verdicts {
 /// The requests of one or more droplets, by the indices of their names.
 struct Breakdown {
     total: Verdicts,
-    /// A droplet that alone gets a broken path is not at fault.
+    /// The counts by path. A droplet is not at fault if it alone gets requests for a broken path.
     paths: Vec<Verdicts>,
-    /// Neither is one that a scanner has chosen.
+    /// The counts by agent. A droplet is not at fault if a scanner has chosen it.
     agents: Vec<Verdicts>,
-    /// Nor one that serves a further site.
+    /// The counts by log. A droplet is not at fault if it serves an extra site that fails.
     logs: Vec<Verdicts>,
 }
 
@@ -118,7 +118,7 @@ fn notable_share(droplet: &DropletLog, judge: Judge) -> Option<f64> {
     is_notable(total.wrong, total.all).then(|| total.share())
 }
 
-/// Compares the groups of requests that both sides have.
+/// Returns true if far more goes wrong in `own`, in the groups of requests that both sides have.
 fn is_worse(own: &[Verdicts], others: &[Verdicts], total: Verdicts) -> bool {
     let mut observed = 0;
     let mut expected_here = 0.0;

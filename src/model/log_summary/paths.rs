@@ -8,25 +8,25 @@ use super::names::{NameId, Names, UNNAMED};
 use super::tally::{Field, Record};
 use crate::util::sort::Sort;
 
-/// A segment is folded if it has this many rare values below one prefix.
+/// How many rare values a path segment needs below one prefix to be replaced by `*`.
 const MANY_VALUES: usize = 40;
 
-/// A busy value has this many requests, and either several times those of the typical value, or a
-/// share of those of all values.
+/// The requests that a value of a segment needs to keep its row as busy. It also needs several
+/// times the requests of the typical value, or a share of those of all values.
 const MIN_BUSY_REQUESTS: usize = 10;
 const TIMES_THE_MEDIAN: usize = 5;
 const MIN_BUSY_SHARE: f64 = 0.01;
 
-/// A failing value has this many failures, and a share of those of all values.
+/// The failures that a value of a segment needs to keep its row, besides a share of all failures.
 const MIN_FAILURES: usize = 3;
 const MIN_SHARE_OF_FAILURES: f64 = 0.1;
 
 /// Which values of a folded segment keep their row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// Those with many requests or failures.
+    /// Every value with many requests or failures.
     BusyValues,
-    /// Only such values of the first segment, which are the parts of a site.
+    /// Only busy or failing values of the first segment, which are the parts of a site.
     Families,
 }
 
@@ -127,7 +127,7 @@ fn fold_segment(paths: &mut [Path], depth: usize, keeps_busy_values: bool) {
 }
 
 impl Path<'_> {
-    /// The front page has an empty segment.
+    /// Returns true if the segment at `depth` is neither `*` nor empty (as on the front page).
     fn has_word(&self, depth: usize) -> bool {
         self.parts.get(depth).is_some_and(|segment| !matches!(*segment, "" | "*"))
     }

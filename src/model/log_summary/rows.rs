@@ -12,16 +12,15 @@ use crate::model::cluster::elapsed;
 use crate::util::sort::Sort;
 use crate::util::text::group_digits;
 
-/// The most rows of a table.
 const MAX_ROWS: usize = 100;
 
-/// An address has a row if it sends one in this many requests, and at least this many.
+/// An address gets a row if it sends at least 20 requests, and at least one in 20 of all requests.
 const ADDRESS_THRESHOLD: usize = 20;
 
 /// The most rows that come first only because they are slow.
 const MAX_SLOW_ROWS: usize = 3;
 
-/// The parts of the period in which an error is counted.
+/// The number of equal parts of the period in which an error is counted.
 const STEPS: usize = 12;
 
 /// The requests of a droplet, a path or a client.
@@ -32,9 +31,9 @@ pub struct Row {
     pub name: String,
     pub counts: Counts,
     pub p95_ms: Option<f32>,
-    /// Whether it is an address that names other addresses as the sources of its requests.
+    /// Whether the row is an address that forwards requests for other addresses, as a proxy does.
     pub(super) forwards: bool,
-    /// How many names it stands for, if that is known.
+    /// How many droplets, paths or clients the row stands for, if that is known.
     names: Option<usize>,
 }
 
@@ -239,7 +238,7 @@ impl<'a> Scope<'a> {
 }
 
 impl ErrorRow {
-    /// Returns true if it recurs from the start of the period on, so that its real start is unknown.
+    /// Returns true if the error recurs from the start of the period, so that it may be older.
     fn may_predate(&self, period: Period) -> bool {
         const USUAL_INTERVALS: f64 = 3.0;
 
@@ -287,7 +286,7 @@ fn rank(mut rows: Vec<Row>, summary: &Summary) -> Vec<Row> {
         Reverse((key.is_some(), is_suspect, is_failing, slow.contains(&row.key)))
     });
 
-    // Even the smallest panel shows two rows, so a flood is always among them.
+    // The busiest row is at least second, so that even a panel of two rows shows a flood.
     if !are_droplets && let Some(place @ 2..) = rows.iter().position(|row| row.key == busiest) {
         rows[1..=place].rotate_right(1);
     }

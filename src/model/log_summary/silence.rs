@@ -7,10 +7,10 @@ use super::Period;
 use super::counted::DropletLog;
 use crate::util::sort::Sort;
 
-/// A silence counts if the other droplets predict this many requests in it.
+/// How many requests the other droplets must predict in a pause for it to count as a silence.
 const MIN_PREDICTED: f64 = 10.0;
 
-/// Lines can arrive a few seconds late, and a server pauses for a moment when it is reloaded.
+/// The shortest silence. Lines can arrive a few seconds late, and servers pause when they reload.
 pub(super) const MIN_SILENCE_S: i64 = 15;
 
 /// Returns the silences of each droplet. The last one can reach to the end of the period.
@@ -31,7 +31,7 @@ fn active_seconds(droplet: &DropletLog) -> Vec<i64> {
     seconds
 }
 
-/// `all` has the active seconds of all `active_droplets`, including this one.
+/// Returns one droplet's silences. `own` has its seconds with requests, and `all` every droplet's.
 fn silences_of(
     own: &[i64],
     all: &[i64],
@@ -52,7 +52,7 @@ fn silences_of(
             own.len() as f64 / of_others_outside as f64
         };
 
-        // Among many pauses, some are long by chance. A period only has one start and one end.
+        // Among many pauses some are long by chance, so those inside the period need more evidence.
         let is_at_edge = start == whole.start || end == whole.end;
         let for_chance = if is_at_edge { 0.0 } else { (own.len() as f64).ln() };
         if of_others as f64 * share.min(1.0) >= MIN_PREDICTED + for_chance {

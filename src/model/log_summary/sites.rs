@@ -10,10 +10,9 @@ use super::tally::Field;
 use super::{Counts, MIN_FAILING_SHARE, MIN_FAILURES};
 use crate::util::sort::Sort;
 
-/// A server writes to a rotated file for a moment after it has opened the new one.
+/// How long a server may still write to a rotated file after it has opened the new one.
 const ROTATION_OVERLAP_S: i64 = 5;
 
-/// The seconds of the first and the last request in a log.
 #[derive(Clone, Copy)]
 struct Span {
     first_s: i64,

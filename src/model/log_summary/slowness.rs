@@ -14,7 +14,7 @@ const MIN_SLOW_MS: f32 = 100.0;
 /// The figure by which droplets are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Percentile {
-    /// A delay in all requests disappears in the 95th percentile if some paths are always slow.
+    /// The median shows a delay in all requests, which slow paths can hide in the p95.
     Median = 50,
     P95 = 95,
 }
@@ -30,12 +30,12 @@ impl Percentile {
 pub struct SlowDroplets {
     pub names: Vec<String>,
     pub percentile: Percentile,
-    /// The figure of the quickest of them.
+    /// The response time of the quickest of the slow droplets, at `percentile`.
     pub own_ms: f32,
     pub usual_ms: f32,
 }
 
-/// Leaves out the `failing` droplets, which are named anyway.
+/// Finds the slow droplets, except the `failing` ones, which the summary names anyway.
 pub(super) fn find_slow_droplets(counted: &Counted, failing: &[DropletId]) -> Option<SlowDroplets> {
     find_by(Percentile::P95, counted, failing)
         .or_else(|| find_by(Percentile::Median, counted, failing))
@@ -73,7 +73,7 @@ fn find_by(
     if names.is_empty() { None } else { Some(SlowDroplets { names, percentile, own_ms, usual_ms }) }
 }
 
-/// Failures are often much quicker or slower than answers.
+/// Returns the duration of a successful request. Failures are often much quicker or slower.
 fn answered_in_ms(request: RequestFacts) -> Option<f32> {
     if request.outcome == Outcome::Answered { request.duration_ms } else { None }
 }

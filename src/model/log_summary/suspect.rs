@@ -24,11 +24,11 @@ const MAX_SINGLE_LOGS: usize = 3;
 /// The most sites that get a note.
 const MAX_OTHER_SITES: usize = 10;
 
-/// The failures in one log are only news if they are this share of all requests. A default server can
-/// fail the few requests of scanners all day.
+/// The share of all requests that the failures in a single log must reach to be reported. A default
+/// server can fail the few requests of scanners all day.
 const MIN_SHARE_OF_ALL_LOGS: f64 = 0.01;
 
-/// A visitor who leaves a page can abort many requests, but only for a moment.
+/// How long unanswered requests must last to be a hang. A departing visitor aborts some briefly.
 const MIN_HANG_S: i64 = 10;
 
 /// What stands out in the logs.
@@ -68,7 +68,7 @@ impl Suspect {
         }
     }
 
-    /// Returns true if its requests are mostly left unanswered, rather than failed.
+    /// Returns true if the suspect's requests are mostly left unanswered, rather than failed.
     pub fn is_hanging(&self) -> bool {
         match self {
             Self::Droplets { own, .. } => own.unanswered > own.failed,
@@ -188,7 +188,7 @@ struct Rules<'a> {
     unread: &'a BTreeSet<DropletId>,
     /// The name of the log, if only one is counted.
     log: Option<&'a str>,
-    /// Whether it is not the busiest site, so that some droplets may not serve it at all.
+    /// Whether the site is not the busiest one, so that some droplets may not serve it at all.
     is_other_site: bool,
 }
 
@@ -198,7 +198,7 @@ impl<'a> Rules<'a> {
         Self { counted, total, unread, log: None, is_other_site: false }
     }
 
-    /// Returns the suspect of the first rule that applies.
+    /// Tries each rule in turn: droplets, a hang, a path, and then widespread failures.
     fn find_suspect(self) -> Option<Failures> {
         if let Some(failures) = find_droplets(self.counted, None) {
             return Some(failures);
@@ -221,14 +221,14 @@ impl<'a> Rules<'a> {
         None
     }
 
-    /// A small log can consist of one person's long polls.
+    /// Returns true if most failures are unanswered requests for one path, such as long polls.
     fn has_only_polls(self) -> bool {
         let paths = self.counted.count_by(Field::Path, self.counted.requests());
         let unanswered_paths = paths.iter().filter(|path| path.unanswered > 0).count();
         self.total.unanswered > self.total.failed && unanswered_paths < 2
     }
 
-    /// Logs without failures, such as one of static files, can hide that a site is down.
+    /// Searches each failing log alone, since a healthy log of static files can hide an outage.
     fn find_in_single_logs(self) -> Option<Failures> {
         let counts = self.counted.count_by(Field::Log, self.counted.requests());
         let mut logs: Vec<_> = (0..).zip(counts).filter(|(_, it)| it.requests > 0).collect();
@@ -331,7 +331,7 @@ impl<'a> Rules<'a> {
         Failures { suspect: Suspect::Widespread { outcome, own: self.total, place, log }, ended_at }
     }
 
-    /// Returns where these requests have an outcome, and until when if that has ended.
+    /// Returns the droplets on which the selected requests have `outcome`, and when that ended.
     fn locate(
         self,
         is_meant: &dyn Fn(&Record) -> bool,
@@ -344,7 +344,7 @@ impl<'a> Rules<'a> {
         let mut place = Place { out_of: self.counted.droplets.len(), ..Place::default() };
         for droplet in &self.counted.droplets {
             let own = Counts::of(droplet.requests().filter(|(record, _)| is_meant(record)));
-            // Stray errors place nothing.
+            // A droplet with only stray errors is not named.
             let share = |counts: Counts| counts.share(counts.with(outcome)).unwrap_or(0.0);
             if own.with(outcome) > 0 && share(own) * MIN_RATIO >= share(overall) {
                 place.names.push(droplet.name.to_owned());

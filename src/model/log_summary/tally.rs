@@ -12,7 +12,7 @@ use super::paths::{Detail, PathRows};
 use super::{ErrorRow, LineFacts, Period, RequestFacts, RowKey, Summary, Table};
 use crate::model::cluster::DropletId;
 
-/// Enough for five minutes of ten droplets that each log 200 lines a second.
+/// The most records that are kept: over five minutes of ten droplets with 200 lines a second each.
 const MAX_RECORDS: usize = 750_000;
 
 /// A kind of name.
@@ -56,14 +56,14 @@ pub struct Tally {
     record_count: usize,
     /// The first second from which on no log was cut.
     complete_since_s: i64,
-    /// For each listed error, when it began. That can be before the period.
+    /// When each listed error started, which can be before the period.
     error_starts: BTreeMap<String, ErrorStart>,
 }
 
 #[derive(Clone, Copy)]
 struct ErrorStart {
     first_seen_at: Timestamp,
-    /// Whether that was its first occurrence, as far as the logs tell.
+    /// Whether `first_seen_at` was the error's first occurrence, as far as the logs show.
     is_known: bool,
 }
 
@@ -189,14 +189,14 @@ impl Tally {
         self.names[field as usize].insert(name, example)
     }
 
-    /// Keeps the requests for rare products under the name of their row.
+    /// Merges rare paths into rows such as `/products/*`, so that their requests keep a name.
     fn fold_rare_paths(&mut self) {
         let rows = PathRows::new(self.names(Field::Path), self.records(), Detail::BusyValues);
         self.renumber(Field::Path, |path| rows.row_of(path));
         self.names[Field::Path as usize] = rows.names;
     }
 
-    /// Makes room, so that a scanner's paths cannot hide one that starts to fail later.
+    /// Forgets the least used names, so that a scanner's paths cannot hide one that fails later.
     fn forget_rare_names(&mut self, field: Field) {
         let mut uses = vec![0; self.names(field).count()];
         for record in self.records() {

@@ -13,7 +13,7 @@ use super::{Counts, Outcome, Period, Place, Row, RowKey, Summary, Suspect};
 use crate::model::cluster::short_list;
 use crate::util::text::group_digits;
 
-/// An address that sends this share may be a proxy, even if the log cannot show that.
+/// The share of requests from which an address may be a proxy, even if the log cannot show that.
 const NEARLY_ALL: f64 = 0.95;
 
 /// One of the first lines of a summary.
@@ -139,7 +139,6 @@ impl Failures {
         Some(Sentence { topic: Topic::Failures, claim, detail })
     }
 
-    /// Returns a claim and its detail.
     fn describe_droplets(&self, names: &[String], own: Counts, others: Counts) -> (String, String) {
         let subject = short_list(names, String::clone);
         let (fails, leaves, its) =

@@ -8,7 +8,7 @@ use super::tally::Field;
 const MIN_SHARE: f64 = 0.5;
 const MIN_PER_SECOND: f64 = 1.0;
 
-/// This proxy replaces the agents of its visitors with its own.
+/// The agent of Amazon's CDN, which replaces the agents of its visitors with its own.
 const CLOUDFRONT: &str = "Amazon CloudFront";
 
 /// A client that sends at least half of the requests that are not for static files.
@@ -18,7 +18,7 @@ pub struct BusyClient {
     pub name: String,
     pub share: f64,
     pub has_static_files: bool,
-    /// Whether it is an address that names other addresses as the sources of its requests.
+    /// Whether the client is an address that forwards requests for others, as a proxy does.
     pub forwards: bool,
 }
 
