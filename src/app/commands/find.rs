@@ -22,9 +22,9 @@ use crate::util::text::escape;
 pub const UNHEALTHY: &str = "unhealthy";
 
 pub struct DropletChoice {
-    /// `None` for all droplets.
+    /// The droplets that were named, or `None` if all are selected.
     named: Option<BTreeSet<DropletId>>,
-    /// The droplets that were seen to be unhealthy, if they are wanted.
+    /// The droplets that have been unhealthy so far, or `None` unless `--on` includes `unhealthy`.
     unhealthy: Option<BTreeSet<DropletId>>,
     skips_unmanaged: bool,
 }
@@ -99,7 +99,7 @@ impl DropletChoice {
         }
     }
 
-    /// Leaves out the guests that are not named, and says so.
+    /// Leaves out the unmanaged droplets that are not named, and prints a note about them.
     pub fn without_unmanaged(mut self, observation: &Observation, console: Console) -> Self {
         let skipped: Vec<&Member> = observation
             .members

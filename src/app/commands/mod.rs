@@ -79,7 +79,7 @@ pub fn run_process() -> Exit {
         Err(error) => return show_usage(&error),
     };
     if matches!(cli.command, Some(CliCommand::Hosts(_))) && cli.global.output.is_none() {
-        // Its output is for scripts, which would take a document with an error for addresses.
+        // `hosts` is for scripts, which would mistake a JSON error document for addresses.
         cli.global.output = Some(Output::Text);
     }
     run(&cli)
@@ -87,7 +87,7 @@ pub fn run_process() -> Exit {
 
 fn parse_arguments() -> Result<Cli, clap::Error> {
     let words: Result<Vec<String>, _> = env::args_os().map(OsString::into_string).collect();
-    // A path need not be text.
+    // Arguments that are not UTF-8, such as some paths, go to the parser unchanged.
     let Some((program, words)) = words.as_deref().ok().and_then(<[String]>::split_first) else {
         return Cli::try_parse();
     };
@@ -115,7 +115,7 @@ pub fn run(cli: &Cli) -> Exit {
     let console = Console::new(global, environment);
     let console = match &cli.command {
         Some(CliCommand::Auto(args)) if args.watch => console.non_blocking(),
-        // These hand the terminal to the interface or to another program.
+        // These commands hand the terminal to the interface or to another program.
         None | Some(CliCommand::Top(_) | CliCommand::Demo(_) | CliCommand::Ssh(_)) => {
             console.with_screen(false, environment)
         }

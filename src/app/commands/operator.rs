@@ -31,7 +31,7 @@ pub struct CreatedClone {
     pub name: String,
 }
 
-/// Pursues the goals of a command.
+/// Runs the operations of a command, prints their progress, and stops them on a signal.
 pub struct Operator<'a> {
     pub controller: ClusterController,
     pub signals: Signals,
@@ -50,7 +50,7 @@ pub struct Operator<'a> {
 }
 
 impl<'a> Operator<'a> {
-    /// From now on, signals interrupt operations instead of ending the program.
+    /// Creates an operator. From now on, signals interrupt operations instead of the program.
     pub fn new(
         controller: ClusterController,
         session: &'a Session,
@@ -71,13 +71,13 @@ impl<'a> Operator<'a> {
         })
     }
 
-    /// For an operation that has only one step.
+    /// Turns off the printing of phases, for an operation that has only one step.
     pub fn without_progress(self) -> Self {
         Self { prints_phases: false, ..self }
     }
 
-    /// Runs a confirmed operation, and waits for what outlasts it. Expired tags and unfinished
-    /// operations come first.
+    /// Runs a confirmed operation, and waits for the additions or removals that it leaves pending.
+    /// Expired tags and unfinished operations are dealt with first.
     pub async fn scale(
         &mut self,
         operation: Operation,
@@ -166,7 +166,7 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// Says what the recovery before an operation has left, because that is still billed.
+    /// Warns about what a recovery before the operation could not finish, as that is still billed.
     fn warn_of_leftovers(&self, recovery: &OperationState) {
         let text = if recovery.has_unconfirmed() {
             format!("{}. `dropscale doctor --fix` waits for that", outcome(recovery))
@@ -247,7 +247,7 @@ impl<'a> Operator<'a> {
         .await
     }
 
-    /// Gives `work` a driver that signals stop. That is a failure with the text `stopped`.
+    /// Runs `work` with a driver. If a signal stops the driver, fails with the text `stopped`.
     pub async fn drive<T>(
         &mut self,
         known: Option<&Arc<Observation>>,
@@ -297,8 +297,8 @@ impl<'a> Operator<'a> {
         if self.was_denied { Exit::Unauthorized } else { Exit::Failed }
     }
 
-    /// Returns the text of an outcome with its headline, which the released type has no field for.
-    /// Unless it is that of the last operation, all of it is the headline.
+    /// Restores the headline of an outcome, which the public `Outcome` has no field for. Only the
+    /// last operation's headline is known, so any other text becomes a headline as a whole.
     pub fn message(&self, outcome: &str) -> Message {
         match &self.last_result {
             Some(result) if result.to_string() == outcome => result.clone(),
@@ -311,7 +311,6 @@ impl<'a> Operator<'a> {
         self.observation.clone()
     }
 
-    /// Says what is going on.
     pub fn say(&self, text: &str) {
         self.console.status(&safe(&self.session.command_flags.complete(text), self.console.style));
     }

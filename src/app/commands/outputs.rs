@@ -24,7 +24,7 @@ pub struct CommandOutputs {
     pub status_json: Value,
     /// The problems that `doctor` finds without further requests.
     pub doctor: Vec<String>,
-    /// By the name of the clone that would be removed.
+    /// The warning that `down` would show, by the name of the droplet that would be removed.
     pub warnings_of_down: BTreeMap<String, String>,
 }
 
@@ -66,7 +66,7 @@ impl CommandOutputs {
         Some(&state.clusters.first()?.cause()?.summary)
     }
 
-    /// Returns true if that cause rests on earlier samples, which a single command does not know.
+    /// Returns true if the likely cause rests on earlier samples, which a single command lacks.
     pub fn is_cause_kept(state: &AppState) -> bool {
         state
             .clusters

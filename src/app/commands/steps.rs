@@ -17,7 +17,7 @@ use crate::model::cluster::{
 
 pub const REPAIR: &str = "Repair";
 
-/// Begins the step for a confirmed plan.
+/// Starts the step that shows the progress of a confirmed plan.
 pub fn begin(plan: &Plan, observation: &Observation, spec: &ClusterSpec, console: Console) {
     let mut names: Vec<&str> = plan.new_names().iter().map(String::as_str).collect();
     names.extend(plan.existing().iter().map(|droplet| droplet.name.as_str()));
@@ -33,7 +33,7 @@ pub fn begin(plan: &Plan, observation: &Observation, spec: &ClusterSpec, console
     });
 }
 
-/// Returns how long a plan usually takes. Nobody knows that of the jobs of queue workers.
+/// Returns how long a plan usually takes, or `None` if that depends on the jobs of queue workers.
 pub fn expected_duration(
     plan: &Plan,
     observation: &Observation,
@@ -201,7 +201,8 @@ fn describe_phase(state: &OperationState, clone: &CloneProgress, phase: &PhaseSt
     format!("{name}{}{note}", state.describe(phase.phase))
 }
 
-/// Nobody acts on the lock, or on the tags that a release and a rolling command write.
+/// Returns true for phases not worth printing: the lock, cleanup, and the tag writes of a release
+/// or a rolling command.
 fn is_bookkeeping(state: &OperationState, clone: &CloneProgress, phase: Phase) -> bool {
     let is_step = matches!(state.kind.id(), Kind::Replace | Kind::RollBack | Kind::Roll);
     matches!(phase, Phase::Lock | Phase::Cleanup)
@@ -209,7 +210,7 @@ fn is_bookkeeping(state: &OperationState, clone: &CloneProgress, phase: Phase) -
         || (is_step && clone.name.is_none())
 }
 
-/// A status is soon replaced by the next one, so what must not be missed is repeated as a warning.
+/// Repeats the controller's remarks as warnings, since the board soon overwrites a status.
 pub fn repeat_remarks(controller: &mut ClusterController, console: Console) {
     for remark in controller.take_remarks() {
         if console.has_board() {

@@ -16,12 +16,12 @@ use crate::config::Environment;
 use crate::control::observe::read_account;
 use crate::model::cluster::{Droplet, Pool, Resources, quote_untrusted};
 
-/// The command has failed already, so better advice is not worth a long wait.
+/// How long listing the account may take. Better advice for a failure is not worth a long wait.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a command was meant to change.
 struct Wish<'a> {
-    /// The names or IDs of the droplets. Without any, it is about the cluster.
+    /// The names or IDs of the droplets, or none if the command is about the whole cluster.
     names: &'a [String],
     /// The `droplet-action` of doctl that does the same.
     action: Option<&'static str>,
@@ -41,7 +41,7 @@ impl<'a> Wish<'a> {
         Some(Self { names, action })
     }
 
-    /// `group` is the value of `--cluster`. Returns `None` if `init` is the right advice.
+    /// Returns advice for the change, or `None` if `init` is the answer. `group` is `--cluster`.
     fn advise(&self, group: Option<&str>, resources: &Resources) -> Option<String> {
         let mut droplets: Vec<&Droplet> = Vec::new();
         for name in self.names {

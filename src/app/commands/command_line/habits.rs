@@ -1,5 +1,5 @@
-//! What people type out of habit. A time of several words is read, and anything else is answered
-//! with the command that was meant. Nothing is run on a guess.
+//! Handles what people type out of habit. A time of several words is accepted without quotes. For
+//! anything else, the error suggests the command that was probably meant, but never runs it.
 
 use std::iter::successors;
 
@@ -9,7 +9,7 @@ use crate::app::commands::command_line;
 use crate::config::{TimeUse, When};
 use crate::util::advice;
 
-/// The commands of other programs, and ours that does the same.
+/// Command names from other programs, each list with the equivalent dropscale command.
 const SYNONYMS: [(&[&str], &str); 13] = [
     (&["ls", "list", "ps", "get", "show"], "status"),
     (&["add", "create"], "up"),
@@ -26,7 +26,7 @@ const SYNONYMS: [(&[&str], &str); 13] = [
     (&["start", "unpause"], "resume"),
 ];
 
-/// The flags of other programs, and ours.
+/// Flags from other programs, each with the equivalent dropscale flag.
 const FLAGS: [(&str, &[&str]); 4] = [
     ("--json", &["--output", "json"]),
     ("--yaml", &["--output", "yaml"]),
@@ -53,7 +53,7 @@ pub fn join_times(mut words: Vec<String>) -> Vec<String> {
 }
 
 struct TimeArgument {
-    /// The positions of its first word, and of the later words that belong to no option.
+    /// The positions of the time's first word, and of the later words that belong to no option.
     positions: Vec<usize>,
     purpose: TimeUse,
     may_precede_name: bool,
@@ -91,7 +91,7 @@ fn count_words_of_time(words: &[&str], purpose: TimeUse) -> usize {
         let text = words[..count].join(" ");
         When::parse(text.trim_start_matches("--since="), purpose).is_ok()
     };
-    // One word that can be the name of a droplet has always been taken for that.
+    // A second word that could be a droplet's name is read as one, as it always has been.
     let may_be_name = |count: usize| count == 2 && !continues_time(words[0], words[1]);
     (1..=words.len()).rfind(|count| is_time(*count) && !may_be_name(*count)).unwrap_or(1)
 }
@@ -103,7 +103,7 @@ fn continues_time(first: &str, second: &str) -> bool {
     is_number(first) || is_clock || second == "UTC"
 }
 
-/// The offset of a time zone, such as -08:00, is no flag.
+/// Returns true for a flag, but not for the offset of a time zone, such as -08:00.
 fn is_flag(word: &str) -> bool {
     word.strip_prefix('-').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()))
 }
@@ -217,7 +217,7 @@ fn replace_flags(words: &[String]) -> Vec<String> {
             None => replaced.push(word.clone()),
         }
     }
-    // The interface has no documents.
+    // The terminal interface prints no documents, so `status` is suggested in its place.
     if replaced != words && find_command(&replaced).is_none() {
         replaced.insert(0, "status".to_owned());
     }

@@ -46,7 +46,6 @@ pub const SHORT_END: &str = "\
 Without a command, dropscale opens the terminal interface.
 Run `dropscale --help` for all commands and options.";
 
-/// Commands for one task.
 struct HelpSection {
     title: &'static str,
     common: &'static [&'static str],
@@ -74,7 +73,6 @@ const SECTIONS: [HelpSection; 6] = [
     },
 ];
 
-/// Lists the commands of the short help.
 pub fn common_commands() -> String {
     list(|section| section.common.to_vec())
 }

@@ -15,7 +15,7 @@ use super::{
     UnlockArgs, UpArgs,
 };
 
-/// These commands change something without asking. Scripts pass `--yes` to them all the same.
+/// Adds a hidden `--yes` to commands that never ask, because scripts pass it to them anyway.
 pub fn accept_yes(command: clap::Command) -> clap::Command {
     let never_asks = ["auto", "limits", "pause", "resume", "run"].contains(&command.get_name())
         && command.get_arguments().all(|arg| arg.get_id() != "yes");

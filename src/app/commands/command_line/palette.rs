@@ -20,8 +20,8 @@ use crate::tui::{CommandError, Context, Request, Tab, limits_until};
 use crate::util::suggest::did_you_mean;
 use crate::util::text::capitalize;
 
-/// The commands that work in the interface, with their arguments that do. A new flag is refused
-/// until it is listed, and never ignored.
+/// The commands and arguments that work in the interface. A new flag is refused until it is listed
+/// here, so that it is never silently ignored.
 const USABLE: [(&str, &[&str]); 19] = [
     ("status", &["watch"]),
     ("top", &["watch"]),
@@ -117,7 +117,6 @@ fn parse_words(words: &[String], parser: &mut clap::Command) -> Parsed<CliComman
     CliCommand::from_arg_matches(&matches).map_err(usage)
 }
 
-/// Refuses the arguments that do not work in the interface.
 fn check_usable(parser: &clap::Command, matches: &ArgMatches) -> Parsed<()> {
     if let Some(option) = given(parser, matches).next() {
         let text =
@@ -289,7 +288,7 @@ fn deploy(args: &DeployArgs, context: &Context, observation: &Observation) -> Pa
     Ok(Request::Operate(Change::Deploy(deployment.ok_or("There is no release to roll back")?)))
 }
 
-/// Returns the key for a rollback while that does the same.
+/// Turns a rollback into a press of the rollback key, if that key would do the same.
 fn request_rollback(rollback: Deployment, context: &Context, observation: &Observation) -> Request {
     let is_same_as_key = context.cluster.release_after_snapshot().is_none()
         && Deployment::undo(observation).as_ref() == Some(&rollback);

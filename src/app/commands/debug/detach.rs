@@ -71,7 +71,7 @@ fn plan(change: &Change, evaluation: &Evaluation, session: &Session) -> Result<P
     }
 }
 
-/// Asks once for both steps, so that nobody has to wait at the terminal while the clone starts.
+/// Confirms the addition and the detachment at once, so nobody has to wait for the clone to start.
 fn offer(
     addition: &Plan,
     shortage: &Shortage,
@@ -93,7 +93,7 @@ fn refuse(shortage: &Shortage, obstacle: Option<Refusal>, evaluation: &Evaluatio
     let way_out = match obstacle {
         None => shortage.advice().to_string(),
         Some(Refusal::AtMaximum { .. }) => {
-            // One more place is for the canary of the release that usually follows.
+            // The extra droplet leaves room for the canary of the release that usually follows.
             let max = observation.count() + shortage.clones + 1;
             format!(
                 "The maximum leaves no room for a clone in its place, so first run `dropscale \

@@ -1,4 +1,4 @@
-//! The commands that inspect and repair droplets. `series` serves those that take turns.
+//! The commands that inspect and repair droplets. `reboot` and `run --rolling` share `series`.
 
 pub(super) mod detach;
 pub(super) mod logs;

@@ -1,4 +1,5 @@
-//! `replace`: adds a clone, and then removes the named one. One that is out may only be removed.
+//! `replace`: adds a clone, and then removes the named one. A clone that is out of service may be
+//! removed without a substitute.
 
 use serde_json::json;
 
@@ -69,7 +70,7 @@ fn plan(
     }
 }
 
-/// A script must not delete the droplet that somebody is examining.
+/// Refuses to let a script delete a detached clone, because somebody may be examining it.
 fn refuse_without_person(plan: &ReplacementPlan, clone: &Droplet) -> Failure {
     let command = advice::command(["replace", &clone.id.to_string()]);
     let text = format!(

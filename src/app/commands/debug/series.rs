@@ -35,7 +35,7 @@ pub fn find_overload(
     }
 }
 
-/// Warns if the learned limit hardly allows for one of the batches to be out of service.
+/// Warns if taking a batch out of service would strain the rest, judging by the learned limit.
 pub fn limit_warning(batches: &[Vec<DropletId>], evaluation: &Evaluation) -> Option<String> {
     let assessment = &evaluation.assessment;
     let warning = batches
@@ -51,7 +51,7 @@ pub struct Offer {
 }
 
 impl Offer {
-    /// Returns `None` without a terminal, or if no clone is needed or possible.
+    /// Finds the clones to offer, unless nobody can confirm, or none is needed or possible.
     pub async fn find(
         batches: &[Vec<DropletId>],
         yes: bool,
@@ -87,8 +87,8 @@ impl Offer {
         after_addition(&self.addition, observation, session.spec())
     }
 
-    /// Asks once for both, so that nobody has to wait at the terminal while the clones start.
-    /// `task` ends the question.
+    /// Confirms the addition and the series with one question, so that nobody has to wait at the
+    /// terminal while the clones start. `task` ends the question.
     pub fn confirm(&self, series_plan: &str, task: &str, console: Console) -> Result<(), Failure> {
         let print_line =
             |line: &str| console.print(&console.style.wrap(&safe(line, console.style)));
@@ -123,7 +123,7 @@ impl Offer {
     }
 }
 
-/// Returns how many droplets the minimum would lack without these.
+/// Returns how far below the minimum the cluster would be while this batch is out of service.
 fn below_minimum(batch: &[DropletId], observation: &Observation, min: usize) -> usize {
     let leaving: BTreeSet<DropletId> = batch.iter().copied().collect();
     let staying = observation.serving().filter(|it| !leaving.contains(&it.droplet.id)).count();

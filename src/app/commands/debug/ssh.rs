@@ -65,7 +65,7 @@ async fn choose_droplet(
     choose_least_healthy(subject, console).await
 }
 
-/// Returns the droplet that is the likely cause of errors or slow responses. Without one, the symptoms decide.
+/// Returns the droplet that is the likely cause of errors or slow responses, if there is one.
 async fn choose_suspect(session: &Session, console: Console) -> Option<Droplet> {
     if !session.spec().has_load_balancer() {
         return None;
@@ -74,7 +74,7 @@ async fn choose_suspect(session: &Session, console: Console) -> Option<Droplet> 
     controller.show(&[], Duration::ZERO);
     let evaluation = controller.examine().await.ok()?;
     let cause = evaluation.cause()?;
-    // Steal alone matters less than a droplet that fails its check.
+    // CPU steal that harms no visitor matters less than a droplet that fails its health check.
     evaluation.assessment.harm?;
     let droplet = evaluation.observation.droplet(*cause.suspects.first()?)?;
     console.note(&escape(&format!("Connecting to {}. {}", droplet.name, cause.statement())));

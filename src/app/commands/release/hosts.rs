@@ -59,7 +59,7 @@ enum HostsFormat {
 
 struct ListedHost<'a> {
     member: &'a Member,
-    /// Unique, and safe in the files of other tools.
+    /// A name for the host that is unique, and safe to use in the files of other tools.
     alias: String,
     address: IpAddr,
 }
@@ -95,7 +95,7 @@ pub async fn run(
     Ok(Exit::Done)
 }
 
-/// Reads the droplets. With `waits`, it waits while anything works on them.
+/// Reads the droplets. With `waits`, first waits until no operation is working on them.
 async fn read(
     waits: bool,
     subject: Subject<'_>,
@@ -170,8 +170,7 @@ async fn read_group(
     }
 }
 
-/// Without a configuration, only the tags tell which droplets are clones, and whether an operation
-/// runs.
+/// Finds clones and locks from the tags alone, for a group that has no configuration.
 fn recognize_clusters(observation: &mut Observation) {
     for member in &mut observation.members {
         if member.droplet.tags.iter().any(|tag| owning_cluster(tag).is_some()) {
@@ -249,14 +248,14 @@ async fn choose_in_group<'a>(
     Err(Failure::new(Exit::Failed, format!("{} {problem}", escape(&watched.group.name))))
 }
 
-/// A detached clone is outside its load balancer. It has also lost the cluster's tag, if the load
-/// balancer selects by that.
+/// Returns true if the group is sure to include all clones. A detached clone is outside its load
+/// balancer, and has also lost the cluster's tag if the load balancer selects by that.
 fn has_all_clones(group: &GroupId, resources: &Resources) -> bool {
     let GroupId::Tag(tag) = group else { return group.is_droplet() };
     !resources.droplets.values().any(|droplet| is_clone_without_tag(droplet, tag))
 }
 
-/// A clone that is being removed does not count.
+/// Returns true for a clone that has lost the cluster's tag and is not being removed.
 fn is_clone_without_tag(droplet: &Droplet, cluster_tag: &str) -> bool {
     let mut owners = droplet.tags.iter().filter_map(|tag| owning_cluster(tag));
     let is_clone = owners.any(|owner| owner.eq_ignore_ascii_case(cluster_tag));

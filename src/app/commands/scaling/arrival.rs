@@ -1,4 +1,4 @@
-//! `scale` beside clones that others have requested. It only succeeds once they serve.
+//! Makes `scale` wait for clones that others have requested. It only succeeds once they serve.
 
 use serde_json::json;
 
@@ -21,7 +21,7 @@ pub fn needed_clones(wanted: usize, observation: &Observation) -> Vec<DropletId>
     clones
 }
 
-/// Asks before the wait, because that removes a clone that fails. Returns false in a dry run.
+/// Confirms the wait for new clones, which deletes any that fail. Returns false in a dry run.
 pub fn ask(
     wanted: usize,
     clones: &[DropletId],
@@ -35,7 +35,7 @@ pub fn ask(
          replaced if the number needs it",
         droplet_names(clones, observation)
     );
-    // After a question, any other removal is refused.
+    // Only `--yes` allows further removals. After an interactive confirmation, they are refused.
     if yes || session.dry_run {
         text += &describe_later_removals(wanted, clones, observation, session.spec());
     }
@@ -108,7 +108,7 @@ pub async fn wait(
     Ok((operator.controller, evaluation))
 }
 
-/// Waits for these clones after a successful addition, which fails if they leave a gap.
+/// Waits for the clones of earlier additions. If one of them fails, our own addition fails too.
 pub async fn require(
     clones: &[DropletId],
     state: &mut OperationState,

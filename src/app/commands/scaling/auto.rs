@@ -23,7 +23,6 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
     Ok(run.exit)
 }
 
-/// An evaluation and its result.
 struct AutoRun {
     evaluation: Evaluation,
     history: DropletHistory,

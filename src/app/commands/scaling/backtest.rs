@@ -69,7 +69,7 @@ pub fn positive(text: &str) -> Result<f64, String> {
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// The least traffic that is worth a replay.
+/// The shortest period of known traffic that is worth a replay.
 const MIN_KNOWN: Duration = Duration::from_secs(3600);
 
 /// The part of the API's history that is read to measure what a droplet can handle.
@@ -437,7 +437,7 @@ fn table_row(title: &str, outcome: &ReplayOutcome, note: &str) -> Vec<Cell> {
     ]
 }
 
-/// Says if a higher CPU target would save nothing, because the table invites to try one.
+/// Returns a note if a higher CPU target would save nothing, since the table suggests trying one.
 fn futile_targets(report: &Report) -> Option<String> {
     let main = report.main_row()?;
     let target = sole_cpu_target(main)?;

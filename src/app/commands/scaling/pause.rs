@@ -105,7 +105,7 @@ async fn run(
     }
 }
 
-/// In a dry run, shows the requests and returns true. Otherwise the changes have to be made.
+/// Shows the requests and returns true in a dry run. Otherwise, refuses `--read-only`.
 pub(crate) fn show_dry_run(
     requests: impl IntoIterator<Item = ApiRequest>,
     session: &Session,

@@ -25,7 +25,7 @@ use crate::model::cluster::{DropletId, Observation, Role, format_duration, start
 use crate::model::policy::{Assessment, Policy, Refusal, Warning};
 use crate::util::amount::plural;
 
-/// `scale` waits for a clone that is on its way, and for the substitute that autoscaling adds for it.
+/// How often `scale` waits for others' clones: once for a new one, and once for its substitute.
 const MAX_WAITS: u32 = 2;
 
 #[derive(Debug, Clone, Default, Args)]
@@ -80,16 +80,16 @@ pub struct ScaleArgs {
 /// A number of droplets, or a change of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DropletCount {
-    /// `4`: this many.
+    /// Exactly this many droplets, as in `4`.
     Exactly(usize),
-    /// `+1`: this many more.
+    /// This many more droplets, as in `+1`.
     More(usize),
-    /// `-1`: this many fewer.
+    /// This many fewer droplets, as in `-1`.
     Fewer(usize),
 }
 
 impl DropletCount {
-    /// Says which limit forbids it. A change may end outside the limits if it moves towards them.
+    /// Says which limit forbids this count. A change towards the limits may end outside them.
     pub(crate) fn broken_limit(self, current: usize, policy: &Policy) -> Option<String> {
         let (is_too_many, is_too_few) = match self {
             Self::Exactly(count) => (count > policy.max, count < policy.min),
@@ -142,10 +142,10 @@ impl FromStr for DropletCount {
     }
 }
 
-/// The plan's warnings are shown to the user.
+/// The options for planning a change that the user confirms after seeing its warnings.
 pub const CONFIRMED: PlanOptions<'static> = PlanOptions { own: None, force: true };
 
-/// The effect of an operation.
+/// What an operation would do, as it is shown before confirmation or in a dry run.
 pub struct Preview {
     pub text: String,
     pub document: Value,
@@ -280,7 +280,7 @@ async fn scale_to(
             return Ok(Exit::Done);
         };
 
-        // A question can stay open for a long time.
+        // The cluster may have changed while the question was open.
         if !yes {
             let current = controller.evaluate().await?;
             if current.observation.count_planned() != size {
@@ -299,7 +299,7 @@ async fn scale_to(
     }
 }
 
-/// The warning about overload needs the metrics of the assessment, even if the policy does not.
+/// Makes the controller read the metrics for the overload warning, even if the policy needs none.
 pub(crate) fn read_for_warnings(controller: &mut ClusterController) {
     controller.show(&Assessment::METRICS, Duration::ZERO);
 }
@@ -408,7 +408,7 @@ fn ask_for(
     Ok(is_confirmed.then_some(plan))
 }
 
-/// Tells a person who is going to watch how long it takes, unless that is only a moment.
+/// Adds the expected duration to a plan if a person is watching, unless it is only a moment.
 pub(crate) fn add_time(
     plan: &mut Plan,
     observation: &Observation,
@@ -461,7 +461,7 @@ pub async fn execute(
     run_planned(operation, plan, Vec::new(), evaluation, controller, session, console).await
 }
 
-/// `awaited` are the clones of earlier additions that a success also depends on.
+/// Runs a planned operation, which only succeeds if the earlier clones in `awaited` do too.
 async fn run_planned(
     operation: Operation,
     plan: &Plan,
@@ -484,7 +484,7 @@ async fn run_planned(
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
     let exit = conclude(state, &operator, session, console)?;
 
-    // This comes last, so that it holds up no clone that visitors need.
+    // The retry of earlier operations comes last, so that it delays no clone that visitors need.
     let wish = if required_count.is_some() { Wish::Count } else { Wish::Change };
     let is_retry_due = evaluation.situation(session.spec()).retry().follows(&plan.change, wish);
     if exit == Exit::Done && is_retry_due && !operator.signals.was_received {
@@ -518,7 +518,6 @@ pub(crate) fn conclude(
 }
 
 impl Preview {
-    /// Describes the effect of a plan.
     pub fn new(plan: &Plan, style: Style) -> Self {
         Self {
             text: text::plan(plan, style),
@@ -581,7 +580,6 @@ pub fn is_done(state: &OperationState) -> bool {
     state.outcome.as_ref().is_some_and(Outcome::is_done)
 }
 
-/// The text of the result of an operation.
 pub fn outcome(state: &OperationState) -> &str {
     state.outcome.as_ref().map_or("it did not end", Outcome::text)
 }

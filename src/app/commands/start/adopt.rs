@@ -33,7 +33,6 @@ pub struct AdoptArgs {
     pub yes: bool,
 }
 
-/// A droplet, and whether it was adopted.
 struct Adoption<'a> {
     droplet: &'a Droplet,
     result: Result<(), Failure>,
@@ -130,8 +129,8 @@ fn show_plan(
     Ok(())
 }
 
-/// Refuses while an operation runs. Without a base droplet that is unknown, and any droplet could
-/// be the base.
+/// Refuses while an operation runs. Also refuses if the base droplet is not found, because its lock
+/// cannot be seen then, and any droplet could be the base.
 fn check_idle(observation: &Observation, spec: &ClusterSpec) -> Result<(), Refusal> {
     observation.require_base(spec)?;
     observation.require_known_tags()?;
@@ -209,7 +208,7 @@ fn documents(droplets: &[&Droplet]) -> Vec<Value> {
     droplets.iter().map(document).collect()
 }
 
-/// The droplets, and what adopting them means.
+/// Returns the table of droplets, with a sentence on what adopting them means.
 fn table(droplets: &[&Droplet], observation: &Observation, style: Style) -> String {
     let mut table =
         TextTable::new(&["DROPLET", "ID", "IMAGE", "AGE", "PRICE"]).fitted("IMAGE", &["ID"]);

@@ -1,4 +1,4 @@
-//! The commands that try dropscale, set up a cluster and check it. `survey` serves two of them.
+//! Commands to try dropscale, set up a cluster and check it. `init` and `doctor` share `survey`.
 
 pub(super) mod adopt;
 pub(super) mod demo;

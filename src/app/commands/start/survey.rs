@@ -48,7 +48,7 @@ struct Checklist {
 }
 
 impl Checklist {
-    /// Findings of one kind share their consequence and their remedy.
+    /// Adds a row for each finding, with a shared consequence and remedy shown only once.
     fn add_findings(&mut self, topic: Topic, findings: &[&Finding]) {
         let kinds = findings.chunk_by(|previous, next| {
             previous.consequence == next.consequence && previous.remedy == next.remedy

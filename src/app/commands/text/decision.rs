@@ -23,8 +23,8 @@ pub fn sentence(decision: &Decision, explanation: &Explanation, style: Style) ->
     format!("{}\n", style.paint(ink, &safe(&decision.sentence(explanation), style)))
 }
 
-/// Gives each droplet its value in the sample that a target has decided on. Its mean over several
-/// samples would contradict the decision. A scaling outdates the means, so the last sample stands in.
+/// Gives each droplet its value from the sample that a target decided on, since a mean could
+/// contradict the decision. Where a scaling has outdated the means, the last sample is shown.
 pub fn with_decisive_readings(
     observation: &Observation,
     decision: &Decision,
@@ -53,7 +53,7 @@ pub fn with_decisive_readings(
     shown
 }
 
-/// Says so if only some of the droplets are read.
+/// Returns a note if the metrics come from only a sample of the droplets.
 pub fn note_on_sample(decision: &Decision, style: Style) -> String {
     let mut rules = decision.rules.iter().filter(|rule| rule.metric.scope() == Scope::Droplet);
     let Some(rule) = rules.find(|rule| rule.serving < decision.serving) else {

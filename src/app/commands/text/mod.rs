@@ -24,12 +24,11 @@ use crate::model::findings::{Level, LikelyCause};
 use crate::model::policy::{Policy, Rule};
 use crate::util::amount::plural;
 
-/// The age of data, in seconds or more.
+/// Formats the age of data, without fractions of a second.
 fn age(since: Timestamp, now: Timestamp) -> String {
     format_duration(Duration::from_secs(elapsed(since, now).as_secs()))
 }
 
-/// Formats the price of a droplet.
 pub fn price(price: Option<Price>) -> String {
     price.map_or_else(|| "unknown".to_owned(), |price| format!("${:.2}/mo", price.monthly))
 }

@@ -55,7 +55,7 @@ impl News<'_> {
         finding_line(level, &self.values.command_flags.complete(text), self.style)
     }
 
-    /// Errors have a line in any case, and a cluster that is down has a problem that says why.
+    /// Adds a line for overload or slowness. Errors and outages are reported in lines of their own.
     fn add_harm(&mut self) {
         if let Some(harm @ (Harm::Overloaded { .. } | Harm::Slow { .. })) = self.assessment.harm {
             self.add(Rank::Harm, &format!("{}: {}", harm.title(), harm.evidence()));
@@ -65,7 +65,7 @@ impl News<'_> {
     fn add_server_errors(&mut self) {
         let Evaluation { observation, findings, .. } = self.values.evaluation;
         let Some((errors, _)) = observation.cluster_reading(Metric::Errors) else { return };
-        // The finding has a number of its own.
+        // A finding about server errors already shows their share.
         if findings.iter().any(|finding| matches!(finding.kind, FindingKind::ServerErrors { .. })) {
             return;
         }

@@ -7,13 +7,13 @@ use crate::control::scaling::{Plan, PlanLine};
 use crate::model::cluster::short_list;
 use crate::model::findings::Level;
 
-/// More names than this would hide the rest of their sentence.
+/// The longest list of names that is shown in full. More would hide the rest of the sentence.
 const MAX_NAMES: usize = 6;
 
 pub fn plan(plan: &Plan, style: Style) -> String {
     let mut text = String::new();
     if style.width.is_some() {
-        // The remarks are for logs, and are repeated if they matter.
+        // A terminal omits the plan's remarks, which are for logs and are repeated if they matter.
         text.extend(condense(&plan.text.lines).iter().map(|line| plan_line(line, style)));
     } else {
         text.extend(plan.text.to_string().lines().map(|line| safe(line, style) + "\n"));

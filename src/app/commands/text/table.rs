@@ -5,14 +5,12 @@ use unicode_width::UnicodeWidthStr;
 use crate::app::program::console::{Ink, Style};
 use crate::util::text::{fit, fit_name, wrap_words};
 
-/// A cell of a table, with its colour.
 #[derive(Clone)]
 pub struct Cell {
     text: String,
     ink: Option<Ink>,
 }
 
-/// A cell without colour.
 pub fn plain(text: impl Into<String>) -> Cell {
     Cell { text: text.into(), ink: None }
 }
@@ -26,10 +24,10 @@ pub fn or_unknown(text: Option<String>) -> Cell {
     plain(text.unwrap_or_else(|| "unknown".to_owned()))
 }
 
-/// The narrowest column after it was shortened.
+/// The width below which the flexible column is never shortened.
 const MIN_WIDTH: usize = 8;
 
-/// Optional columns stay as long as they leave this much room for a text that is wrapped.
+/// The width that a wrapped column needs. Optional columns are left out to make room for it.
 const MIN_WRAPPED_WIDTH: usize = 40;
 
 /// The width of a column that is not shown.
@@ -44,7 +42,7 @@ pub struct TextTable {
     rows: Vec<Vec<Cell>>,
     /// The title of the column that is shortened. Times and numbers never are.
     flexible: &'static str,
-    /// The titles of the columns that are left out before that.
+    /// The titles of the columns that are left out before the flexible one is shortened.
     optional: &'static [&'static str],
     /// Whether the text of the flexible column continues in the next line instead.
     wraps: bool,
@@ -63,8 +61,7 @@ impl TextTable {
         }
     }
 
-    /// In a narrow terminal, leaves out the optional columns, the first one first, and then
-    /// shortens another one.
+    /// Makes a narrow terminal drop the `optional` columns in order, and then shorten `flexible`.
     #[must_use]
     pub fn fitted(self, flexible: &'static str, optional: &'static [&'static str]) -> Self {
         Self { flexible, optional, ..self }
@@ -76,7 +73,6 @@ impl TextTable {
         Self { wraps: true, ..self.fitted(flexible, optional) }
     }
 
-    /// Leaves out a column.
     #[must_use]
     pub fn without(mut self, title: &str) -> Self {
         if let Some(column) = self.column(title) {

@@ -205,8 +205,8 @@ fn show_clusters(
     show(runtime, sources, options_receiver, appearance, session.recorder.clone())
 }
 
-/// Shows the warnings about which account is used on its page and in the selected cluster. The
-/// interface covers what was printed.
+/// Repeats the warnings about which account is used, on the account's page and in the selected
+/// cluster, because the interface covers what was printed before it opened.
 fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environment: &Environment) {
     let address = config::api_url_warning(config, &global.flags, environment);
     let team = config::team_warning(&global.flags, environment);

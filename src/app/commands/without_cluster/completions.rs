@@ -26,7 +26,6 @@ const VARIABLE: &str = "DROPSCALE_COMPLETE";
 /// How long a shell may wait for the names of droplets.
 const API_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Prints the completion script for a shell.
 pub fn run(shell: Shell, console: Console) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     if let Some(completer) = Shells::builtins().completer(&shell.to_string()) {

@@ -40,7 +40,6 @@ const FILES: [(&str, &str, &str); 3] = [
     (FOLDERS[0], "doctl/config.yaml", "The API tokens of doctl."),
 ];
 
-/// Prints the manual page.
 pub fn run(console: Console) -> Result<Exit, Failure> {
     let man = Man::new(command_line::command());
     let mut page = Vec::new();

@@ -61,7 +61,7 @@ impl LogsArgs {
     }
 }
 
-/// The most lines from the past, of all droplets together.
+/// The maximum number of past lines that are read, for all droplets together.
 const MAX_PAST_LINES: usize = 100_000;
 const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
 
@@ -94,7 +94,7 @@ pub async fn run(
 
     let query = query(args, subject, since);
     if args.summary {
-        // A search or a single unit is not meant to have all requests.
+        // Filtered logs lack requests, so they cannot be compared with the load balancer.
         let is_filtered = args.grep.is_some() || !args.unit.is_empty();
         return summary::run(query, is_filtered, &choice, &observation, subject, console).await;
     }

@@ -26,13 +26,13 @@ use futures::future::join;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The most lines of all droplets together.
+/// The maximum number of log lines that a summary reads, for all droplets together.
 const MAX_LINES: usize = 200_000;
 
-/// During an outage, the summary is more urgent than its comparison with the load balancer.
+/// A short timeout for the load balancer's metrics, so that an outage does not delay the summary.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The rows of paths, clients and errors, unless the output is wide.
+/// How many paths, clients and errors are shown, unless the output is wide.
 const SHOWN_ROWS: usize = 10;
 
 pub async fn run(
@@ -141,8 +141,8 @@ struct SummaryOutput {
 }
 
 impl SummaryOutput {
-    /// Returns the sentences in their lines. A script that reads only the first line must still learn of
-    /// the failures, so those follow a gap in the same line.
+    /// Returns the lines of the summary. The sentence about failures joins the previous line, which
+    /// may report a gap in the logs, so that a script that reads only the first line sees it.
     fn sentences(&self, style: Option<Style>) -> Vec<String> {
         let mut lines: Vec<String> = Vec::new();
         for Sentence { topic, claim, detail } in self.summary.sentences(&TimeZone::UTC) {
@@ -199,7 +199,7 @@ impl SummaryOutput {
         document
     }
 
-    /// A log without requests does not prove that there were none.
+    /// Returns the counts as JSON. Zero requests become null, because a log may not list requests.
     fn counts_document(&self, counts: Counts) -> Value {
         let requests = (counts.requests > 0).then_some(counts.requests);
         let has_statuses = counts.with_status > 0;

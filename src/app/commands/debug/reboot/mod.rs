@@ -1,5 +1,4 @@
-//! `reboot`: reboots a droplet while it is out of service. `series` does that for one after
-//! another.
+//! `reboot`: reboots a droplet while it is out of service. `series` reboots several in turn.
 
 mod series;
 

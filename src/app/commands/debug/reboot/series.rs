@@ -87,7 +87,7 @@ pub async fn run(
     report(&series, failure, args, observation, session, console)
 }
 
-/// With `--all`, the base droplet comes last, because no snapshot can replace it.
+/// Chooses the droplets to reboot. `--all` puts the base droplet last: no snapshot can replace it.
 fn choose(args: &RebootArgs, observation: &Observation) -> Result<RebootSeries, Failure> {
     let named = args.names.iter().map(|name| find_member(observation, name, Role::Clone));
     let mut members: Vec<&Member> = named.collect::<Result<_, _>>()?;
@@ -157,7 +157,7 @@ fn failed_operation(series: &RebootSeries, operator: &Operator<'_>) -> Option<Se
     Some(SeriesFailure { exit: operator.exit_code(state), message })
 }
 
-/// The step names all droplets of the plan, but some may have been skipped since.
+/// Ends the step with only the rebooted droplets, since some planned ones may have been skipped.
 fn show_rebooted(board: &mut Board, rebooted: &[String]) {
     if rebooted.is_empty() {
         board.end_step(StepEnd::Incomplete);

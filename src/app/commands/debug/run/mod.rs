@@ -70,10 +70,10 @@ impl RunArgs {
 /// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
 const PARALLEL_COMMANDS: usize = 50;
 
-/// How often the droplets are named that have not finished.
+/// How often a progress message lists the droplets on which the command has not finished.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The largest group is only counted if it has more droplets than this.
+/// With more droplets than this, the most common result shows their number instead of their names.
 const MAX_NAMES: usize = 3;
 
 /// What the command did on one droplet.
@@ -131,8 +131,7 @@ pub async fn run(
     };
     let exit = report(&droplets, &results, failure, session, console)?;
 
-    // Nothing tells whether a command has changed a droplet, but these flags are made for commands
-    // that do.
+    // Any command may have changed a droplet, but these two flags make that likely.
     let may_have_changed_files = args.rolling || args.stdin;
     if may_have_changed_files && let Some(session) = session {
         note_new_clones(&results, &observation, session, console);

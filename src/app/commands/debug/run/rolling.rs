@@ -45,7 +45,7 @@ impl Runner {
     }
 }
 
-/// A command for some droplets.
+/// A command that runs on one batch of droplets at a time, outside the load balancer.
 pub struct RollingCommand<'a> {
     batches: Vec<RollingTask>,
     runner: Arc<Runner>,

@@ -24,8 +24,8 @@ pub fn read_input() -> Result<Vec<u8>, Failure> {
     Ok(input)
 }
 
-/// Refuses a file that nothing has read from. Other input may be meant for a script around the
-/// command.
+/// Refuses to run if standard input is an unread file, which suggests a forgotten `--stdin`. Data
+/// in a pipe only causes a warning, because it may be meant for the calling script.
 pub fn check_unused_input(console: Console) -> Result<(), Failure> {
     const ADVICE: &str = "the command gets no input. Pass it with --stdin, or add </dev/null";
     let Ok(status) = fstat(stdin()) else { return Ok(()) };

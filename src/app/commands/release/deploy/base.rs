@@ -11,7 +11,7 @@ pub struct MissingBase {
 }
 
 impl MissingBase {
-    /// Returns `None` if the base droplet serves, or if the last release was not to put it back.
+    /// Finds a base droplet that the last release should have put back, but that does not serve.
     pub fn find(observation: &Observation) -> Option<Self> {
         let record = observation.release_record()?;
         if !record.returns_base || record.has_failed() {

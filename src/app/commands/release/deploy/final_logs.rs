@@ -18,12 +18,12 @@ use crate::model::cluster::{
     DropletId, DropletStatus, Member, Observation, ReleaseState, Role, last,
 };
 
-/// The errors that are printed of each failed clone.
+/// How many error lines are printed for each failed clone.
 const MAX_ERROR_LINES: usize = 10;
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The clones of one version fail alike, so a few of them are enough.
+/// How many clones have their logs read. The clones of one version fail alike, so a few are enough.
 const MAX_SUSPECTS: usize = 3;
 
 const NONE_READ: &str = "no log lines were kept, because this command has seen no failed clone. \
@@ -77,8 +77,8 @@ impl SuspectLogs {
     }
 }
 
-/// Returns the running clones that are on trial or being rolled back, if another machine may remove
-/// them. Otherwise this command does, and reads their logs then.
+/// Returns the running clones that are canaries or being rolled back, if another machine may remove
+/// them. Otherwise this command removes them, and reads their logs at that point.
 fn suspects(observation: &Observation) -> Vec<FailedClone> {
     let has_company = observation.scaled_by().is_some() || observation.lock().is_some();
     if !has_company || observation.releasing.is_none() {

@@ -116,7 +116,7 @@ impl DeployArgs {
     }
 }
 
-/// A repeated job must not replace each clone twice.
+/// The warning for a `--renew` that resumes a renewal, so that a retry replaces no clone twice.
 const ONLY_CONTINUED: &str = "this continues an earlier renewal, whose new clones stay. If you \
                               have changed keys or user data since its start, run the command \
                               again afterwards";
@@ -152,7 +152,7 @@ struct DeployCommand<'a> {
     args: &'a DeployArgs,
     session: &'a Session,
     console: Console,
-    /// Signals are only handled once the user has confirmed a release.
+    /// The signal listener, which only exists once the user has confirmed a release.
     signals: Option<Signals>,
 }
 

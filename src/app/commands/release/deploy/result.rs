@@ -19,7 +19,6 @@ use crate::model::release::{
 use crate::util::message::Message;
 
 impl DeployCommand<'_> {
-    /// Shows how the release has ended, or where it was left.
     pub(super) fn conclude(
         &self,
         ReleaseEnd { result, observation }: ReleaseEnd,
@@ -62,7 +61,7 @@ impl DeployCommand<'_> {
         Err(Failure::new(exit, safe(&message.to_string(), self.console.style)))
     }
 
-    /// On a terminal, the step that has failed shows the reason already.
+    /// Describes a failed release, more briefly on a terminal, where the failed step says why.
     fn describe_failure(&self, deployment: &Deployment, observation: &Observation) -> Message {
         let spec = self.session.spec();
         if self.console.is_live()
@@ -115,7 +114,7 @@ impl DeployCommand<'_> {
             && deployment.is_part_of(&running)
         {
             let mut text = format!("The release has not ended: {}", running.continuation());
-            // Only a start that was written has a host. This one may have stopped before that.
+            // A record only has a host once it was written, and the command may have stopped first.
             if deployment.is_fresh && running.record.host.is_empty() {
                 let command = deployment.command();
                 text = format!("{text}. If `dropscale history` shows no start, run `{command}`");
@@ -153,7 +152,7 @@ impl DeployCommand<'_> {
         self.report_unchanged(&text.into(), deployment, observation)
     }
 
-    /// Says that there is nothing to do. A dry run has a plan all the same.
+    /// Reports that there is nothing to do. A dry run still gets a document with an empty plan.
     pub(super) fn report_unchanged(
         &self,
         text: &Message,

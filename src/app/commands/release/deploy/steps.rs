@@ -1,5 +1,5 @@
-//! Shows the outline of a release on a terminal, and adds what only a witness knows: how long each
-//! step took, and how the steps ended that the cluster no longer shows.
+//! Shows the outline of a release on a terminal, and adds what only this command has seen: how long
+//! each step took, and the results of steps that the cluster no longer records.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -32,7 +32,7 @@ const BY_RELEASE: &str = "stopped by another release";
 /// How many samples a gauge shows.
 const GAUGE_SAMPLES: usize = 10;
 
-/// Errors below this percentage do not fill a gauge.
+/// The lowest top of the error gauge's scale, so that a few errors do not fill it.
 const FEW_ERRORS_PERCENT: f64 = 10.0;
 
 pub struct ReleaseSteps<'a> {
@@ -43,7 +43,7 @@ pub struct ReleaseSteps<'a> {
     release: Option<u32>,
     /// The cluster as it is expected right after the start.
     start: Option<Observation>,
-    /// Whether the cluster has had this release.
+    /// Whether an observation of the cluster has shown this release.
     has_started: bool,
 }
 
@@ -81,8 +81,8 @@ impl<'a> ReleaseSteps<'a> {
         steps
     }
 
-    /// Shows each observation, beginning with the expected one. By now, `deployment` has its
-    /// snapshot.
+    /// Shows the expected start of the release, and then each new observation. `deployment` must
+    /// have its snapshot by now.
     pub async fn follow(
         &mut self,
         deployment: &Deployment,
@@ -199,7 +199,7 @@ impl<'a> ReleaseSteps<'a> {
             if rollout.is_some() {
                 show_droplets(board, observation);
             }
-            // The driver only repeats this every few minutes, but its numbers change.
+            // The driver only reports a hold every few minutes, but its numbers change sooner.
             if let PacedStep::Held(hold) = &step {
                 board.set_status(&self.session.command_flags.complete(&hold.describe(observation)));
             }
@@ -335,7 +335,7 @@ fn gauges(trial: &Trial) -> Vec<Gauge> {
 
 fn gauge(label: &'static str, metric: Metric, values: Vec<f64>, least_top: f64) -> Option<Gauge> {
     let latest = metric.format(*values.last()?);
-    // A value as usual stays low enough for a rise to show.
+    // The scale reaches at least twice the first value, which leaves room for a rise to show.
     let top = values.iter().copied().fold(least_top.max(values[0] * 2.0), f64::max);
     Some(Gauge { label, values, top, latest })
 }

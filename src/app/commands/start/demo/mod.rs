@@ -44,11 +44,11 @@ pub struct DemoArgs {
 const DEFAULT_SCENARIO: &str = "shop";
 const NIGHT_SCENARIO: &str = "night";
 
-/// The other scenarios are for `simulate`: nothing happens in them for a long time.
+/// The scenarios that the help of `demo` lists. In the others, nothing happens for a long time.
 const WORTH_WATCHING: [&str; 6] =
     [DEFAULT_SCENARIO, "demo", NIGHT_SCENARIO, "account", "flaky", "large"];
 
-/// The history that is shown of a cloud that boots in seconds, and of the others.
+/// How much history the demo shows for a cloud that boots in seconds. Slower ones use `RANGE`.
 const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
 const RANGE: Duration = Duration::from_secs(3600);
 
@@ -99,7 +99,7 @@ pub fn run(
 
     let (options_sender, options) = watch::channel(options);
 
-    // The folder comes last, because a signal leaves it behind until the interface is open.
+    // The recording's folder is created last: until the interface opens, a signal leaves it behind.
     let recording = match DemoRecording::new() {
         Err(error) if args.scenario == NIGHT_SCENARIO => return Err(cannot_simulate(&error)),
         recording => recording.ok(),

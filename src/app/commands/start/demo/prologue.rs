@@ -30,17 +30,17 @@ use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World}
 const MINUTE: Duration = Duration::from_secs(60);
 const LIMITS: RecordingLimits = RecordingLimits { hours: 24, bytes: 20_000_000, reserve_bytes: 0 };
 
-/// The course of a failure, in ticks.
+/// The timeline of a clone's failure before the demo opens, in ticks.
 pub struct Prologue {
     tick: Duration,
     length: u32,
-    /// When a program runs away on a clone, its requests start to fail, and its health check does.
+    /// The tick at which a program runs away on a clone. Errors and a failed health check follow.
     runaway_at: u32,
     errors_at: u32,
     unhealthy_at: u32,
     /// How long the failed clone is kept.
     replaced_after: u32,
-    /// Whether it is a part of the scenario, or comes before its start.
+    /// Whether the prologue is part of the scenario, or comes before the scenario's start.
     is_in_scenario: bool,
 }
 
@@ -113,8 +113,8 @@ impl Prologue {
         Ok(SharedWorld::before_start(scenario, seed, clock, scenario_start)?)
     }
 
-    /// The prologue starts with a metrics sample, so that it takes the same course at any time of
-    /// day.
+    /// Returns the prologue's start, aligned with a metrics sample so that it takes the same course
+    /// at any time of day.
     fn start_before(&self, end: Timestamp, scenario: &Scenario) -> Timestamp {
         let step_s = scenario.metrics.step.as_secs().cast_signed().max(1);
         let start_s = (end - self.tick * self.length).as_second();
@@ -242,7 +242,7 @@ pub fn adjust_to_night(policy: &mut Policy) {
     policy.replace_unhealthy_after = Some(NIGHT.tick * NIGHT.replaced_after);
 }
 
-/// Scaling down removes the newest clone, which would end the failure before it starts.
+/// Chooses the clone that fails. Scaling down would remove the newest before its failure starts.
 fn oldest_clone(world: &World) -> u64 {
     let clones = world.droplets().filter(|droplet| droplet.name != world.scenario().cluster.base);
     let is_member =

@@ -1,4 +1,4 @@
-//! The default demo in virtual time, for the tests that read its story and record its picture.
+//! The default demo in virtual time, for the tests that check its story and record its screen.
 
 use std::sync::Arc;
 

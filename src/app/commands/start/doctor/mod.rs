@@ -206,7 +206,7 @@ async fn repair(
     }
 }
 
-/// A heartbeat is left out, because it would hide that the service is down.
+/// Returns the receivers to test. A heartbeat is left out: it would hide that the service is down.
 fn receivers_to_test(session: &Session) -> impl Iterator<Item = &Receiver> {
     let receivers = session.config.notify.iter().map(|notify| &notify.receiver);
     receivers.filter(|receiver| !matches!(receiver, Receiver::Heartbeat(_)))
@@ -316,7 +316,7 @@ struct Checks(Activity);
 impl Checks {
     const PARTS: [&str; 4] = ["cluster", "token", "setup", "account"];
 
-    /// Most of the time goes into about 60 requests.
+    /// How long the checks usually take. Most of that time goes into about 60 requests.
     const EXPECTED: Duration = Duration::from_secs(10);
 
     fn start(console: Console) -> Self {
@@ -388,7 +388,7 @@ async fn check(session: &Session, evaluation: &Evaluation, checks: Checks) -> Ve
     found
 }
 
-/// Only a cluster without SSH keys costs a request.
+/// Finds out whether clones need an SSH key. Sends no request if keys are configured.
 async fn read_key_need(session: &Session, facts: &Facts<'_>) -> KeyNeed {
     match facts.base() {
         Some(base) if facts.spec.clone.ssh_keys.is_empty() => {

@@ -36,7 +36,7 @@ use crate::util::advice;
 /// For how many refreshes a new clone that was never seen may still appear.
 const REFRESHES_FOR_MISSING: u32 = 5;
 
-/// The clone that was created, with its name.
+/// A channel that receives the rehearsal's clone once it has been created.
 type Created = watch::Receiver<Option<CreatedClone>>;
 
 const REMOVE: &str = "Remove";
@@ -184,7 +184,7 @@ async fn rehearse(
     let actions = session.cloud.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
 
-    // A failed addition that went on to delete its clone has seen it too.
+    // A clone that a failed addition went on to delete has appeared in the API, too.
     let has_begun_deletion = phases(&added).any(|phase| phase.phase == Phase::Delete);
     let was_seen = was_added || has_begun_deletion;
     let mut operations = vec![added];

@@ -21,7 +21,7 @@ use crate::io::cloud::digitalocean::Client;
 /// The first bytes of every report.
 const START: &[u8] = b"{\n  \"dropscale_report\"";
 
-/// Runs the command. A rehearsal keeps standard output for its own result.
+/// Writes the report, and prints it too unless a rehearsal needs standard output for its result.
 pub async fn run(
     path: &Path,
     args: &DoctorArgs,

@@ -21,7 +21,7 @@ impl Init<'_> {
         }
     }
 
-    /// Returns those of the clusters that the flags select, which without flags are all.
+    /// Returns the load balancers of the clusters that the flags select, or of all without flags.
     fn configured_balancers<'i>(&self, inventory: &'i Inventory) -> Vec<&'i LoadBalancer> {
         let is_named = |flag: Option<&String>, name: &str, id: String| {
             flag.is_none_or(|flag| flag == name || *flag == id)

@@ -12,7 +12,7 @@ use crate::config::{Config, NewCluster, Origin, ProgramConfig, ssh_user_line, wi
 /// A configuration file with one more cluster.
 pub struct NewFile {
     text: String,
-    /// Whether the file exists already.
+    /// Whether an existing file is replaced, instead of a new one being created.
     replaces: bool,
     /// What a person has to add if the file cannot be written.
     additions: String,

@@ -23,9 +23,9 @@ pub const ADD_BY_HAND: &str =
 /// The names of the site, and the certificate for them.
 #[derive(Default)]
 pub struct Https {
-    /// From the flags, the answer or the certificate. They can be wildcards.
+    /// The domains from the flags, the prompt or the certificate. They can be wildcards.
     pub domains: Vec<String>,
-    /// `None` unless the load balancer is known to have HTTPS in the end.
+    /// The certificate, if the load balancer is known to have HTTPS after the setup.
     pub certificate: Option<WantedCertificate>,
 }
 

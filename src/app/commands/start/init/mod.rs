@@ -56,7 +56,7 @@ use crate::model::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBa
 use crate::model::policy::Refusal;
 use crate::util::message::Message;
 
-/// A metrics agent that works has sent something within this time.
+/// How recently a metrics agent must have sent data to count as working.
 const METRICS_WINDOW: Duration = Duration::from_secs(900);
 
 impl From<SetupError> for Failure {
@@ -90,11 +90,11 @@ struct SetupPlan {
     has_agent: bool,
     /// The used disk space of the base droplet in GB, if it is known.
     used_disk: Option<f64>,
-    /// Whether other commands will not find the token.
+    /// Whether the token came from the `.env` file, where other commands will not find it.
     needs_token: bool,
 }
 
-/// What the cluster has in the end.
+/// The resources of the cluster after the setup, whether they were found or created.
 struct Built {
     snapshot: Image,
     load_balancer: Option<LoadBalancer>,
@@ -242,7 +242,7 @@ struct Init<'a> {
     choices: Choices,
     client: Client,
     cloud: ConsistentCloud,
-    /// Whether other commands will not find the token.
+    /// Whether the token came from the `.env` file, where other commands will not find it.
     needs_token: bool,
 }
 
@@ -466,7 +466,7 @@ fn write_template(path: &Path, console: Console) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// A droplet that is off cannot become healthy.
+/// Refuses a base droplet that is not running, because it could never become healthy.
 fn check_power(base: &Droplet) -> Result<(), Failure> {
     if base.status == DropletStatus::Active {
         return Ok(());

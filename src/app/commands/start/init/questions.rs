@@ -46,7 +46,6 @@ fn load_cluster(variables: &Environment, path: &Path) -> Result<Option<ClusterCo
     Err(Failure::new(Exit::Usage, text))
 }
 
-/// The choices so far.
 pub struct Choices {
     args: InitArgs,
     wishes: Wishes,
@@ -189,7 +188,6 @@ impl Choices {
         Ok(())
     }
 
-    /// Asks for the port of a new load balancer.
     pub fn ask_port(&self, proposal: &mut Proposal, console: Console) -> Result<(), Failure> {
         if let Wanted::Missing(new) = &mut proposal.load_balancer
             && proposal.needs_load_balancer

@@ -28,7 +28,7 @@ impl Init<'_> {
         self.offer_to_go_on(Exit::Unauthorized, &MissingScopes(missing).explain())
     }
 
-    /// A test request can be denied although the real one would work, so a person may overrule it.
+    /// Lets a person overrule a failed scope check, since the real request may still work.
     fn offer_to_go_on(&self, exit: Exit, diagnosis: &Diagnosis) -> Result<(), Failure> {
         let problem = describe(diagnosis);
         if !self.choices.can_ask(self.console) {

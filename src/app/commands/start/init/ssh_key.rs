@@ -10,7 +10,7 @@ use crate::io::cloud::SshKey;
 
 /// The key that clones get.
 pub enum CloneKey {
-    /// Its ID.
+    /// The ID of the chosen key.
     Chosen(String),
     Missing(MissingKey),
 }
@@ -66,7 +66,7 @@ impl MissingKey {
 }
 
 impl Init<'_> {
-    /// A key gives access to all clones, so only a person can choose between several.
+    /// Chooses the key for clones. It gives access to all, so only a person may pick among several.
     pub(super) async fn choose_ssh_key(&self, proposal: &Proposal) -> Result<CloneKey, Failure> {
         let listed = self.client.ssh_keys().await;
         if let Err(error) = &listed {

@@ -4,7 +4,7 @@ use super::InitArgs;
 use crate::config::Config;
 use crate::util::advice;
 
-/// Another user than the configuration has.
+/// An SSH user from `--ssh-user` that differs from the configured one.
 #[derive(Clone)]
 pub struct UserChange {
     pub user: String,
@@ -23,7 +23,7 @@ impl UserChange {
         Some(Self { user, previous: existing.ssh.user.clone(), clusters })
     }
 
-    /// Returns the words after "set".
+    /// Describes the change, worded to follow the verb "set" in a message.
     pub fn describe(&self) -> String {
         format!("`ssh_user` to {:?} instead of {:?}", self.user, self.previous)
     }
@@ -42,7 +42,7 @@ impl UserChange {
         ))
     }
 
-    /// The user is only saved at the end, so a run that is repeated needs the flag again.
+    /// Adds `--ssh-user` to suggested commands, since the user is only saved when `init` succeeds.
     pub fn add_flag(&self, message: &str) -> String {
         advice::add_flags(message, &format!(" {}", advice::option("ssh-user", &self.user)))
     }

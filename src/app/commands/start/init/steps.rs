@@ -1,4 +1,4 @@
-//! The steps of `init` on a terminal. What exists already has none.
+//! The steps of `init` on a terminal. Resources that already exist get no step.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const HEALTH: &str = "Health check";
 const MINUTE: Duration = Duration::from_secs(60);
 
 impl SetupPlan {
-    /// Lists the steps, and begins that of the certificate if there is one.
+    /// Lists the steps, and starts the certificate's step if one has to be ordered.
     pub(super) fn announce_steps(&self, board: &mut Board) {
         let stages = [BuildStage::LoadBalancer, BuildStage::Snapshot, BuildStage::Health];
         let steps = stages.into_iter().filter_map(|stage| self.step_of(stage));
@@ -74,7 +74,7 @@ impl SetupPlan {
     }
 }
 
-/// DigitalOcean creates the load balancer during the later steps, so its error comes late.
+/// Shows that the load balancer has failed. It is created during later steps, so it fails late.
 pub(super) fn show_failed_balancer(board: &mut Board) {
     board.withdraw_step();
     board.fail_step(BALANCER);

@@ -75,7 +75,7 @@ impl Init<'_> {
         ask_yes(&safe(&question, self.console.style), self.console)
     }
 
-    /// Adds what admits the base droplet, but would not admit its clones.
+    /// Reports firewalls and databases that admit the base droplet, but would refuse its clones.
     async fn check_account(&self, proposal: &Proposal, report: &mut SurveyReport) {
         let access =
             check_access(&self.client, &proposal.base, &clone_identity(proposal), &[]).await;

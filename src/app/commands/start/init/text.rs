@@ -19,7 +19,6 @@ use crate::model::findings::Level;
 use crate::model::survey::{REMEDIES_PAGE, www_twin};
 use crate::util::amount::plural;
 
-/// Describes what was found.
 pub fn found(proposal: &Proposal, style: Style) -> String {
     let base = &proposal.base;
     let droplet = format!("{} ({} in {})", base.name, base.size.slug, base.region);
@@ -117,7 +116,6 @@ impl SetupPlan {
         })
     }
 
-    /// Estimates how long the snapshot takes.
     pub fn snapshot_time(&self) -> String {
         match self.used_disk.map(|used| used.ceil().max(1.0)) {
             Some(used) => format!("about {used} to {} minutes", used * 3.0),

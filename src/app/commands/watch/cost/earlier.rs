@@ -68,7 +68,7 @@ fn belongs_to(item: &InvoiceItem, subject: Subject<'_>) -> bool {
     }
 }
 
-/// A base droplet that is not on the invoice may have had a predecessor that still exists.
+/// Returns true if the base droplet is on the invoice. If not, a predecessor's cost may be missing.
 fn includes_base_droplet(invoice: &[InvoiceItem], observation: &Observation) -> bool {
     observation.base.is_some() && invoice.iter().any(|item| item.droplet == observation.base)
 }

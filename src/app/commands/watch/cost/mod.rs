@@ -108,7 +108,7 @@ struct CurrentMonth<'a> {
     /// The names of deleted droplets that may have belonged to the cluster.
     unattributed: Vec<&'a str>,
     unneeded: Option<Vec<UnneededSnapshot>>,
-    /// Whether the token may not read the invoice.
+    /// Whether the token lacks the scope to read the invoice.
     lacks_scope: bool,
 }
 
@@ -141,7 +141,7 @@ impl CurrentMonth<'_> {
         text + &self.describe_omissions(style)
     }
 
-    /// Returns `None` if there is no load balancer to pay for.
+    /// Returns the label of the load balancers' line, or `None` if there are none to pay for.
     fn balancer_label(&self) -> Option<String> {
         if let Some(account) = &self.account {
             return match account.balancers.len() {

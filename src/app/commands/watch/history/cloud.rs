@@ -135,7 +135,7 @@ async fn in_time<T>(read: impl Future<Output = Result<T, CloudError>>) -> Result
     Ok(result?)
 }
 
-/// A part that cannot be read is left out with a warning.
+/// Returns a part of the history, or an empty one with a warning if it could not be read.
 fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Console) -> T {
     match part {
         Ok(part) => part,

@@ -57,15 +57,15 @@ pub struct HistoryArgs {
 
 const USUAL_WIDTH: usize = 140;
 
-/// How often `--follow` reads the journal.
+/// How often `--follow` reads the history file.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 enum HistoryEntry {
-    /// A line of the journal.
+    /// A line of the history file.
     Step(Box<Record>),
     /// An action on a droplet, and the droplet's name.
     Action(DropletAction, String),
-    /// A scaling that the journal does not know.
+    /// A scaling that is missing from the history file, such as one by another machine.
     Scaling(ScalingRecord),
     Release(Box<PastRelease>),
     /// A problem that was recorded, and the name of its droplet.
@@ -183,7 +183,7 @@ async fn follow(
 
 /// Chooses the records of the journal that are shown.
 struct RecordFilter<'a> {
-    /// `None` for all clusters.
+    /// The name of the cluster to show, or `None` for all clusters.
     cluster: Option<&'a str>,
     identity: Identity,
     /// Whether the output of hooks is shown.
@@ -272,7 +272,6 @@ fn last<T>(items: &[T], limit: Option<usize>) -> &[T] {
     &items[items.len().saturating_sub(limit.unwrap_or(usize::MAX))..]
 }
 
-/// Reads the journal of all clusters.
 fn read_journal(folder: &Path, console: Console) -> Result<Vec<Record>, Failure> {
     let journal = journal::read(folder).map_err(|error| cannot_read(folder, &error))?;
     if journal.damaged > 0 {

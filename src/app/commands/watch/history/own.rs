@@ -14,7 +14,8 @@ use crate::util::amount::plural;
 /// What is known about the reader's cluster.
 pub struct Identity {
     account: Option<String>,
-    /// `None` without the cloud, if this machine knows only one account with such a cluster.
+    /// The droplets known to be in the reader's account. `None` accepts all droplets, which happens
+    /// offline on a machine that knows at most one account with such a cluster.
     droplets: Option<BTreeSet<u64>>,
     is_offline: bool,
     /// One record for each droplet and account in the history file.
@@ -22,7 +23,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// `records` are those with the cluster's name.
+    /// Identifies the reader's account and droplets. `records` must all have the cluster's name.
     pub fn new(
         cloud: &CloudHistory,
         records: &[Record],
@@ -50,7 +51,7 @@ impl Identity {
         self.is_offline && self.droplets.is_some()
     }
 
-    /// Reads this user's recording from a second on, and that of the service if it may be read.
+    /// Reads the user's recording, and the service's if permitted, from the Unix time `start` on.
     pub fn read_recording(
         &mut self,
         folder: &Path,
@@ -108,8 +109,8 @@ impl Identity {
         }
     }
 
-    /// Old records have no account, and are shown. The output of a hook must be known to be from
-    /// the reader's account or droplets.
+    /// Returns true if a record may be shown. Old records without an account may, but the output of
+    /// a hook must be known to come from the reader's account or droplets.
     pub fn may_show(&self, record: &Record) -> bool {
         if record.has_output()
             && let Some(droplets) = &self.droplets

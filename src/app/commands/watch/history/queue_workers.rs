@@ -20,9 +20,9 @@ pub struct LaterDeletions {
 
 #[derive(PartialEq, Eq)]
 enum ScaleDown {
-    /// It has marked a droplet, or deleted one that was not marked.
+    /// The scale-down has marked a droplet, or deleted one that was not marked.
     StartsRemoval,
-    /// It has only deleted droplets that earlier scale-downs marked.
+    /// The scale-down has only deleted droplets that earlier scale-downs marked.
     LaterDeletion,
 }
 

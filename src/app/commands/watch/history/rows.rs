@@ -20,7 +20,7 @@ use crate::model::release::PastRelease;
 use crate::util::sort::Sort;
 use crate::util::text::fit_name;
 
-/// One scale-up can add dozens of droplets.
+/// The widest list of names in a row. It needs a limit, as one scale-up can add dozens of droplets.
 const MAX_NAMES_WIDTH: usize = 24;
 
 const RESULT_COLUMN: usize = 3;
@@ -31,13 +31,13 @@ struct RecordedOperation<'a> {
     last: &'a Record,
     /// The last phase of each droplet.
     phases: BTreeMap<u64, &'a str>,
-    /// The droplets whose deletion it has requested.
+    /// The droplets whose deletion the operation has requested.
     deleted: BTreeSet<u64>,
-    /// The version that it has rejected, as a step of a release.
+    /// The version that the operation has rejected, if it is a step of a release.
     rejected: Option<Version>,
-    /// The end of its last part.
+    /// When the operation ended, including a later deletion of its queue workers.
     ended_at: Timestamp,
-    /// How many queue workers it has left to finish their jobs, as far as the journal knows.
+    /// How many of the operation's queue workers may still be finishing their jobs.
     draining: usize,
 }
 
@@ -90,8 +90,8 @@ impl<'a> RecordedOperation<'a> {
         self.last.outcome.as_deref() == Some("done")
     }
 
-    /// The row of a release stands for all of its steps that went well, and for the one that only
-    /// gave its verdict.
+    /// Returns true if a release's row stands for this operation. It does for the steps that went
+    /// well, and for the one that only gave the verdict.
     fn is_covered_by(&self, releases: &[&PastRelease]) -> bool {
         if !self.last.operation_kind().is_of_release() {
             return false;
@@ -287,8 +287,8 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     row
 }
 
-/// The result is a word or two. Whatever explains it goes into the column of the reason, which can
-/// take several lines.
+/// Returns the row of one record. Its result is a word or two, and any explanation goes into the
+/// column of the reason, which can take several lines.
 fn step(record: &Record, style: Style) -> Vec<Cell> {
     let text = record.text.clone().unwrap_or_default();
     let phase = safe(record.phase.as_deref().unwrap_or_default(), style);

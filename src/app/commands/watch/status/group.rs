@@ -93,7 +93,7 @@ impl ProblemReader<'_> {
         let spec = Subject::Group(self.watched).spec();
         let policy = Policy::watched(group, &spec.timing);
         let mut problems = WatchedProblems::find(group, self.resources, observation, spec, &policy);
-        // The finding itself advises a command that needs a cluster.
+        // The finding's own advice needs a cluster, so a notice for groups replaces it.
         if let Some(errors) = Notice::of_group_errors(group, &problems.findings) {
             problems.findings.retain(|finding| !errors.findings.contains(finding));
             problems.notices.push(errors);

@@ -53,7 +53,7 @@ pub async fn run(
     }
 }
 
-/// A document, a text, and what they describe.
+/// The status as a document and as text, with the observation that both describe.
 struct StatusOutput {
     document: Value,
     text: String,
@@ -80,7 +80,7 @@ async fn cluster_status(
     })
 }
 
-/// Shows the status once, or at each refresh. Then it keeps retrying while the API fails.
+/// Shows the status once, or with `--watch` at each refresh, retrying while the API fails.
 async fn show(
     args: &StatusArgs,
     subject: Subject<'_>,
