@@ -9,7 +9,6 @@ use crate::control::worker::Evaluation;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Refusal, ScalingAction};
 
-/// What autoscaling did after an evaluation.
 pub enum AutoResult {
     /// There was nothing to do.
     NoChange,

@@ -32,7 +32,7 @@ impl ClusterFlags {
         Self::with_cluster(global, global.flags.cluster.clone())
     }
 
-    /// Also names the variables that are set, where advice names their settings.
+    /// Makes advice about a setting name its environment variable, if that is set.
     pub(crate) fn with_variables(self, environment: &Environment) -> Self {
         Self { variables: VariableSettings::in_environment(environment), ..self }
     }

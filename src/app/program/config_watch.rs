@@ -11,7 +11,7 @@ use crate::config::{Config, ConfigErrors, Environment, Flags, ProgramConfig};
 use crate::model::cluster::ClusterSpec;
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 
-/// A changed file is read after this time without further changes, because editors and deployments
+/// How long a changed file must stay the same before it is read, because editors and deployments
 /// write in several steps.
 const CALM: Duration = Duration::from_secs(5);
 
@@ -55,8 +55,8 @@ impl ConfigWatch {
         is_ready
     }
 
-    /// Reads the configuration with the files that it names. If one hangs, it counts as changed
-    /// again.
+    /// Reads the configuration and the files that it names. If one hangs, returns `None` and treats
+    /// the configuration as changed, so that it is tried again.
     pub async fn load(
         &mut self,
         flags: &Flags,

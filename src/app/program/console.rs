@@ -38,7 +38,7 @@ pub struct Console {
     err_is_terminal: bool,
     /// Writes on another thread, so that a blocked output does not stop scaling.
     printer: Option<&'static Printer>,
-    /// Takes the output to a terminal, and shows long work below it.
+    /// The screen that writes output to a terminal, and shows the progress of long work below it.
     screen: Option<&'static Screen>,
 }
 
@@ -78,7 +78,7 @@ pub enum Ink {
     Warning,
     /// An error.
     Bad,
-    /// Something that moves.
+    /// An animated element, such as a spinner or a progress bar.
     Accent,
 }
 
@@ -264,14 +264,14 @@ impl Console {
         self.screen.is_some_and(Screen::has_board)
     }
 
-    /// Replaces the steps by their record. One that is still running ends in this way.
+    /// Replaces the live steps by their final lines. A step that is still running gets `end`.
     pub(crate) fn close_board(self, end: StepEnd) {
         if let Some(screen) = self.screen {
             screen.close_board(end);
         }
     }
 
-    /// Shows a line until the result is dropped, if progress is changed in place.
+    /// Shows a line until the returned guard is dropped, if progress is changed in place.
     pub(crate) fn activity(self, text: &str, expected: Option<Duration>) -> Activity {
         match self.live_screen() {
             Some(screen) => screen.start_activity(text, expected),
@@ -295,7 +295,7 @@ impl Console {
         self.activity(text, None)
     }
 
-    /// Tells the screen about a request to the API, until the result is dropped.
+    /// Reports a pending API request to the screen, until the returned guard is dropped.
     pub(crate) fn track_request(self) -> Option<PendingRequest> {
         if self.messages == Messages::Errors {
             return None;
@@ -338,7 +338,7 @@ impl Console {
         self.out_is_terminal && self.format == OutputFormat::Text
     }
 
-    /// Prints on another thread, which may block.
+    /// Returns a console that prints on another thread, so that the caller never blocks.
     #[must_use]
     pub fn non_blocking(self) -> Self {
         Self { printer: Printer::start(Stream::write).ok(), ..self }

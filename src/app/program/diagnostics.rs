@@ -68,7 +68,7 @@ pub fn start_file(
     Ok(file_console)
 }
 
-/// The log excludes the HTTP libraries, which could log headers with the token.
+/// Starts the log without the HTTP libraries, which could log headers with the token.
 fn start_to(writer: LogWriter, verbose: u8, lines: Lines) {
     let level = match verbose {
         0 => LevelFilter::INFO,
@@ -104,7 +104,7 @@ struct Lines {
     format: OutputFormat,
     /// The stream, if it leads to the journal of systemd.
     journal: Option<Stream>,
-    /// `None` beside the output of a command, which has the advice itself.
+    /// The flags for suggested commands. `None` if the command's own output has the advice.
     flags: Option<LogFlags>,
 }
 

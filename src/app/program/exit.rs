@@ -40,7 +40,7 @@ impl From<Exit> for ExitCode {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub exit: Exit,
-    /// The cause and what to do. `None` if the output is closed.
+    /// The cause and what to do. `None` if that was already shown, or if the output is closed.
     pub message: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Marks lines for the journal of systemd, which takes all others for information.
+//! Marks lines with their priority for the systemd journal, which treats unmarked ones as info.
 
 use std::io;
 
@@ -8,8 +8,8 @@ use tracing::Level;
 use super::printer::Stream;
 
 impl Stream {
-    /// Returns true if it leads to the journal. The variable alone proves nothing, since a shell in
-    /// a unit can redirect its output.
+    /// Returns true if the stream leads to the systemd journal. `JOURNAL_STREAM` alone proves
+    /// nothing, since a shell in a unit can redirect its output.
     pub fn is_journal(self) -> bool {
         let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
         let about = match self {

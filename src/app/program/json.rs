@@ -26,7 +26,7 @@ pub const SCALE_GO_METRICS: [(Metric, &str); 3] = [
     (Metric::OutboundBandwidth, "outboundBandwidth"),
 ];
 
-/// Stands for a threshold that is off, as in `scale.go`.
+/// The value of a threshold that is off, as in `scale.go`.
 const OFF: f64 = -1.0;
 
 /// Converts a number, whole ones without a decimal point.
@@ -80,7 +80,6 @@ pub type DropletHistory = BTreeMap<DropletId, BTreeMap<Metric, Series>>;
 
 #[derive(Debug, Clone, Copy)]
 pub struct StatusValues<'a> {
-    /// The cluster and the decision.
     pub evaluation: &'a Evaluation,
     pub history: &'a DropletHistory,
     pub spec: &'a ClusterSpec,
@@ -183,8 +182,8 @@ fn cluster_metrics(observation: &Observation, policy: &Policy) -> Map<String, Va
     map
 }
 
-/// As in `scale.go`, the means have to include all droplets, and the cluster must not be cooling
-/// down.
+/// Returns true if the means are valid as in `scale.go`: they include all serving droplets, and the
+/// cluster is not in its cooldown.
 fn are_means_valid(observation: &Observation, policy: &Policy) -> bool {
     let serving = observation.serving().count();
     let is_complete = SCALE_GO_METRICS

@@ -27,12 +27,12 @@ pub enum Lookup<'a> {
 }
 
 impl<'a> Lookup<'a> {
-    /// For a command that takes `--all`.
+    /// Returns the lookup for a command that takes `--all`.
     pub fn whole_account_if(all: bool) -> Self {
         if all { Self::Account } else { Self::ClusterOrAccount }
     }
 
-    /// For a command that takes a name, and perhaps `--on`.
+    /// Returns the lookup for a command that takes a name, and perhaps `--on`.
     pub fn named(name: Option<&'a str>, on: &[String]) -> Self {
         match name {
             Some(name) => Self::DropletOrGroup(name),
@@ -126,7 +126,7 @@ async fn find_in_account(
     Ok(WatchedGroup::new(account, group, listing, console))
 }
 
-/// The droplets of the selected cluster come first. If none is selected, those of all clusters do.
+/// Finds a name in the selected cluster, or in all if none is selected, and then in the account.
 async fn find_beside_clusters(
     session: &Session,
     name: &str,
@@ -147,7 +147,7 @@ async fn find_beside_clusters(
     let is_droplet = listing.resources.droplets.values().any(|droplet| droplet.name == name);
     let is_cluster =
         session.config.clusters.iter().any(|cluster| cluster.spec.name.eq_ignore_ascii_case(name));
-    // Finding a cluster by its tag would bypass its settings, and its rules for guests.
+    // Finding a cluster by its tag would bypass its settings, and its rules for unmanaged droplets.
     if is_cluster && !is_droplet {
         return Err(usage(format!(
             "{name:?} is a cluster of the configuration. Select it with --cluster"

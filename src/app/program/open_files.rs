@@ -3,7 +3,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Enough for live values, logs and hooks of several clusters, and less than macOS refuses.
+/// Enough open files for the live metrics, logs and hooks of several clusters. macOS accepts it.
 const WANTED: u64 = 8192;
 
 /// Raises the soft limit as far as the hard one allows.

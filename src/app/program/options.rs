@@ -82,7 +82,6 @@ pub fn interval(text: &str) -> Result<Duration, String> {
     duration_within(text, Duration::from_secs(1), Duration::from_secs(86_400))
 }
 
-/// Parses a duration within limits.
 pub fn duration_within(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
     let duration = parse_duration(text)?;
     let advice =

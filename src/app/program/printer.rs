@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use crate::util::amount::plural;
 
-/// Messages that wait for a reader. Further ones are dropped.
+/// How many messages may wait for a slow reader. Further ones are dropped.
 const MAX_WAITING: usize = 256;
 
 /// The longest wait for a reader before the program exits.
@@ -38,7 +38,7 @@ impl Stream {
 
 enum PrinterMessage {
     Text(Stream, String),
-    /// Everything before this is written when its sender is dropped.
+    /// A marker whose sender is dropped once all earlier messages have been written.
     Drain(SyncSender<()>),
 }
 

@@ -23,25 +23,24 @@ use crate::model::cluster::{
 };
 use crate::util::hang::{FILE_LIMIT, block_unless_hanging};
 
-/// The file is written again after this time. Until then, the newest samples are read from the API,
-/// which costs nothing extra.
+/// How far the cached requests may lag before they are rewritten. Until then, the newest samples
+/// are read from the API, which costs nothing extra.
 const MAX_AGE: Duration = Duration::from_secs(30 * 60);
 
-/// A longer file is damaged.
+/// The maximum size of a cache file. A longer one is treated as damaged.
 const MAX_BYTES: u64 = 32 << 20;
 
-/// The content of the file.
 #[derive(Serialize, Deserialize)]
 struct CachedRequests {
-    /// What the requests belong to.
+    /// The API URL, tag and load balancer that the samples belong to.
     source: String,
-    /// Versions before 0.8.0 wrote none, and may have mixed two teams. The default matches no
-    /// cluster, so their requests are only used if the API confirms them.
+    /// The owner of the samples. Versions before 0.8.0 wrote none, and may have mixed two teams.
+    /// The default matches no cluster, so their requests are only used if the API confirms them.
     #[serde(default)]
     owner: CacheOwner,
     /// The times of the samples, in seconds since 1970, and the requests per second.
     samples: Vec<(i64, f64)>,
-    /// Missing if some periods were not read.
+    /// The time up to which the samples are complete, or `None` if some periods were not read.
     complete_until: Option<Timestamp>,
     #[serde(default)]
     shown: Vec<StoredSeries>,
@@ -242,7 +241,7 @@ impl CacheStore for CacheFolder {
     }
 }
 
-/// The file of one cluster.
+/// The cache file with the metrics of one cluster.
 #[derive(Clone)]
 pub struct RequestCache {
     path: PathBuf,
@@ -260,7 +259,7 @@ impl RequestCache {
         }
     }
 
-    /// Returns the samples. An unreadable file is like none.
+    /// Returns the cached metrics, which are empty if the file is missing or unreadable.
     pub fn load(&self) -> CachedMetrics {
         self.unless_hanging(Self::read).flatten().unwrap_or_default()
     }

@@ -36,22 +36,22 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 pub struct Session {
     pub config: Config,
     pub subscriptions: Vec<Subscription>,
-    /// See [`ProgramConfig::notes`].
+    /// The warnings that `doctor` only shows as notes. See [`ProgramConfig::notes`].
     pub config_notes: Vec<String>,
     /// The origin of the token, for messages.
     pub token_origin: String,
     /// The doctl context that the token belongs to, if any.
     pub doctl_context: Option<String>,
     pub client: Arc<Client>,
-    /// The client for changes. The observers and controllers of this session show them.
+    /// The client for changes, which this session's observers and controllers then see at once.
     pub cloud: Arc<ConsistentCloud>,
-    /// A changed configuration has to be passed on to these settings, and to `hooks`.
+    /// The settings of each cluster. A changed configuration must be passed to them and to `hooks`.
     pub settings: SharedSettings,
-    /// What runs the configured commands.
+    /// The runner of the configured hook commands.
     pub hooks: Arc<ConfiguredHooks>,
-    /// What controllers run: those commands, and the reading of the final logs of failed clones.
+    /// The hooks for controllers: the configured ones, and the reading of failed clones' logs.
     pub final_logs: Arc<FinalLogsHooks>,
-    /// It is on wherever the journal is.
+    /// The writer of the recording. It exists whenever the history file is written.
     pub recorder: Option<Arc<Recorder>>,
     /// With `--dry-run`, requests are printed instead of sent.
     pub dry_run: bool,
@@ -62,7 +62,6 @@ pub struct Session {
 }
 
 impl Session {
-    /// Opens the selected cluster.
     pub fn open(
         global: &Global,
         environment: &Environment,
@@ -81,7 +80,7 @@ impl Session {
         Self::open_with(&flags, global, environment, console)
     }
 
-    /// `flags` replace those in `global`.
+    /// Opens a session with `flags` in place of those in `global`.
     fn open_with(
         flags: &Flags,
         global: &Global,
@@ -237,7 +236,6 @@ impl Session {
         self.settings.of(&self.spec().name).snapshots
     }
 
-    /// The selected cluster's scaling policy.
     pub fn policy(&self) -> &Arc<Policy> {
         &self.config.cluster().policy
     }
@@ -245,7 +243,7 @@ impl Session {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CacheUse {
-    /// The command may change something, so it reads again what a decision depends on.
+    /// Reuse no cached status: the command may change something, so it must decide on fresh data.
     Display,
     Status,
 }

@@ -25,8 +25,8 @@ const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Whether any listener of this process has received a signal.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 
-/// Whether the program was started with SIGHUP ignored, as under `nohup`. Reading that takes
-/// `unsafe` or Linux's `/proc`. But a child inherits it, so a shell tries it on itself.
+/// Whether the program was started with SIGHUP ignored, as under `nohup`. Reading that needs
+/// `unsafe` or Linux's `/proc`, so a child shell, which inherits it, sends itself the signal.
 static IS_HANGUP_IGNORED: LazyLock<bool> = LazyLock::new(|| {
     let mut shell = Command::new("/bin/sh");
     shell
@@ -61,7 +61,7 @@ pub fn wait_unless_stopped(written: impl Future) {
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    /// `None` if SIGHUP is ignored or means something else.
+    /// The listener for SIGHUP, unless that is ignored, means something else, or a signal has come.
     pub hangup: Option<Signal>,
     pub was_received: bool,
 }

@@ -22,7 +22,7 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Policy;
 
-/// What watching needs. Pools are part of `droplet:read`.
+/// The scopes that watching an account needs. Autoscale Pools are part of `droplet:read`.
 const READ_SCOPES: &str = "droplet:read, load_balancer:read and monitoring:read";
 
 const YIELDING: &str = "the metrics are unknown, because half of the token's requests for this \
@@ -33,7 +33,7 @@ const YIELDING: &str = "the metrics are unknown, because half of the token's req
 pub struct Unconfigured {
     pub config: Config,
     pub client: Arc<Client>,
-    /// Whether the configuration has clusters after all.
+    /// Whether the configuration has clusters that this command ignores.
     pub hides_clusters: bool,
     /// What a suggested command needs to reach this account.
     pub command_flags: ClusterFlags,
@@ -123,7 +123,7 @@ fn explain_token_error(error: TokenError, config: &Config, environment: &Environ
 pub struct WatchedGroup {
     pub account: Unconfigured,
     pub group: Group,
-    /// Whether droplets that could not be read may belong to it.
+    /// Whether droplets that could not be read may belong to the group.
     pub may_lack_droplets: bool,
     spec: ClusterSpec,
     policy: Policy,
@@ -279,14 +279,14 @@ impl WatchedGroup {
         self.known.lock().await.is_yielding
     }
 
-    /// Returns the command that makes a cluster of it.
+    /// Returns the `init` command that turns the group into a cluster.
     pub async fn init_command(&self) -> Option<String> {
         let command = self.known.lock().await.resources.init_command(&self.group, None)?;
         Some(format!("{command}{}", self.account.command_flags))
     }
 }
 
-/// A cluster or a group.
+/// What a command works on: a configured cluster, or a group that is only watched.
 #[derive(Clone, Copy)]
 pub enum Subject<'a> {
     Cluster(&'a Session),
@@ -302,7 +302,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// The settings. They may contain no cluster.
+    /// Returns the configuration, which for a group has no clusters.
     pub fn config(self) -> &'a Config {
         match self {
             Self::Cluster(session) => &session.config,
@@ -331,7 +331,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Names it in a sentence.
+    /// Returns the words for the subject in a sentence, such as "the cluster".
     pub fn place(self) -> &'static str {
         match self {
             Self::Cluster(_) => "the cluster",

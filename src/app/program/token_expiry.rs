@@ -36,14 +36,14 @@ pub fn expiry_warning(context: Option<&str>, environment: &Environment) -> Optio
     Some(format!("{problem} until `{renew}` renews it. To avoid that, {CREATE_TOKEN}"))
 }
 
-/// Warns at the start of a long command.
+/// Warns that doctl's token expires, for a command that may outlast it.
 pub fn warn_of_expiry(context: Option<&str>, environment: &Environment, console: Console) {
     if let Some(warning) = expiry_warning(context, environment) {
         console.warn(&warning);
     }
 }
 
-/// Any doctl command renews a token that has expired. This one changes nothing else.
+/// Returns a doctl command that only reads, since any doctl command renews an expired token.
 fn renewal_command(context: &str) -> String {
     format!("doctl account get {}", advice::option("context", context))
 }

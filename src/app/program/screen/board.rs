@@ -8,11 +8,11 @@ use crate::model::release::TimeLeft;
 
 #[derive(Debug)]
 pub struct Board {
-    /// The time of the changes that follow.
+    /// The current time, which the screen sets before each change and each frame.
     pub(super) now: Instant,
-    /// The steps that have begun, in order.
+    /// The steps that have started, in order.
     pub(super) steps: Vec<BoardStep>,
-    /// The labels of the steps that are still to come.
+    /// The labels of the steps that have not started yet.
     pub(super) upcoming: Vec<&'static str>,
     /// The step that waits for the running one.
     pub(super) deferred: Option<BoardStep>,
@@ -24,13 +24,13 @@ pub struct Board {
 #[derive(Debug)]
 pub struct BoardStep {
     pub label: &'static str,
-    /// What it works on, and later what it has achieved.
+    /// What the step works on, and later what it has achieved.
     pub text: String,
-    /// What it does or waits for right now.
+    /// What the step does or waits for right now.
     pub status: Option<String>,
     /// How many droplets are done, and how many there are.
     pub count: Option<(usize, usize)>,
-    /// The names of the droplets that it has worked on.
+    /// The names of the droplets that the step has worked on.
     pub droplets: BTreeSet<String>,
     pub rows: Vec<Row>,
     pub expected: Option<Duration>,
@@ -47,7 +47,7 @@ pub enum StepEnd {
     Failed,
 }
 
-/// How far one droplet is.
+/// The progress of one droplet within a step.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row {
     pub name: String,
@@ -80,7 +80,7 @@ impl Board {
         self.upcoming = labels;
     }
 
-    /// Begins a step, and ends the one before it as done.
+    /// Starts a step, and ends the previous one as done.
     pub fn begin(&mut self, label: &'static str, text: String, expected: Option<Duration>) {
         self.end_step(StepEnd::Done);
         if let Some(position) = self.upcoming.iter().position(|upcoming| *upcoming == label) {
@@ -89,13 +89,13 @@ impl Board {
         self.steps.push(BoardStep::new(label, text, expected, self.now));
     }
 
-    /// Begins a step, while those that were announced before it are still to come.
+    /// Starts a step early. The steps that were announced before it stay pending.
     pub fn begin_out_of_order(&mut self, label: &'static str, text: String) {
         self.upcoming.retain(|upcoming| *upcoming != label);
         self.begin(label, text, None);
     }
 
-    /// Makes the running step the last of those that are still to come.
+    /// Moves the running step back to the end of the pending ones.
     pub fn postpone_step(&mut self) {
         if let Some(step) = self.steps.pop_if(|step| step.end.is_none()) {
             self.upcoming.push(step.label);
@@ -122,7 +122,7 @@ impl Board {
         time_left.describe(self.now - estimated_at)
     }
 
-    /// Begins a step that has to come before the running one, which waits for [`Self::resume`].
+    /// Starts a step that has to come before the running one, which waits for [`Self::resume`].
     pub fn interpose(&mut self, label: &'static str, text: String) {
         if self.running().is_some() {
             self.deferred = self.steps.pop();
@@ -191,7 +191,6 @@ impl Board {
         }
     }
 
-    /// Ends the running step, if there is one.
     pub fn end_step(&mut self, end: StepEnd) {
         let now = self.now;
         if let Some(step) = self.running() {

@@ -16,13 +16,13 @@ const LABEL_WIDTH: usize = 14;
 /// The columns before the text of a step: the margin, the symbol and the label.
 const INDENT: usize = 4 + LABEL_WIDTH;
 
-/// On a wider terminal, the clock would be far from its step.
+/// The maximum width of a line. In a wider one, the clock would be far from its step.
 const MAX_WIDTH: usize = 100;
 
 const BAR_WIDTH: usize = 24;
 const MAX_NAME_WIDTH: usize = 24;
 
-/// With more droplets, those that are equally far share a row.
+/// The maximum number of droplet rows. Beyond it, droplets with the same progress share a row.
 const MAX_ROWS: usize = 12;
 
 const SPINNER: [&str; 8] = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧"];
@@ -187,7 +187,7 @@ impl Layout {
             .collect()
     }
 
-    /// A command that is too long for the column is broken at its words, rather than cut off.
+    /// Wraps a text. A command that is too long for the column is broken, rather than cut off.
     fn wrap(&self, text: &str, width: usize) -> Vec<String> {
         let text = safe(text, self.style);
         let parts = wrap_prose(&text, width);
@@ -286,7 +286,7 @@ fn group(rows: &[Row]) -> Vec<Row> {
     groups.into_iter().map(join).collect()
 }
 
-/// Returns the steps that fit. Those that are still to come go first, and then the oldest.
+/// Returns the steps that fit. Pending steps are dropped first, and then the oldest.
 fn most_recent(mut steps: &[DropletStep], width: usize) -> &[DropletStep] {
     let needed =
         |steps: &[DropletStep]| steps.iter().map(|step| step.word.len() + 4).sum::<usize>();

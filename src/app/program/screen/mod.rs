@@ -24,16 +24,15 @@ use self::terminal::Terminal;
 use super::console::Style;
 use super::printer::Stream;
 
-/// The time between two frames.
 const FRAME_TIME: Duration = Duration::from_millis(250);
 
-/// A shorter wait for the API is not worth a word.
+/// How long a wait for the API must last before the screen shows it.
 const NOTICEABLE_WAIT: Duration = Duration::from_secs(2);
 
-/// A log keeps every line, so it is not told about a few retries.
+/// How long a request must take before a log mentions it. A few retries are not worth a line.
 const WAIT_WORTH_A_LINE: Duration = Duration::from_secs(10);
 
-/// Requests with less time between them are one wait.
+/// The longest gap between two requests that still counts as one wait.
 const SAME_WAIT: Duration = Duration::from_millis(300);
 
 const WAITING_FOR_API: &str = "Waiting for DigitalOcean to answer";
@@ -43,7 +42,7 @@ pub struct Screen {
     style: Style,
     /// Whether lines can be changed in place.
     pub is_live: bool,
-    /// Never locked during a write.
+    /// The output and the progress to show. This is never locked during a write, which may block.
     state: Mutex<State>,
     terminal: Mutex<Terminal>,
     has_output: Condvar,
@@ -56,7 +55,7 @@ struct State {
     queue: Vec<(Stream, String)>,
     /// Whether output is left to the thread.
     is_detached: bool,
-    /// Dropped when the queue has been written.
+    /// Senders that are dropped once the queue has been written, which wakes their receivers.
     waiters: Vec<oneshot::Sender<()>>,
     board: Option<Board>,
     /// What is going on, by the number of its [`Activity`]. The last one is shown.
@@ -80,15 +79,15 @@ struct Requests {
     /// Since when one request has followed another, without any output.
     busy_since: Option<Instant>,
     last_answer_at: Option<Instant>,
-    /// Without lines that change, a slow API is mentioned once.
+    /// Whether the slow API has been mentioned. Without live progress, that happens only once.
     was_mentioned: bool,
 }
 
-/// Is shown until it is dropped.
+/// A guard for a line about ongoing work. The line is shown until the guard is dropped.
 #[must_use]
 pub struct Activity(Option<(&'static Screen, u64)>);
 
-/// Counts as unanswered until it is dropped.
+/// A guard for an API request, which counts as unanswered until the guard is dropped.
 pub struct PendingRequest(&'static Screen, u64);
 
 impl Screen {
@@ -163,7 +162,7 @@ impl Screen {
         self.state().board.is_some()
     }
 
-    /// Replaces the board by its record. A step that is still running ends in this way.
+    /// Replaces the live board by its final lines. A step that is still running gets `end`.
     pub fn close_board(&self, end: StepEnd) {
         let mut state = self.state();
         let Some(mut board) = state.board.take() else { return };
@@ -200,7 +199,7 @@ impl Screen {
                 // A lack of threads or files must not end the command.
                 let _ = suspension::watch(self);
             }
-            // Without the thread, there is only output.
+            // Without the thread, progress is not animated.
             let _ = thread::Builder::new().name("screen".to_owned()).spawn(|| self.keep_drawing());
         });
     }

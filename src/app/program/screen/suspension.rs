@@ -46,7 +46,7 @@ fn listen(runtime: &Runtime, wanted: Signal) -> io::Result<Stream> {
     signal(SignalKind::from_raw(wanted.as_raw()))
 }
 
-/// A shell gives each job a process group of its own, within the shell's session.
+/// Returns true if a shell runs this process as a job, with its own process group in the session.
 fn is_job_of_shell() -> bool {
     has_shell() && getsid(None) != Ok(getpgrp())
 }

@@ -55,8 +55,8 @@ impl Terminal {
     }
 }
 
-/// Lines are overwritten and not cleared first, which would flicker. They must not wrap if the
-/// terminal has just become narrower.
+/// Returns the codes that draw lines over the previous ones, since clearing first would flicker.
+/// Wrapping is off, in case the terminal has just become narrower.
 fn overwrite(lines: &[String]) -> String {
     let line_end = format!("{}\r\n", code(&Clear(ClearType::UntilNewLine)));
     let mut text = format!("\r{}{}", code(&DisableLineWrap), lines.join(&line_end));
@@ -82,7 +82,7 @@ fn code(command: &impl Command) -> String {
     code
 }
 
-/// A job in the background must not draw over the prompt of its shell.
+/// Returns true for a background job, which must not draw over the prompt of its shell.
 fn is_in_background() -> bool {
     tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground != getpgrp())
 }
