@@ -95,7 +95,7 @@ impl<'a> Context<'a> {
         self.original.advise(&advice.then(rest))
     }
 
-    /// Finds out which key a command has. Only other programs give advice as text.
+    /// Finds the remedy for a command in a message, since users of the library give advice as text.
     fn remedy_of(&self, command: &str) -> Remedy {
         use crate::config::keymap::{KeyAction, KeyOperation};
 

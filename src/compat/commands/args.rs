@@ -39,7 +39,7 @@ macro_rules! released {
     )*};
 }
 
-/// Converts a field. Only times have another type now.
+/// Converts a released field to the program's type. Only the type of times has changed.
 trait Upgrade<New> {
     fn upgrade(self) -> New;
 }

@@ -113,7 +113,7 @@ impl CliCommand {
     }
 }
 
-/// Gives a command and its arguments the help of the program's.
+/// Copies the help texts from the program's command of the same name, and from its arguments.
 fn add_help(command: clap::Command) -> clap::Command {
     let all = New::augment_subcommands(clap::Command::new("dropscale"));
     let Some(own) = all.find_subcommand(command.get_name()) else { return command };

@@ -1,4 +1,4 @@
-//! The operations of 0.2.0. They have no word for a reboot or a pause.
+//! The operations as released in 0.2.0. They cannot express a reboot or a pause.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub enum Change {
     /// Puts all clones back that no person has taken out.
     AttachAll,
     PowerOn(DropletId),
-    /// Starts a release, or takes it back.
+    /// Starts a release, or rolls one back.
     Deploy(Deployment),
     /// Makes the next step of the running release.
     Replace,
@@ -82,7 +82,7 @@ impl Change {
         New::from(self.clone()).kind()
     }
 
-    /// Returns what it would do, or why it is refused.
+    /// Returns what the change would do, or why it is refused.
     pub fn plan(
         &self,
         observation: &Observation,
@@ -95,7 +95,7 @@ impl Change {
             .map(|plan| Plan::describing(plan, self))
     }
 
-    /// The droplet that it is about, if exactly one was named.
+    /// Returns the droplet that the change is about, if exactly one was named.
     pub fn droplet(&self) -> Option<DropletId> {
         New::from(self.clone()).droplet()
     }
@@ -113,7 +113,7 @@ pub fn change_to_count(
 #[derive(Debug, Clone, PartialEq)]
 pub struct Operation {
     pub change: Change,
-    /// The decision of autoscaling that led to it, unless a person requested it.
+    /// The decision of autoscaling that led to the operation, or `None` if a person requested it.
     pub decision: Option<Arc<Decision>>,
 }
 
@@ -125,7 +125,7 @@ impl From<Operation> for program::Operation {
 }
 
 impl Operation {
-    /// An operation that a person has confirmed. The cooldown and a pause were only warnings.
+    /// Returns an operation that a person has confirmed, which no cooldown or pause blocks.
     pub fn requested(change: Change) -> Self {
         Self { change, decision: None }
     }
@@ -169,7 +169,7 @@ pub struct Plan {
     /// Describes the effect and the price, for a person who has to confirm it.
     #[serde(skip)]
     pub text: String,
-    /// The droplets that it works on.
+    /// The droplets that the operation works on.
     #[serde(flatten)]
     pub droplets: PlannedDroplets,
     /// How many droplets the cluster will have.
@@ -208,13 +208,13 @@ impl Plan {
         if let PlannedDroplets::New { names, .. } = &self.droplets { names } else { &[] }
     }
 
-    /// Returns the number of droplets that it works on.
+    /// Returns the number of droplets that the operation works on.
     pub fn droplet_count(&self) -> usize {
         self.existing().len() + self.new_names().len()
     }
 }
 
-/// 0.3.0 offered the conversion to this type. Nothing takes it any more.
+/// An unused type that only remains because 0.3.0 released a conversion to it.
 #[doc(hidden)]
 pub enum Intent {
     Change(Change),
@@ -226,7 +226,7 @@ impl From<Change> for Intent {
     }
 }
 
-/// Like [`Intent`].
+/// An unused type that only remains for compatibility, like [`Intent`].
 #[doc(hidden)]
 pub struct Order(pub Operation);
 

@@ -18,7 +18,7 @@ pub struct AccountState {
     pub gaps: Vec<Gap>,
     pub savings: BTreeMap<GroupId, Arc<Result<Savings, NoEstimate>>>,
     pub is_throttled: bool,
-    /// For the fields that were never public.
+    /// The program's own state, which keeps the fields that were never public.
     original: Arc<AccountOverview>,
 }
 
@@ -46,7 +46,7 @@ impl AccountState {
         self.to_program().lacks_metrics()
     }
 
-    /// Returns true if it makes sense to ask what autoscaling would save there.
+    /// Returns true if the savings of autoscaling can be estimated for this group.
     pub fn can_estimate(&self, group: &Group) -> bool {
         self.to_program().can_estimate(group)
     }

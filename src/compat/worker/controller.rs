@@ -173,7 +173,7 @@ impl<C: Cloud> Controller<C> {
         let mut driver =
             Driver::new(&mut self.0, &|_| {}, Arc::new(|_| {}), CancellationToken::new());
         let mut operations = Vec::new();
-        // The outcomes say how it has ended.
+        // The outcomes of the operations already report any failure.
         let _ = Box::pin(driver.add_clones(count, &mut operations)).await;
         operations
     }

@@ -22,7 +22,7 @@ pub struct Evaluation {
 }
 
 impl Evaluation {
-    /// Leaves out the diagnosis. The decision has already followed it.
+    /// Converts the program's evaluation. Its diagnosis is dropped, but has shaped the decision.
     pub(super) fn describing(evaluation: program::Evaluation) -> Self {
         let program::Evaluation { observation, decision, findings, policy, .. } = evaluation;
         Self { observation, decision, findings, policy }

@@ -22,8 +22,8 @@ pub enum Command {
     Run { cluster: usize, operation: Operation },
     /// Refreshes this cluster at the full rate, and the others less often.
     Focus { cluster: usize },
-    /// Says what is on the screen while the account or one of its groups has the focus. Only this
-    /// gets metrics.
+    /// Reports what is on the screen while the account or one of its groups has the focus. Metrics
+    /// are only fetched for these droplets and groups.
     Show {
         droplets: Vec<DropletId>,
         /// The groups, the selected one first.
@@ -32,7 +32,7 @@ pub enum Command {
     /// Sets how much history is kept.
     Range {
         cluster: usize,
-        /// How far back it goes.
+        /// How far back the history goes.
         range: Duration,
     },
     /// Fetches details of a droplet until the next such command.
@@ -44,7 +44,7 @@ pub enum Command {
     /// Uses a changed configuration as soon as no operation is running.
     Configure {
         cluster: usize,
-        /// Its new configuration. It does not turn autoscaling on or off.
+        /// The cluster's new configuration. It does not turn autoscaling on or off.
         setup: ClusterSetup,
     },
     /// Reports a problem with a changed configuration.
@@ -75,8 +75,8 @@ impl From<Command> for New {
 }
 
 impl Command {
-    /// Describes a command of the interface. One that came later becomes the report that it is not
-    /// available.
+    /// Converts a command of the interface. One that 0.2.0 lacks becomes its closest equivalent, or
+    /// a report that it is not available.
     pub(crate) fn describing(command: New) -> Self {
         match command {
             New::Refresh { cluster }
@@ -90,7 +90,7 @@ impl Command {
                     .map(|operation| Self::Run { cluster, operation });
                 run.unwrap_or(Self::ReportConfiguration { cluster, problem })
             }
-            // A released control loop does not let it wait, and keeps no number.
+            // The released commands cannot queue a resize or keep its count, so it runs at once.
             New::Resize { cluster, resize: Some(resize) } => {
                 Self::describing(New::Run { cluster, operation: resize.operation() })
             }

@@ -1,5 +1,5 @@
-//! The released [`AppState`] and [`ClusterState`], which have no place for the evaluation. The way back
-//! works it out again, without `scale_on_errors` and without the CPU time that hosts take.
+//! The released [`AppState`] and [`ClusterState`], which have no place for the evaluation.
+//! Converting them back calculates it again, without `scale_on_errors` and without CPU steal.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ pub struct AppState {
     /// Whether the program was started with `--dry-run`.
     pub dry_run: bool,
     pub demo: bool,
-    /// Rises with each change.
+    /// A counter that rises with each change of the state.
     pub generation: u64,
 }
 
@@ -90,8 +90,8 @@ impl AppState {
 #[derive(Debug, Clone)]
 pub struct ClusterState {
     pub spec: Arc<ClusterSpec>,
-    /// Its group if it is only watched. Then its configuration has only a name, and nothing can be
-    /// planned or run.
+    /// The group, if this is only a watched group and not a configured cluster. Its `spec` then has
+    /// only a name, and nothing can be planned or run.
     pub group: Option<Arc<Group>>,
     /// The scaling policy with the limits that apply now.
     pub policy: Arc<Policy>,
