@@ -90,7 +90,7 @@ impl RemainingLoad {
         Some(load)
     }
 
-    /// Takes a remaining droplet for the busiest one if it is. Only its requests grow.
+    /// Raises the estimate if a droplet with a job would be the busiest. The job does not grow.
     fn include_job(&mut self, droplet: &DropletWithJob, growth: f64) {
         let job_percent = droplet.percent - droplet.requests_percent;
         let mut after_percent = droplet.requests_percent * growth + job_percent;
@@ -103,7 +103,7 @@ impl RemainingLoad {
         }
     }
 
-    /// Returns it with this many times the CPU usage afterwards.
+    /// Returns a copy with `after_percent` multiplied by `factor`.
     pub fn scaled(self, factor: f64) -> Self {
         Self { after_percent: self.after_percent * factor, ..self }
     }

@@ -1,14 +1,14 @@
-//! Many sites fail a few requests now and then, whatever their load. Such a burst is no trouble: it
-//! holds nothing, adds nothing and teaches nothing. Errors that last are no burst, and slow responses
-//! beside one still count.
+//! Recognizes short bursts of errors, which many sites have at any load. A burst does not block
+//! scaling, add droplets or set a learned limit. Lasting errors are not a burst, and slow
+//! responses during a burst still count as trouble.
 
 use super::step::{MAX_GOOD_ERROR_SHARE, NOISE, TrafficStep};
 use super::trouble::{ERROR_FACTOR, MILD_ERROR_SHARE, Usual};
 
-/// Errors of a quarter of an hour may be a mild overload.
+/// The number of steps at which errors are no longer a burst, and may be a mild overload.
 const LASTING_STEPS: usize = 7;
 
-/// What the steps so far say about the next errors.
+/// The loads and error shares seen so far, which decide whether new errors are only a burst.
 #[derive(Default)]
 pub(super) struct Bursts {
     highest_fine_load: f64,

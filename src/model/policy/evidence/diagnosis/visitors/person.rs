@@ -8,7 +8,7 @@ use super::trouble::Trouble;
 use super::{Evidence, Timeline};
 use crate::model::cluster::Motive;
 
-/// One droplet fails at most this many times its share of the requests.
+/// The most errors that one droplet can explain, as a multiple of its share of the requests.
 const MOST_SHARES: f64 = 1.5;
 
 /// Returns when a person has taken a droplet out or removed it.

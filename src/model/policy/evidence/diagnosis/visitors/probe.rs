@@ -16,15 +16,15 @@ use crate::model::policy::rule::target::round_up;
 /// A probe lets the load go to this multiple of the limit.
 pub(super) const PROBED_SHARE: f64 = 1.1;
 
-/// A removal has to suit the highest rate of this time, because a dip does not last.
+/// The period whose highest request rate a removal has to allow for, because dips do not last.
 const STEADY_TIME: Duration = Duration::from_secs(30 * 60);
 
-/// The quiet part of a whole day. Without a forecast, only the last hours are known, and most of them
-/// may have been busy.
+/// The percentile of request rates that counts as quiet. It is lower if only the last hours are
+/// known, as without a forecast, because most of them may have been busy.
 const QUIET_PERCENT_OF_DAY: usize = 25;
 const QUIET_PERCENT_OF_HOURS: usize = 10;
 
-/// After this many steps, a whole sample shows how visitors took a change.
+/// How many steps pass after scaling until a whole sample shows the effect on visitors.
 const SETTLING_STEPS: u32 = 2;
 
 #[derive(Debug, Clone, Copy)]

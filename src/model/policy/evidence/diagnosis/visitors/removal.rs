@@ -15,10 +15,9 @@ const MAX_STEP: f64 = 1.25;
 /// load by at most this factor, so that a failure shows where the limit is.
 const MAX_LEAP: f64 = 1.5;
 
-/// By this time, the droplets that the trouble has brought are gone.
+/// How long trouble counts as recent. By then, the droplets that were added for it are gone.
 const RECENT_TROUBLE: Duration = Duration::from_secs(2 * 3600);
 
-/// Returns the fewest droplets that the next removal may leave.
 pub(super) fn fewest_droplets(known_good: Option<f64>, timeline: &Timeline<'_>) -> Option<usize> {
     let newest = timeline.newest()?;
     let present = timeline.present_droplets();

@@ -45,7 +45,7 @@ pub(super) fn has_work_fallen(trouble: &Trouble, timeline: &Timeline<'_>) -> boo
     })
 }
 
-/// Leaves out what only one droplet has, or the end of its backup would look like a stall.
+/// Estimates CPU use from the median droplet, so the end of a backup does not look like a stall.
 fn work_for_requests(step: &TrafficStep, timeline: &Timeline<'_>) -> Option<ProcessorUse> {
     let Evidence { observation, policy, past, .. } = timeline.evidence;
     let all = work(step, timeline)?;
