@@ -9,15 +9,15 @@ use crate::model::policy::evidence::levels::BUSY_PERCENT;
 use crate::model::policy::{CLEARLY_MORE, Harm, Refusal, format_rate, is_mostly_served};
 use crate::util::amount::plural;
 
-/// Shares of the work that the whole cluster did before. Overloaded droplets that rest between their
-/// health checks, or visitors who give up, can explain the first, but not the second.
+/// Thresholds for CPU usage, as shares of the usage before the trouble. Failed health checks or
+/// visitors who give up can explain a fall to `LESS_WORK`, but not one to `HARDLY_ANY_WORK`.
 const LESS_WORK: f64 = 0.85;
 const HARDLY_ANY_WORK: f64 = 0.35;
 
 /// A request takes at least this share of its usual CPU time while only the traffic has changed.
 const SAME_WORK: f64 = 0.9;
 
-/// A health check has passed if the load balancer has served this many samples.
+/// How many mostly successful samples prove that a failing health check used to pass.
 const PROVING_SAMPLES: usize = 5;
 
 const MOST_FAIL: f64 = 0.5;
@@ -55,7 +55,7 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
         return traffic(signs);
     }
 
-    // Quick errors are those of bots, of a bug or of a crash just as well.
+    // Quick errors do not prove an overload, because bots, a bug or a crash cause them too.
     let are_working = work_share(signs).is_some_and(|share| share >= HARDLY_ANY_WORK);
     if !do_requests_queue || !(signs.was_slow() || are_working) {
         return None;
@@ -80,13 +80,13 @@ pub(super) fn find(signs: &Signs<'_>, harm: Option<Harm>) -> Option<LikelyCause>
     is_overloaded(signs).then(|| overload(signs))
 }
 
-/// If a health check fails after it has passed for hours, the application is a likelier cause than the check.
+/// Reports a stopped application if no droplet passes a health check that used to pass.
 pub(super) fn stopped(signs: &Signs<'_>) -> Option<LikelyCause> {
     let Evidence { observation, spec, .. } = signs.evidence;
     if observation.mass_failure().is_none() || observation.serving().next().is_some() {
         return None;
     }
-    // Overloaded droplets can all rest at the same moment.
+    // An overload can also make all droplets fail their health check at the same moment.
     let has_load_risen = signs.diagnosis.visitors.has_load_risen || signs.rise().is_some();
     if signs.was_slow() && (has_load_risen || !is_each_nearly_idle(signs)) {
         return None;
@@ -114,8 +114,8 @@ fn served_share(signs: &Signs<'_>) -> Option<f64> {
     signs.change_of(|step| step.all - step.server_errors)
 }
 
-/// An application that keeps restarting fills its processors too. It serves less than before,
-/// although no more requests arrive and none waits.
+/// Returns true if a restart loop may explain the high CPU usage: fewer requests succeed than
+/// before, although the load has not risen and responses were not slow.
 fn may_be_bug(signs: &Signs<'_>) -> bool {
     let serves_less = served_share(signs).is_some_and(|share| share * CLEARLY_MORE < 1.0);
     serves_less && !signs.was_slow() && !signs.diagnosis.visitors.has_load_risen
@@ -156,7 +156,7 @@ fn was_slow_while_idle(signs: &Signs<'_>) -> bool {
     percent.zip(signs.cpu_percent_before()).is_some_and(|(then, before)| then < before * LESS_WORK)
 }
 
-/// Returns false if half of the older droplets do their share as ever. The others may be failing.
+/// Returns true if most droplets use less CPU than the added droplets alone would explain.
 fn do_most_work_less(signs: &Signs<'_>) -> bool {
     let share = signs.count_before() as f64 / signs.droplets.len() as f64;
     let unchanged = signs.droplets.iter().filter(|member| {
@@ -207,7 +207,7 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
     let is_each_idler = is_each_idler(signs);
     let visitors = &signs.diagnosis.visitors;
 
-    // If nearly everything times out, as little succeeds with any number that is still too few.
+    // In a severe overload, successes stay flat too, so a plateau alone proves no bottleneck.
     let serves_as_before = served_share(signs).is_some_and(|share| share * CLEARLY_MORE >= 1.0);
     if let Some(plateau) = visitors.plateau
         && (is_each_idler || serves_as_before)
@@ -230,7 +230,7 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
     None
 }
 
-/// The workers of an application can be full long before its processors are.
+/// Returns true for a likely overload. An application can run out of workers before CPU.
 fn is_overloaded(signs: &Signs<'_>) -> bool {
     let visitors = &signs.diagnosis.visitors;
     let is_each_as_busy = signs
@@ -252,7 +252,7 @@ fn is_overloaded(signs: &Signs<'_>) -> bool {
         && (is_each_as_busy || signs.do_checks_fail())
 }
 
-/// Responses get slow long before the processors are full.
+/// Reports a rise in traffic as the cause, which can slow responses well below full CPU usage.
 fn traffic(signs: &Signs<'_>) -> Option<LikelyCause> {
     let rise = signs.rise()?;
     // If each request takes less CPU than before, they wait for something else.

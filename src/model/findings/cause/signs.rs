@@ -11,18 +11,18 @@ use crate::model::policy::evidence::diagnosis::{
 use crate::model::policy::evidence::levels::{BUSY_PERCENT, IDLE_PERCENT, OVERLOADED_PERCENT};
 use crate::model::policy::{CLEARLY_MORE, LASTING_SAMPLES};
 
-/// This many samples stand for the time before.
+/// How many samples from before the trouble are used to estimate a droplet's usual value.
 const SAMPLES_BEFORE: usize = 5;
 
-/// The samples of this many steps after a boot can include a time without requests.
+/// How many metric steps a new droplet may take to get its full share of the requests.
 const JOINING_STEPS: u32 = 2;
 
-/// A rise of the traffic is measured against the quieter ones of this many samples before the trouble,
-/// because responses only get slow near its end.
+/// How many samples before the trouble are searched for the baseline of a rise in traffic. The
+/// quieter ones are used, because responses only get slow near the end of a rise.
 const SAMPLES_BEFORE_RISE: usize = 10;
 const QUIET_PERCENTILE: usize = 20;
 
-/// A rise has to be this many times what the count of a sample varies by chance.
+/// The smallest rise in traffic that counts, in standard deviations of a sample's request count.
 const MIN_RISE_BY_CHANCE: f64 = 4.0;
 
 /// A droplet is idle below this share of the CPU usage of those that serve.
@@ -92,7 +92,8 @@ impl<'a> Signs<'a> {
         Self { crashed: signs.find_crashed(), ..signs }
     }
 
-    /// An overloaded droplet works between its failed checks, and only fails once the traffic has risen.
+    /// Returns the unhealthy droplets that are idle, or that failed before traffic rose. An
+    /// overloaded droplet differs: it works between its failed checks, and fails after a rise.
     fn find_crashed(&self) -> Vec<DropletId> {
         let serving = self.droplets.iter().filter(|member| member.serves());
         let Some(usual_percent) = quantile(serving.filter_map(|it| self.now(it, Metric::Cpu)), 50)
@@ -177,7 +178,6 @@ impl<'a> Signs<'a> {
         series.map_or(&[], |series| series.after(since))
     }
 
-    /// Returns the newest value of a droplet.
     pub fn now(&self, member: &Member, metric: Metric) -> Option<f64> {
         let newest = self.samples(member, metric).last()?;
         self.evidence.is_fresh(newest.at).then_some(newest.value)
@@ -190,7 +190,7 @@ impl<'a> Signs<'a> {
         quantile(last(earlier, SAMPLES_BEFORE).iter().map(|sample| sample.value), 50)
     }
 
-    /// Returns the CPU usage of a usual droplet. One with a backup does not change that.
+    /// Returns the median CPU usage, so that one droplet running a backup does not distort it.
     pub fn cpu_percent(&self) -> Option<f64> {
         quantile(self.running().filter_map(|it| self.now(it, Metric::Cpu)), 50)
     }
@@ -243,7 +243,8 @@ impl<'a> Signs<'a> {
             .count()
     }
 
-    /// Returns true if these droplets alone would have a load that was fine before.
+    /// Returns true if the droplets that have served for a while could take all requests at a
+    /// load that was fine before.
     pub fn are_settled_ones_enough(&self) -> bool {
         let visitors = &self.diagnosis.visitors;
         let (Some(harm), Some(good_load)) = (&visitors.harm, visitors.known_good_load) else {
@@ -273,7 +274,6 @@ impl<'a> Signs<'a> {
         steps.any(|step| step.at >= first.at && step.error_share() <= HARMLESS_ERROR_SHARE)
     }
 
-    /// Returns the last responses before a time.
     pub fn responses_before(&self, at: Timestamp) -> Option<&'a Responses> {
         self.evidence.observation.responses.as_ref()?.iter().rfind(|step| step.at < at)
     }
