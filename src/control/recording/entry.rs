@@ -87,7 +87,7 @@ impl RecordedDroplet {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LaneState {
-    /// It was starting, leaving, detached or off.
+    /// The droplet was starting, leaving, detached or off.
     Outside,
     Serving,
     Failing,

@@ -29,10 +29,9 @@ pub struct Playback {
     pub means: BTreeMap<Metric, Series>,
     /// The errors, the response time and all requests of the load balancer.
     pub traffic: BTreeMap<Metric, Series>,
-    /// Those of other processes, the oldest first.
+    /// The events that other processes recorded, oldest first.
     pub events: Vec<RecordedEvent>,
     /// The oldest first.
-    /// The name is part of the released library.
     pub last_words: Vec<FinalLogs>,
 }
 

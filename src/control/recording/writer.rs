@@ -49,7 +49,7 @@ pub struct Recorder {
     api_url: String,
     run: String,
     retention: RecordingLimits,
-    /// It starts with the first entry.
+    /// The writer thread, which starts when the first entry is recorded.
     thread: OnceLock<Option<WriterThread<Batch>>>,
     losses: Arc<Losses>,
     /// The local time at the start, which no later change of a clock affects.

@@ -1,5 +1,5 @@
-//! What a recording has measured, and what it has missed. Nothing may be denied without asking
-//! here.
+//! What a recording has measured and missed. Check here before reporting that something did not
+//! happen.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::model::policy::Policy;
 
 /// The share of errors that is worth a mention if `warn_errors` is off.
 const USUAL_ERROR_PERCENT: f64 = 5.0;
-/// More errors are an outage, whatever `warn_errors` says.
+/// The error percentage above which a site has an outage, whatever `warn_errors` is set to.
 pub const OUTAGE_PERCENT: f64 = 50.0;
 
 /// A sample is read up to this many steps after it was taken.
@@ -85,7 +85,7 @@ impl<'a> Coverage<'a> {
     pub fn unchecked_s(&self, [from, to]: [i64; 2]) -> i64 {
         let mut total_s = 0;
         for &[start, end] in &self.playback.unchecked {
-            // No result is missed within a step.
+            // A gap shorter than one step cannot hide the result of a health check.
             let is_lasting = self.now.min(end) - start > self.step_s;
             let overlap_s = to.min(end) - from.max(start);
             if is_lasting && overlap_s > 0 {

@@ -13,7 +13,7 @@ const SEVERE_PERCENT: f64 = 20.0;
 
 /// Slow responses that last are an incident from here.
 pub const NOTICED_MS: f64 = 1000.0;
-/// These are slow whatever came before, and two samples are an incident.
+/// A response time that is slow even on a usually slow site. Two such samples start an incident.
 const SEVERE_MS: f64 = 5000.0;
 /// The response time is the 95th percentile.
 const SLOWER_SHARE: f64 = 0.05;

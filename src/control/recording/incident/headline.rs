@@ -57,7 +57,7 @@ struct Clause {
 
 pub struct Story<'a> {
     pub facts: &'a RecordedFacts<'a>,
-    /// Those of the whole recording.
+    /// The episodes of the whole recording, not only of this incident.
     pub episodes: &'a [Episode],
     pub group: &'a Group<'a>,
     pub title: &'a Title<'a>,

@@ -165,7 +165,7 @@ struct RecordedFacts<'a> {
     coverage: Coverage<'a>,
     recording: &'a RecordedPeriod,
     playback: &'a Playback,
-    /// Those of all processes, the oldest first.
+    /// The events that all processes recorded, oldest first.
     events: Vec<RecordedEvent>,
     lanes: BTreeMap<u64, &'a Lane>,
     warn_errors: Option<f64>,

@@ -60,7 +60,7 @@ impl Periods {
 pub enum Fate {
     /// By dropscale.
     Removed,
-    /// It is not known by whom.
+    /// The droplet was deleted, and the recording does not show who did it.
     Deleted,
     OutOfService,
 }
@@ -78,7 +78,7 @@ pub struct Response<'a> {
     /// The droplets that stood out, those with final logs first.
     pub suspects: Vec<u64>,
     pub added: Vec<&'a Lane>,
-    /// Those during the incident, and shortly before it.
+    /// The droplets that the cluster lost during the incident or shortly before it.
     pub departures: Vec<Departure<'a>>,
     /// Whether no droplet came or went. Another machine may scale without a recorded operation.
     pub is_idle: bool,

@@ -5,13 +5,13 @@ use crate::model::cluster::Metric;
 
 /// Requests have risen if they are this many times as many as before.
 const RISE: f64 = 1.5;
-/// Up to this factor, they were steady. Between the two, a headline says nothing.
+/// The most growth that counts as steady. Between this and `RISE`, a headline omits the traffic.
 const STEADY: f64 = 1.2;
 /// A level is the median of this many samples, so that a single low one makes no rise.
 const LEVEL_SAMPLES: usize = 3;
 
 pub struct Rise {
-    /// Unknown if samples are missing there.
+    /// When the rise started, or `None` if samples are missing around that time.
     pub start: Option<i64>,
     pub from_per_s: f64,
     pub to_per_s: f64,
