@@ -17,7 +17,7 @@ use crate::model::policy::evidence::levels::{
 /// Below this, the usage is mostly not that of the requests.
 const LEAST_LOAD: f64 = 1.0;
 
-/// This many samples stand for the present, and fewer give no estimate.
+/// How many recent samples an estimate is based on. With fewer, there is no estimate.
 const RECENT_SAMPLES: usize = 3;
 
 /// A droplet may be booting or warming up for this many steps.

@@ -41,9 +41,9 @@ const MAX_EXTRA_DROPLETS: usize = 2;
 pub enum Basis {
     /// Visitors suffer, or did a moment ago.
     Harm,
-    /// They suffer at a load above the known-good one.
+    /// Visitors suffer at a load above the known-good one.
     Overload,
-    /// They suffer for another reason, and a clone may help.
+    /// Visitors suffer although the load does not explain it, and a clone may help.
     VisitorTrial,
     /// More droplets have not helped, or have caused errors.
     Bottleneck,

@@ -18,7 +18,7 @@ pub(crate) struct Concern {
     pub topic: Topic,
     pub cause: LoadSource,
     pub droplet: Option<DropletId>,
-    /// Whether it costs visitors or money.
+    /// Whether the concern harms visitors or costs money.
     pub needs_attention: bool,
 }
 

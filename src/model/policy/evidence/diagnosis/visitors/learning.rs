@@ -218,7 +218,7 @@ pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>)
 pub(super) struct ObservedLimit {
     pub load: f64,
     pub certainty: Certainty,
-    /// Otherwise it may be a stall in growing traffic, and only counts if it confirms a limit.
+    /// Whether the evidence suffices for a new limit. If not, it can only confirm one.
     pub is_clear: bool,
 }
 
@@ -261,7 +261,7 @@ impl ObservedLimit {
             assumed = assumed.max(start_load / queue_growth(trouble, timeline));
         }
         let load = match served {
-            // Droplets that rest serve less than they could.
+            // Droplets that fail their health check at times serve less than they could.
             Some(served) if have_droplets_failed(trouble, timeline) => served.max(assumed),
             Some(served) => served.max(fine),
             None => assumed,

@@ -13,21 +13,21 @@ use crate::model::policy::Policy;
 use crate::model::policy::evidence::levels::CROWDED_PERCENT;
 use crate::model::policy::rule::target::round_up;
 
-/// A little more than a day, so that it still applies at the same time tomorrow.
+/// How long a learned limit lasts: over a day, so it still applies at the same time tomorrow.
 const LIFETIME: Duration = Duration::from_secs(25 * 3600);
 
-/// Droplets are planned for the first share of the limit, and added from the second. The two differ
-/// so that the count comes to rest.
+/// Shares of the learned limit: the load to plan for, and the load at which droplets are added.
+/// The gap between them keeps the droplet count from flapping.
 pub(super) const PLANNED_SHARE: f64 = 0.85;
 pub(super) const ADDING_SHARE: f64 = 0.92;
 
 /// Two overloads are similar if their limits differ by at most this factor.
 const SIMILAR: f64 = 1.25;
 
-/// This many good samples erase a limit if they exceed it by more than noise.
+/// How many good samples above a learned limit, beyond noise, it takes to disprove the limit.
 const ERASING_STEPS: usize = 3;
 
-/// A limit is renewed by this time, and probed once it is this old.
+/// The time by which a renewal extends a limit, and the age at which a limit is probed.
 pub(super) const WEEK: Duration = Duration::from_secs(7 * 86_400);
 
 /// A learned limit, and what it means for the present requests.
@@ -36,7 +36,7 @@ pub struct Limit {
     pub learned: LearnedLimit,
     /// The requests per second that droplets are planned for. `None` if they are unknown.
     rate: Option<f64>,
-    /// Set while the load may exceed it a little, to find out if it still holds.
+    /// The probe that lets the load exceed the limit a little, to test whether it still holds.
     pub probe: Option<Probe>,
     /// Whether a probe has removed a droplet, which even an unconfirmed limit brings back.
     follows_probe: bool,
@@ -127,7 +127,7 @@ pub(super) fn recent_rate(timeline: &Timeline<'_>) -> Option<f64> {
     highest_rate(timeline.evidence.policy.stabilization_down, timeline)
 }
 
-/// Leaves out the rates during trouble, because retries raise them.
+/// Returns the highest request rate of a period, ignoring trouble, when retries inflate it.
 pub(super) fn highest_rate(period: Duration, timeline: &Timeline<'_>) -> Option<f64> {
     let newest = timeline.newest()?;
     let recent = timeline.steps.iter().rev().take_while(|it| elapsed(it.at, newest.at) <= period);
@@ -147,7 +147,7 @@ fn renew(mut limit: LearnedLimit, timeline: &Timeline<'_>) -> LearnedLimit {
     limit
 }
 
-/// Takes a low sample, because backups and the work of an idle droplet only ever add to it.
+/// Estimates CPU usage per request a second. A low percentile leaves out backups and idle work.
 pub(super) fn cpu_per_request(timeline: &Timeline<'_>) -> Option<f64> {
     let history = timeline.evidence.observation.history.iter();
     let ratios = history.filter_map(|sample| {

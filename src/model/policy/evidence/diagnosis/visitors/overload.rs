@@ -18,7 +18,7 @@ const SHARE_OF_SLOW_LOAD: f64 = 0.75;
 pub struct Overload {
     /// The droplets that the next step leads to, including those that fail their check.
     pub droplets: usize,
-    /// Whether it only takes back a removal.
+    /// Whether the step only rolls back a removal.
     pub is_taken_back: bool,
 }
 

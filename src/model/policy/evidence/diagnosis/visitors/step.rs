@@ -47,7 +47,7 @@ pub(super) struct TrafficStep {
     /// A good step between two bad ones is a part of their trouble.
     pub is_in_trouble: bool,
     pub is_in_burst: bool,
-    /// It is slow, but chance may explain that. It neither shows trouble nor proves a load.
+    /// Whether the step is slow, but maybe by chance. It then proves neither trouble nor a good load.
     pub is_briefly_slow: bool,
 }
 

@@ -69,7 +69,6 @@ impl VisitorTrial {
         Some(trial)
     }
 
-    /// Returns the droplets that it asks for now.
     pub fn droplets(self) -> Option<usize> {
         match self {
             Self::Due { droplets }
@@ -115,7 +114,7 @@ impl VisitorTrial {
     }
 }
 
-/// Only bad samples since the last release count, because its canary is the likelier cause.
+/// Returns true after enough bad samples. Those up to the last release may be due to its canary.
 fn has_lasted(trouble: &Trouble, newest: &TrafficStep, timeline: &Timeline<'_>) -> bool {
     let steps = timeline.steps_of(trouble).iter().rev().take_while(|step| !step.is_in_release);
     let bad_steps = steps.filter(|step| step.symptom.is_some()).count();
@@ -141,8 +140,8 @@ fn droplets_for_errors(trouble: &Trouble, newest: &TrafficStep, present: usize) 
     round_up(present as f64 / (served_share * PLANNED_SHARE)).max(present + 1)
 }
 
-/// Overloaded droplets fail the health check, rest and return. One more is then overrun like the
-/// others, so it shows no effect. A stall or a crash takes them all at once, and for good.
+/// Returns true if droplets fail and pass their health check in turns, as in an overload that one
+/// more droplet cannot ease. A stall or a crash makes all of them fail at once, and stay failed.
 fn do_droplets_fail_in_turns(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
     let Some(droplets) = trouble.droplets_at_start() else { return false };
     let steps = timeline.steps_of(trouble);

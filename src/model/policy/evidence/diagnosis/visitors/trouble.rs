@@ -22,7 +22,7 @@ pub(super) const ERROR_FACTOR: f64 = 1.5;
 /// By how many standard deviations the number of errors has to exceed what chance gives.
 const ERROR_DEVIATIONS: f64 = 4.0;
 
-/// More errors may be an overload, even if they are short or usual.
+/// The error share above which even brief or usual errors may be an overload.
 pub(super) const MILD_ERROR_SHARE: f64 = 0.05;
 
 /// Responses are slow if they take this many times as long as usual, and this much longer.
@@ -50,7 +50,7 @@ pub enum TroubleSign {
 
 #[derive(Debug, Clone)]
 pub(super) struct Trouble {
-    /// The indexes of its first and its last bad step.
+    /// The indexes of the first and the last bad step of the trouble.
     pub first: usize,
     pub last: usize,
     /// For a collapse, this can be before the oldest step.
@@ -76,7 +76,7 @@ pub(super) struct Removal {
 }
 
 impl Trouble {
-    /// Returns the number of droplets with which it began.
+    /// Returns the number of droplets that served when the trouble started.
     pub fn droplets_at_start(&self) -> Option<f64> {
         let removed = self.removal.map_or(0, |removal| removal.droplets);
         Some((self.droplets_before? - removed as f64).max(1.0))
@@ -119,7 +119,8 @@ impl Usual {
             && responses.error_share() > self.error_share * ERROR_FACTOR + HARMLESS_ERROR_SHARE
     }
 
-    /// At night, the same errors of a scanner are a larger share, so their number has to rise too.
+    /// Returns true if both the share and the number of errors are unusual. The share alone is not
+    /// enough, because a scanner's constant errors are a larger share at night.
     pub fn has_errors(&self, responses: &Responses) -> bool {
         self.has_high_error_share(responses)
             && responses.server_errors >= self.errors * ERROR_FACTOR
@@ -135,7 +136,7 @@ pub(crate) fn is_far_slower(p95_ms: f64, usual_ms: f64) -> bool {
     p95_ms >= (usual_ms * SLOW_FACTOR).max(usual_ms + SLOW_MARGIN_MS)
 }
 
-/// Returns the best tenth of all samples, because a lasting overload would be usual.
+/// Returns the 10th percentile of all samples. A median would treat a long overload as normal.
 fn good_days(all: &[Responses]) -> Usual {
     let unknown = Usual { error_share: 0.0, errors: 0.0, p95_ms: None };
     let mut good = Usual::of(all, 10).unwrap_or(unknown);
@@ -182,7 +183,7 @@ impl Calm {
         Self { usual: Some(usual), ..Self::default() }
     }
 
-    /// Takes the trouble for the new normal.
+    /// Returns a baseline that treats long-lasting trouble as the new normal.
     fn of_lasting(steps: &[TrafficStep]) -> Self {
         let responses: Vec<Responses> = steps.iter().map(|step| step.responses).collect();
         Self { usual: Usual::of(&responses, 50), responses, period: 0 }
