@@ -47,7 +47,7 @@ pub enum FindingKind {
     /// A firewall protects the base droplet, but not its clones.
     FirewallGap {
         name: String,
-        /// Whether it protects clones until they leave the load balancer.
+        /// Whether the firewall protects clones until they leave the load balancer.
         protects_serving: bool,
     },
     /// A scaling marker is dated in the future and ignored.
@@ -79,7 +79,7 @@ pub enum FindingKind {
         host: String,
         /// Its minimum and maximum.
         limits: (usize, usize),
-        /// Those of this machine.
+        /// The minimum and maximum of this machine.
         own: (usize, usize),
     },
     /// The fast path gets too few live samples.

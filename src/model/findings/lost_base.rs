@@ -19,7 +19,7 @@ const TERRAFORM: &str = "Terraform removes tags unless the droplet has `ignore_c
 
 #[derive(Clone, Copy, Default)]
 pub(crate) enum BaseState {
-    /// It has not been in the load balancer since the service started.
+    /// The base droplet has not been in the load balancer since the service started.
     #[default]
     Unseen,
     Attached {

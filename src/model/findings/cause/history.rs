@@ -35,7 +35,7 @@ impl CauseHistory {
         let rest = signs.evidence.policy.metrics_step.mul_f64(LASTING_SAMPLES as f64);
         self.dropped.retain(|dropped| elapsed(dropped.at, now) <= rest);
 
-        // Evidence near a limit would otherwise let two causes take turns.
+        // A cause that was just dropped cannot return yet, or two causes could alternate.
         let is_resting =
             |cause: &LikelyCause| self.dropped.iter().any(|it| it.cause.is_like(cause));
         let earlier = self.named.take();
@@ -64,7 +64,7 @@ impl LikelyCause {
     }
 }
 
-/// An overload with idle processors is only a guess, which more droplets have already put to the test.
+/// Returns true if `found` only guesses at an overload, and `kept` is an observed bottleneck.
 fn is_weaker(found: &LikelyCause, kept: &LikelyCause, signs: &Signs<'_>) -> bool {
     let is_guess = found.kind.place() == Some(Place::Capacity) && !signs.are_processors_full();
     is_guess && kept.kind == CauseKind::Bottleneck

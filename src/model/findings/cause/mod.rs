@@ -38,9 +38,9 @@ pub(crate) struct LikelyCause {
     /// The evidence, or what may be behind it. It can be empty, and so can the step.
     pub detail: String,
     pub step: Advice,
-    /// Whether it makes sound droplets fail their health check.
+    /// Whether the cause explains why working droplets fail their health check.
     pub explains_checks: bool,
-    /// Whether only earlier samples have shown it.
+    /// Whether the cause was kept from earlier samples, and not found in the newest ones.
     pub is_kept: bool,
 }
 

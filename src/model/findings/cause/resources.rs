@@ -12,14 +12,14 @@ use crate::model::policy::evidence::levels::HIGH_STEAL_PERCENT;
 
 const FULL_MEMORY_PERCENT: f64 = 95.0;
 
-/// Some programs always take all memory, so its usage has to have risen by this much, or to show in
-/// another way.
+/// The rise in memory usage that makes full memory a suspect without further evidence. Some
+/// programs always use all memory, so a high value alone proves nothing.
 const MEMORY_RISE_PERCENT: f64 = 5.0;
 
 /// From this usage on, a disk is shown as 99% full.
 const FULL_DISK_PERCENT: f64 = 98.5;
 
-/// The API measures this, so it is no guess, and worth a word before visitors suffer.
+/// Reports high CPU steal. The API measures it, so it is reported even before visitors suffer.
 pub(super) fn steal(
     evidence: Evidence<'_>,
     stolen_percents: &BTreeMap<DropletId, f64>,
@@ -88,8 +88,8 @@ pub(super) fn full_memory(signs: &Signs<'_>) -> Option<LikelyCause> {
     Some(cause.with_brief(describe(suspects.counted())))
 }
 
-/// A leak creeps up on all old droplets alike. It shows once fresh clones serve their share without
-/// errors, which they would not if a database were the cause.
+/// Returns true if new clones have lowered the error share, which points to a memory leak on the
+/// old droplets. If a database were the cause, the new clones would fail requests too.
 fn do_fresh_clones_dilute_errors(signs: &Signs<'_>, others: &[&Member]) -> bool {
     let Some(first_at) = others.iter().map(|member| member.droplet.created_at).min() else {
         return false;
@@ -110,7 +110,6 @@ pub(super) fn is_disk_full(member: &Member) -> bool {
     member.readings.get(&Metric::Disk).is_some_and(|disk| disk.value >= FULL_DISK_PERCENT)
 }
 
-/// Finds full disks on some of the droplets.
 pub(super) fn full_disks(signs: &Signs<'_>) -> Option<LikelyCause> {
     let suspects = Suspects::of(signs.droplets.iter().copied().filter(|it| is_disk_full(it)))?;
     let is_shared = suspects.0.len() == signs.droplets.len();

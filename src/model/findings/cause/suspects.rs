@@ -15,8 +15,8 @@ use crate::util::text::fit_name;
 /// A droplet that sends less than this share of what the others send serves fewer pages.
 pub(super) const REDUCED_TRAFFIC: f64 = 0.75;
 
-/// An error is far smaller than a page. A failing droplet sends less than this share, both of its own
-/// past and of what the others send.
+/// The share of outbound traffic below which a droplet seems to fail, compared with its own past
+/// and with the other droplets. An error response is far smaller than a page.
 const SILENT_TRAFFIC: f64 = 0.25;
 
 /// The share of errors can differ by this factor from the suspects' share of the requests.
@@ -25,7 +25,7 @@ pub(super) const SHARE_TOLERANCE: f64 = 1.6;
 /// A clone is new if it was created at most this many steps before the trouble.
 const NEW_STEPS: u32 = 10;
 
-/// At least one droplet.
+/// The droplets that a cause is blamed on. The list is never empty.
 pub(super) struct Suspects<'a>(pub Vec<&'a Member>);
 
 impl<'a> Suspects<'a> {
@@ -38,7 +38,7 @@ impl<'a> Suspects<'a> {
         short_list(&self.0, |member| fit_name(&member.droplet.name, NAME_WIDTH))
     }
 
-    /// Returns the name of the only one, or their number.
+    /// Returns the name of a single suspect, or the number of droplets if there are several.
     pub(super) fn counted(&self) -> String {
         if self.0.len() == 1 { self.names() } else { plural(self.0.len(), "droplet") }
     }
@@ -47,7 +47,7 @@ impl<'a> Suspects<'a> {
         if self.0.len() == 1 { one } else { many }
     }
 
-    /// Names the remedy for the first one.
+    /// Returns advice that applies `remedy` to the first suspect.
     pub(super) fn with_remedy(&self, words: &str, remedy: fn(DropletId) -> Remedy) -> Advice {
         let with = self.number(" with ", ", starting with ");
         Advice::new(words).then(with).name(remedy(self.0[0].droplet.id))
@@ -127,7 +127,7 @@ fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
     (least..=most).contains(&signs.error_share).then_some(suspects)
 }
 
-/// Returns the clones with which the errors have jumped, unless they send as much as the others.
+/// Returns the clones whose addition raised the errors, if they send less than older droplets.
 fn harmful_addition<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
     let backfire = signs.diagnosis.visitors.backfire?;
     let mut oldest_first = signs.droplets.clone();
@@ -181,7 +181,7 @@ fn blame_new_clones(
     Some(clones.accuse(CauseKind::NewClones, &summary, detail, step))
 }
 
-/// Takes over what the diagnosis says about overloaded droplets beside others with room.
+/// Reports uneven work as the cause if some droplets are overloaded while others have room.
 pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<LikelyCause> {
     // A backup fills a droplet too, but it neither slows down requests nor idles the others.
     let is_idler = super::shared::has_work_fallen(signs);
@@ -219,7 +219,7 @@ fn past_traffic(signs: &Signs<'_>, member: &Member) -> Option<f64> {
     signs.before(member, Metric::OutboundBandwidth)
 }
 
-/// Returns false if either value is unknown.
+/// Returns true if both values are known, and `value` is below `share` of `reference`.
 pub(super) fn is_below(value: Option<f64>, share: f64, reference: Option<f64>) -> bool {
     value.zip(reference).is_some_and(|(value, reference)| value < reference * share)
 }
