@@ -19,7 +19,7 @@ const SAMPLE_VALID_S: i64 = 150;
 /// The past of a cluster.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Playback {
-    /// The oldest first.
+    /// The life of each droplet, oldest first.
     pub lanes: Vec<Lane>,
     /// The periods in which a process has recorded.
     pub covered: Vec<[Timestamp; 2]>,
@@ -31,7 +31,7 @@ pub struct Playback {
     pub traffic: BTreeMap<Metric, Series>,
     /// The events that other processes recorded, oldest first.
     pub events: Vec<RecordedEvent>,
-    /// The oldest first.
+    /// The final logs of droplets, oldest first. The name is part of the released library.
     pub last_words: Vec<FinalLogs>,
 }
 

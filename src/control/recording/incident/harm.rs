@@ -11,14 +11,14 @@ use crate::model::policy::{LASTING_SAMPLES, is_far_slower};
 /// A single sample with this share of errors is an incident.
 const SEVERE_PERCENT: f64 = 20.0;
 
-/// Slow responses that last are an incident from here.
+/// The response time from which lasting slowness counts as an incident.
 pub const NOTICED_MS: f64 = 1000.0;
 /// A response time that is slow even on a usually slow site. Two such samples start an incident.
 const SEVERE_MS: f64 = 5000.0;
-/// The response time is the 95th percentile.
+/// The share of requests that are slower than the response time, which is the 95th percentile.
 const SLOWER_SHARE: f64 = 0.05;
 
-/// Samples that are more steps apart have a gap between them.
+/// The most steps between two samples that do not count as a gap.
 const MAX_STEPS_APART: i64 = 3;
 
 pub fn errors(facts: &RecordedFacts, warnings: &[&Episode]) -> Vec<Episode> {
