@@ -27,7 +27,7 @@ pub(crate) struct LoadEstimate {
     pub after: f64,
     /// The target, or the threshold for scaling up.
     pub target: Option<f64>,
-    /// What `after` means.
+    /// How `after` compares with the target and with an overload.
     pub level: LoadLevel,
     /// How many droplets keep the metrics at their targets. `None` without a target, or if full
     /// CPUs hide a part of the load.

@@ -14,7 +14,7 @@ use crate::model::policy::evidence::levels::{
     FULL_PERCENT, HIGH_STEAL_PERCENT, IDLE_PERCENT, NEARLY_FULL_PERCENT,
 };
 
-/// Below this, the usage is mostly not that of the requests.
+/// The fewest requests per second for each droplet that an estimate can be based on.
 const LEAST_LOAD: f64 = 1.0;
 
 /// How many recent samples an estimate is based on. With fewer, there is no estimate.
@@ -32,7 +32,7 @@ const HEAVIER: f64 = 1.1;
 /// If the requests rise by this factor within a step, its mean load depends on when they did so.
 const JUMP: f64 = 1.3;
 
-/// Equal droplets differ by less than this.
+/// The smallest difference in CPU usage that counts. Identical droplets differ by less.
 const LEAST_EXCESS_PERCENT: f64 = 4.0;
 
 /// Without evidence, a machine is assumed to be at most this many times slower than the others.
@@ -181,7 +181,8 @@ fn proportional_load(percent: f64, usages: &[Usage]) -> f64 {
     busiest.map_or(f64::INFINITY, |busiest| busiest.load * percent / busiest.percent)
 }
 
-/// The usage lags behind requests that fall, so the load of the step before may explain it too.
+/// Returns true if recent CPU usage is above the line. The usage lags behind falling traffic, so
+/// the load of the previous step may explain it too.
 fn have_requests_become_heavier(points: &[CpuPoint], line: CpuLine) -> bool {
     let pairs = last(points, RECENT_SAMPLES + 1).windows(2);
     let heavier = pairs

@@ -16,7 +16,7 @@ use crate::model::policy::{Decision, Need, Refusal, Rule, ScalingAction, Vote};
 const STRIDE: f64 = 1.2;
 const MAX_STRIDES: usize = 16;
 
-/// Each one halves the error of a mark, which ends at about 1%.
+/// How many times the search for a mark halves its range, which leaves an error of about 1%.
 const REFINEMENTS: usize = 4;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -72,7 +72,7 @@ impl Side {
 }
 
 impl Ruler {
-    /// Takes a few dozen decisions, so it is not a part of each assessment.
+    /// Finds the marks by simulating dozens of decisions, which is too costly for every assessment.
     pub fn new(
         capacity: Option<&CapacityEstimate>,
         decision: &Decision,
@@ -173,7 +173,7 @@ impl Ruler {
     }
 }
 
-/// The first sample of a change only shows a part of it, and the patience starts with the second.
+/// Returns how many steps a decision needs. The first sample only shows a part of a change.
 fn steps_to_decide(patience: Duration, evidence: Evidence<'_>) -> u32 {
     let steps = patience.as_millis() / evidence.policy.metrics_step.as_millis().max(1);
     u32::try_from(steps).unwrap_or(u32::MAX).min(LOOKBACK_STEPS) + 2

@@ -16,13 +16,13 @@ use crate::model::policy::rule::stepwise::{self, NO_SAY};
 use crate::model::policy::rule::target::round_up;
 use crate::model::policy::{Need, Rule, Vote};
 
-/// The one that asks for the most droplets counts, and of equal ones the first.
+/// The evidence that can add droplets. The highest count wins, and the first one in a tie.
 const ADDITIONS: [Basis; 4] = [Basis::Overload, Basis::VisitorTrial, Basis::Limit, Basis::Spread];
 
-/// For each metric, the first one that applies counts.
+/// The evidence that can limit an addition. For each metric, the first that applies wins.
 const BRAKES: [Basis; 3] = [Basis::Noise, Basis::Spread, Basis::OnlyDroplet];
 
-/// The one that keeps the most droplets counts, and of equal ones the first.
+/// The evidence that can limit a removal. The highest count wins, and the first one in a tie.
 const HOLDS: [Basis; 7] = [
     Basis::ErroredBalancer,
     Basis::Harm,

@@ -20,7 +20,7 @@ const FALLEN_SHARE: f64 = 0.25;
 /// Above this share of the usual requests, a fall is only the end of a flood.
 const USUAL_SHARE: f64 = 0.5;
 
-/// Fewer requests per second come and go by chance.
+/// The lowest request rate whose loss counts as an outage. Less traffic comes and goes by chance.
 const LEAST_RATE: f64 = 1.0;
 
 /// A fall is reported once this many samples in a row are low or absent.

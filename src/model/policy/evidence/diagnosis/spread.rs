@@ -16,10 +16,10 @@ use crate::model::policy::evidence::levels::{
     CROWDED_SHARE, FULL_SHARE, NOTABLE_EXCESS_PERCENT, OVERLOADED_SHARE,
 };
 
-/// A younger droplet may still be warming up, or waiting for connections.
+/// The age from which a droplet is judged. Before that, it may be warming up or lack connections.
 const SETTLING_TIME: Duration = Duration::from_secs(8 * 60);
 
-/// A droplet that is busy for less time may be running a backup or an update.
+/// How long a droplet has to be busy before a backup or an update is an unlikely cause.
 const LASTING_TIME: Duration = Duration::from_secs(15 * 60);
 
 /// For this long after a droplet has needed relief, a backup on it removes no clones.
@@ -37,8 +37,8 @@ const LEAST_EXCESS: f64 = 0.03;
 const HIDDEN_EXCESS: f64 = 0.1;
 const NOTABLE_EXCESS: f64 = NOTABLE_EXCESS_PERCENT / 100.0;
 
-/// An overloaded droplet gets clones until it is expected at the first share. No removal takes it
-/// past the second. They are below the overload so that the count comes to rest.
+/// The busiest droplet's usage that additions aim for, and the most that a removal may cause.
+/// Both are below the overload level, so that the droplet count does not flap.
 const RELIEVED_SHARE: f64 = CROWDED_SHARE;
 const SHARE_AFTER_REMOVAL: f64 = 0.87;
 
@@ -133,15 +133,16 @@ pub struct Busiest {
     pub value: f64,
     pub others_value: f64,
     pub is_lasting: bool,
-    /// In a sampled cluster, the others may be just as busy.
+    /// Whether the droplet is only reported, and does not affect scaling. In a sampled cluster,
+    /// the droplets that were not measured may be just as busy.
     pub is_only_named: bool,
     /// The samples within `scale_down_after`, or those of a steady load. The newest is last.
     loads: Vec<Loads>,
-    /// How many of them an addition is based on. Under a steady load, a few are only chance.
+    /// How many of `loads` an addition is based on. A steady load needs more, to rule out chance.
     deciding_samples: usize,
     /// The factor that a removal allows for noise.
     reserve: f64,
-    /// Whether it was busier than the others before it became full.
+    /// Whether the droplet was busier than the others before it became full.
     may_hide_extra_work: bool,
 }
 
@@ -199,7 +200,7 @@ impl Busiest {
         )
     }
 
-    /// Returns how many of the current droplets have to stay because of it. `planned` is the mean
+    /// Returns how many droplets must stay to protect the busiest one. `planned` is the mean
     /// from which the rule adds a droplet.
     pub fn droplets_to_keep(&self, current: usize, planned: Option<f64>) -> usize {
         self.droplets_for(&self.loads, current, planned)
@@ -245,7 +246,6 @@ struct Measured<'a> {
 struct Comparison<'a> {
     evidence: Evidence<'a>,
     metric: Metric,
-    /// The samples with this metric, the newest last.
     samples: Vec<&'a LoadSample>,
     /// At least two, the oldest first.
     droplets: Vec<Measured<'a>>,

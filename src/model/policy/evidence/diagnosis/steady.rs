@@ -22,7 +22,7 @@ const LONG_SAMPLES: usize = 40;
 const MARGIN: f64 = 2.0;
 const LONG_MARGIN: f64 = 4.0;
 
-/// A load that varies by a larger share does change.
+/// The most noise, as a share of the load, at which the load still counts as steady.
 const MAX_NOISE_SHARE: f64 = 0.08;
 
 /// Noise explains up to this many of its standard deviations.
@@ -32,7 +32,7 @@ const DEVIATIONS: f64 = 4.0;
 #[derive(Debug, Clone, Copy)]
 pub struct Steady {
     work: f64,
-    /// How far it may be above what the droplets are planned for.
+    /// How far `work` may exceed what the droplets are planned for.
     tolerance: f64,
     reserve: f64,
 }
@@ -85,7 +85,7 @@ impl Steady {
         } else {
             MARGIN * share
         };
-        // It doubles for a count at rest, so that chance does not add a droplet after hours.
+        // A stable count gets twice the tolerance, so that chance does not add a droplet after hours.
         let tolerance = if has_rested(observation) { noise * 2.0 } else { noise };
         Some(Self { work, tolerance, reserve: 1.0 + margin })
     }
@@ -124,7 +124,7 @@ fn has_rested(observation: &Observation) -> bool {
     samples.len() == MEDIUM_SAMPLES && samples.iter().all(|it| (it.serving - count).abs() < 0.5)
 }
 
-/// Returns it as a share of their mean, or 0 if they are unknown.
+/// Returns the noise of the request rate as a share of its mean, or 0 with too few samples.
 fn noise_of_requests(observation: &Observation) -> f64 {
     let samples = last(observation.requests.samples(), LONG_SAMPLES);
     let rates: Vec<f64> = samples.iter().map(|sample| sample.value).collect();

@@ -126,7 +126,7 @@ fn steps_around_joining<'a>(
     Some([before, after])
 }
 
-/// Errors that come with longer waits or a higher load are an overload, which needs the droplets.
+/// Returns true if new droplets seem to have caused errors, and an overload does not explain them.
 fn have_errors_jumped(
     record: &ScalingRecord,
     [before, after]: [&TrafficStep; 2],

@@ -14,7 +14,7 @@ const ERROR_NOISE: f64 = 0.002;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// No sample shows it yet.
+    /// Too few samples show the new droplets to judge their effect.
     Unknown,
     /// The trouble has ended, perhaps by itself.
     Ended,
@@ -31,7 +31,7 @@ pub(super) enum Effect {
 pub(super) struct Addition<'a> {
     pub record: &'a ScalingRecord,
     pub trouble: &'a Trouble,
-    /// The last bad step before it, and the droplets of that time.
+    /// The last bad step before the addition, and the droplet count at that time.
     pub before: &'a TrafficStep,
     pub droplets_before: f64,
     /// The first steps during which the new droplets have served.
@@ -111,7 +111,7 @@ impl<'a> Addition<'a> {
         }
     }
 
-    /// Returns true if it has eased trouble that went on. A stall that ends cannot look like that.
+    /// Returns true if the addition eased ongoing trouble, which the end of a stall cannot mimic.
     pub fn has_eased_trouble(&self) -> bool {
         let has_helped =
             |step| matches!(self.effect_in(step), Effect::FewerErrors | Effect::Better);
@@ -168,7 +168,7 @@ impl<'a> Addition<'a> {
         if was_slow && serves_as_many && self.is_faster(after) {
             return Effect::Better;
         }
-        // This is what they bring if one slower droplet fails all those requests.
+        // The errors would also fall this much if one slow droplet caused all of them.
         if before.is_failing() && fall * CLEARLY_MORE >= unusual_share * self.share() {
             return Effect::Unclear;
         }

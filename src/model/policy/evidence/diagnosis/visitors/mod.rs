@@ -87,7 +87,7 @@ pub struct Visitors {
     pub is_briefly_slow: bool,
     /// The most requests per second for each droplet that were served without trouble.
     pub known_good_load: Option<f64>,
-    /// Whether there are clearly more now.
+    /// Whether the current load is clearly above `known_good_load`.
     pub has_load_risen: bool,
     /// The most requests per second that the whole cluster has served without trouble.
     pub highest_good_rate: Option<f64>,
@@ -106,17 +106,17 @@ pub struct RecentTrouble {
     /// What the last bad sample showed.
     pub symptom: TroubleSign,
     pub error_share: f64,
-    /// Whether most of its errors are requests that got no response.
+    /// Whether most errors of the last bad sample are requests that got no response.
     pub is_unanswered: bool,
     pub p95_ms: Option<f64>,
-    /// Its requests per second for each droplet.
+    /// The requests per second for each droplet in the last bad sample.
     pub load: f64,
     /// Whether the newest sample is good again. The droplets' samples may not show that yet.
     pub has_ended: bool,
     pub misses_target: bool,
     /// Whether each response takes less CPU than before, as if the droplets waited for something.
     pub is_stall: bool,
-    /// `None` once it has lasted for so long that it holds nothing back.
+    /// When the trouble stops blocking removals, or `None` if that time has passed.
     pub hold_ends_at: Option<Timestamp>,
     /// The droplets that have started to fail their health check. They still count as droplets.
     pub failing_droplets: usize,
@@ -185,7 +185,7 @@ impl Visitors {
         visitors
     }
 
-    /// Keeps what the capacity needs to know of the past.
+    /// Stores the past loads and periods of trouble that the capacity estimate needs.
     fn remember(&mut self, timeline: &Timeline<'_>) {
         let steps = &timeline.steps;
         let good_steps = steps.iter().filter(|step| {
@@ -218,7 +218,7 @@ impl Visitors {
 }
 
 impl RecentTrouble {
-    /// Slow responses only need a person if they miss a target.
+    /// Returns true for errors or a missed target. Other slow responses need no attention.
     pub fn is_serious(&self) -> bool {
         self.misses_target || self.symptom == TroubleSign::Errors
     }
@@ -263,7 +263,7 @@ struct Timeline<'a> {
     /// The oldest first, like the periods of trouble.
     steps: Vec<TrafficStep>,
     troubles: Vec<Trouble>,
-    /// Nothing that droplets have served before this time says anything about those of today.
+    /// When the size of the clones last changed. Earlier loads do not apply to the new size.
     resized_at: Timestamp,
 }
 

@@ -13,20 +13,20 @@ use crate::util::sort::Sort;
 /// before it.
 pub(crate) const RESPONSE_STEPS: u32 = 360;
 
-/// From this factor on, one load is clearly above another. Less may be noise, or the growth of a
-/// few minutes.
+/// The factor by which one load has to exceed another to be clearly higher. Less may be noise,
+/// or a few minutes of normal growth.
 pub(crate) const CLEARLY_MORE: f64 = 1.15;
 
-/// Up to this factor, two values are the same.
+/// The largest factor between two values that still counts as noise.
 pub(super) const NOISE: f64 = 1.05;
 
 /// Below this many requests per second for each droplet, one scanner can multiply the load.
 pub(super) const LEAST_LOAD: f64 = 1.0;
 
-/// The highest loads may be a mild overload, so this many have to reach the known-good one.
+/// How many samples must reach a load to prove it good. The highest may be a mild overload.
 const KNOWN_GOOD_RANK: usize = 3;
 
-/// A cluster with more errors has never worked, however usual they are.
+/// The largest error share at which a load can count as served, however usual the errors are.
 pub(super) const MAX_GOOD_ERROR_SHARE: f64 = 0.2;
 
 #[derive(Debug, Clone)]
@@ -39,12 +39,11 @@ pub(super) struct TrafficStep {
     pub successes: f64,
     /// The mean number of droplets that passed their health check, if it is known.
     pub serving: Option<f64>,
-    /// The most that may have served. Dividing by it never overstates what a droplet has done.
+    /// The most droplets that may have served. Dividing by this never overstates their load.
     most_serving: Option<f64>,
     pub is_in_release: bool,
-    /// What was wrong, if anything.
     pub symptom: Option<TroubleSign>,
-    /// A good step between two bad ones is a part of their trouble.
+    /// Whether the step is in a period of trouble, which includes good steps between bad ones.
     pub is_in_trouble: bool,
     pub is_in_burst: bool,
     /// Whether the step is slow, but maybe by chance. It then proves neither trouble nor a good load.
@@ -137,7 +136,7 @@ pub(super) fn read(evidence: Evidence<'_>) -> Vec<TrafficStep> {
     steps
 }
 
-/// A mean does not tell when droplets have joined or left, so the neighbouring steps count too.
+/// Sets `most_serving` from each step and its neighbours, since a mean hides when droplets joined.
 fn fill_in_most_serving(steps: &mut [TrafficStep], observation: &Observation) {
     let serving_now = observation.serving().count() as f64;
     for index in 0..steps.len() {
