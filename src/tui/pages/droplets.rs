@@ -49,7 +49,7 @@ impl DropletList {
         self.choose_by_filter(table);
     }
 
-    /// A person who has searched for a droplet has chosen it.
+    /// Counts the selected droplet as the user's choice while a filter is active.
     fn choose_by_filter(&mut self, table: &DropletTable) {
         if table.is_filtered() {
             self.chosen = self.selection.id();

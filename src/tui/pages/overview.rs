@@ -25,19 +25,19 @@ use crate::tui::widgets::{
 const WIDE: u16 = 160;
 const TALL: u16 = 33;
 
-/// A lower table would leave the events beside it too few rows.
+/// The minimum table height for placing the events beside the table instead of below it.
 const MIN_ROWS_BESIDE_EVENTS: u16 = 8;
 
 /// With fewer rows below the headline, there are no charts.
 const MIN_HEIGHT_WITH_CHARTS: u16 = 10;
 
-/// A watched group has notes, and an estimate of what autoscaling would save.
+/// The rows that a watched group reserves for its notes and its estimate of savings.
 const ROWS_IF_WATCHED: u16 = 2;
 
 /// From this height below the headline on, a wide page has panels.
 const MIN_HEIGHT_WITH_PANELS: u16 = 44;
 
-/// The rows at least for the events.
+/// The minimum number of rows that the droplet panels leave for the events.
 const BELOW_PANELS: u16 = 9;
 
 pub struct Overview {
@@ -265,7 +265,7 @@ fn draw_own_notes(frame: &mut Frame, page: Rect, context: &Context) -> Rect {
     page
 }
 
-/// Returns false for an event that the headline tells, and for an end that no longer holds.
+/// Returns false for an event that the headline reports, or a resolved problem that has returned.
 fn is_listed(event: &Event, context: &Context) -> bool {
     let cluster = context.cluster;
     match event.kind {

@@ -49,7 +49,7 @@ impl AccountRow<'_> {
         ShownRow { group: self.index, droplet: self.droplet() }
     }
 
-    /// Headings count down from the top, so that no droplet has their id.
+    /// Returns the row's id. Headings count down from `u64::MAX` to avoid the ids of droplets.
     fn id(&self) -> u64 {
         self.member.map_or(u64::MAX - self.index as u64, |member| member.droplet.id.0)
     }
@@ -181,7 +181,7 @@ fn ids(rows: &[AccountRow]) -> Vec<u64> {
     rows.iter().map(AccountRow::id).collect()
 }
 
-/// The foot always has room for its text, and also gets the rows that the list leaves.
+/// Splits the area. The foot gets room for its text, and any rows that the list does not need.
 fn split_list_and_foot(area: Rect, row_count: u16, min_foot_height: u16) -> [Rect; 2] {
     const HEADER_HEIGHT: u16 = 1;
 

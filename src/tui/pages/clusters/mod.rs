@@ -17,7 +17,7 @@ use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{RowSelection, draw_story, heading, indented, rows_of};
 
-/// The rows at least for the summary, the titles, and the news of the selected cluster.
+/// The minimum height of the summary, the column titles and the selected cluster's headline.
 const TEXT_ROWS: u16 = 9;
 
 pub struct ClustersPage {

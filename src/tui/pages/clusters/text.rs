@@ -17,7 +17,7 @@ use crate::tui::widgets::wrap;
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
-/// The most rows for each text, as a part of the page.
+/// The page height is divided by this number to limit the rows for problems in the summary.
 const TEXT_PART: u16 = 4;
 
 /// Returns what the clusters have and cost, and the worst problem of each.

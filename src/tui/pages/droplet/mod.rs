@@ -40,7 +40,7 @@ const HINTED_OPERATIONS: [KeyOperation; 5] = [
 /// From this width on, the charts are beside the properties.
 const WIDE: u16 = 76;
 
-/// The columns and rows of a chart at least.
+/// The minimum width of a chart, in columns.
 const MIN_CHART_WIDTH: u16 = 34;
 const MIN_CHART_HEIGHT: u16 = 6;
 

@@ -39,8 +39,7 @@ use crate::util::text::contains_ignoring_case;
 pub struct EventsPage {
     selection: RowSelection,
     timeline: Timeline,
-    /// Until the user moves, the page stays on the last incident. The other tabs get no cursor from
-    /// that.
+    /// Whether the user has moved the selection. Until then, the page shows the last incident.
     has_moved: bool,
     /// A week has thousands of rows, which only change with the state, the recording or the filter.
     cache: RefCell<Option<CachedRows>>,
@@ -85,8 +84,7 @@ impl CachedRows {
     }
 }
 
-/// From this height on, there is room for the timeline, and from this one on for a droplet below
-/// the events.
+/// The minimum page height at which the timeline is shown.
 const MIN_HEIGHT: u16 = 15;
 const TALL: u16 = 32;
 

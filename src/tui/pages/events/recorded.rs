@@ -154,7 +154,7 @@ fn assign_ids(source: u64, events: impl Iterator<Item = (Timestamp, EventKind)>)
     all
 }
 
-/// `place` tells the events of one second apart.
+/// Builds an event id. `place` distinguishes events that have the same time.
 fn id(source: u64, at: Timestamp, place: u64) -> u64 {
     source | (at.as_millisecond().unsigned_abs() + place)
 }

@@ -95,7 +95,7 @@ impl EventRow {
         }
     }
 
-    /// Returns its time, symbol and text in at most this many columns.
+    /// Returns the row's time, symbol and text in at most `width` columns.
     pub fn line(&self, context: &Context, width: u16) -> Line<'static> {
         let theme = context.theme();
         let Wording { marked_by, text, extra } = self.wording(context);
@@ -135,7 +135,7 @@ impl EventRow {
     }
 }
 
-/// Scaling has its own symbols, so that it stands out.
+/// Returns the symbol and style of an event. Scaling gets arrows, so that it stands out.
 fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
     let theme = context.theme();
     match &event.kind {

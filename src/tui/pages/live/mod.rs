@@ -18,7 +18,7 @@ use crate::tui::widgets::live::{
 };
 use crate::tui::widgets::{ColumnSet, DropletTable, PanelGrid, draw_notes, draw_program_totals};
 
-/// A lower page has one row for what is odd.
+/// The minimum page height at which anomalies get two rows instead of one.
 const MIN_HEIGHT_WITH_TWO_NOTES: u16 = 28;
 
 /// From this width on, the programs are beside the rows.

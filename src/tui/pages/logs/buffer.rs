@@ -137,7 +137,7 @@ struct Group {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     SuccessfulRequest,
-    /// In an outage, these are a flood too, while the application names the cause only once.
+    /// Any other line of the web server. In an outage, these must not push out the application's.
     OtherOfWebServer,
     Other,
 }
@@ -155,7 +155,8 @@ impl Group {
         Self { droplet: line.origin.id, kind }
     }
 
-    /// Successful requests go first, but not all of them, or a full page would show no new ones.
+    /// Returns how much each line ages the older ones of its group. Successful requests age faster, so
+    /// they are dropped first, but a full buffer still keeps the newest of them.
     fn age_per_line(self) -> usize {
         if self.kind == Kind::SuccessfulRequest { 20 } else { 1 }
     }

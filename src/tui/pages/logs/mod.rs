@@ -39,7 +39,7 @@ use crate::util::sort::Sort;
 /// How far the page goes back. The API reports a problem minutes after its cause.
 const PAST: Duration = Duration::from_secs(600);
 
-/// How far it continues after a moment.
+/// How far the logs continue past the moment that the user has chosen.
 const AFTER_MOMENT: Duration = Duration::from_secs(5);
 
 /// How far a key moves the moment.
@@ -170,7 +170,7 @@ impl LogsPage {
             Some(frozen) => frozen.tally.summarise(since, until, &chosen, &frozen.expected),
             None => self.digest.summarise(since, until, &chosen, &self.expected(context)),
         };
-        // Logs that are still being read take nothing back.
+        // Incomplete logs may add a finding, but must not clear an earlier one.
         let is_complete = self.pending == Some(0) && summary.total.requests > 0;
         let finding = LogFinding::of(&summary, length, context);
         if self.is_of_present() && !is_frozen && (is_complete || finding.is_some()) {
@@ -566,7 +566,7 @@ impl View for LogsPage {
         }
     }
 
-    /// The last line changes too quickly to count as a choice.
+    /// Returns the droplet that keys act on. A log line only counts once the user has selected it.
     fn droplet(&self) -> Option<DropletId> {
         if self.panels.has_focus() {
             return match self.panels.selected()?.key {

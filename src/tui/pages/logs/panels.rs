@@ -24,10 +24,10 @@ const TABLES: [Table; 4] = [Table::Droplets, Table::Paths, Table::Clients, Table
 const MIN_PANEL_WIDTH: u16 = 38;
 const BORDER_ROWS: u16 = 2;
 
-/// On a lower page, only the panel with the focus is shown.
+/// The minimum page height for all panels. A shorter page only shows the focused one.
 const MIN_PAGE_HEIGHT: u16 = 14;
 
-/// The lines have their indices as ids, which never have this bit.
+/// The bit that distinguishes the ids of summary rows from those of log lines, which are indices.
 const ROW_BIT: u64 = 1 << 63;
 
 /// A row that can be selected.
@@ -54,7 +54,7 @@ pub struct Panels {
 }
 
 impl Panels {
-    /// Panels that show something change at most once a second, unless the user narrows them.
+    /// Returns true if the summary is due: once a second, or at once if it is empty or was narrowed.
     pub fn needs_refresh(&self, now: Timestamp, is_frozen: bool) -> bool {
         let Some(calculated_s) = self.calculated_s else { return true };
         let is_empty = self.summary.total.requests == 0 && self.summary.errors.is_empty();

@@ -20,10 +20,10 @@ use crate::util::text::group_digits;
 const MIN_BAR_WIDTH: usize = 3;
 const MAX_PLACE_WIDTH: usize = 18;
 
-/// In a narrower panel, the unanswered requests need the room of the durations.
+/// The minimum panel width for showing response times as well as unanswered requests.
 const MIN_WIDTH_WITH_ALL_COLUMNS: usize = 50;
 
-/// In a narrower panel, the message needs the room of the errors' history.
+/// The minimum panel width for showing a sparkline beside each error message.
 const MIN_WIDTH_WITH_HISTORY: usize = 90;
 
 pub struct TableView<'a> {
@@ -48,7 +48,7 @@ struct Column {
 }
 
 impl Column {
-    /// Includes the space before it. The least width keeps changing numbers from moving the bars.
+    /// Returns the width with its leading space. A minimum keeps the bars still as numbers change.
     fn width(&self) -> usize {
         let widest = if self.title == "p95" { "250 ms" } else { "100%" };
         let least = widest.len().max(self.title.len());
@@ -187,7 +187,7 @@ impl TableView<'_> {
         }
     }
 
-    /// If one droplet fails, so does a part of each path. Only the cause is red then.
+    /// Formats a share of failures. If a droplet or path is the suspect, only its table uses red.
     fn share(&self, counts: Counts, failures: usize) -> Span<'static> {
         let theme = self.context.theme();
         let text = counts.share(failures).map_or_else(|| UNKNOWN.to_owned(), format_share);

@@ -14,7 +14,7 @@ use crate::tui::live::Live;
 use crate::tui::view::Context;
 use crate::tui::widgets::{note, panel};
 
-/// Enough to go back for a while during a pause.
+/// How many lines the panel keeps, so that the user can rewind while the display is paused.
 pub const TAIL_LINES: usize = 500;
 
 #[derive(Default)]
@@ -43,7 +43,7 @@ impl LogTail {
         self.lines.drain(..self.lines.len().saturating_sub(TAIL_LINES));
     }
 
-    /// During a pause, it ends at the moment of the charts.
+    /// Draws the panel. While the display is paused, the lines end at the moment of the charts.
     pub fn draw(&self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
         let until = if context.is_paused { context.live.and_then(Live::moment) } else { None };

@@ -37,7 +37,7 @@ const VERSION_WIDTH: usize = 18;
 /// From this width on, the last releases are beside the droplets.
 const WIDE: u16 = 110;
 
-/// The rows of the charts at least.
+/// The minimum height of the charts, in rows.
 const MIN_CHART: u16 = 6;
 
 /// On a tall page, the charts take all but this many rows.
@@ -51,7 +51,7 @@ pub struct ReleasePage;
 struct VersionState<'a> {
     name: String,
     clones: Vec<&'a Member>,
-    /// Whether the base droplet serves it.
+    /// Whether the base droplet is serving with this version.
     has_base: bool,
 }
 

@@ -53,7 +53,7 @@ fn counts_from_records(context: &Context) -> Vec<Sample> {
         .collect()
 }
 
-/// A shorter time says nothing about a month.
+/// The shortest history from which monthly costs and savings are estimated.
 const MIN_TIME_FOR_SAVINGS: Duration = Duration::from_secs(45 * 60);
 
 /// Returns what the droplets cost at the rate of this time.

@@ -28,14 +28,14 @@ use crate::tui::widgets::{
     scrollbar, scrolled, wrap,
 };
 
-/// From these widths on, two panels are in a row: those with short lines, and all of them.
+/// The minimum page width at which two panels with short lines share a row.
 const MEDIUM: u16 = 80;
 const WIDE: u16 = 110;
 
 /// The border and the padding of a panel.
 const AROUND_TEXT: u16 = 4;
 
-/// The rows of the chart at least, and those of a page that has room for it.
+/// The minimum height of the chart, in rows.
 const MIN_CHART: u16 = 7;
 const MIN_HEIGHT_WITH_CHART: u16 = 16;
 const MIN_HEIGHT_WITH_TALL_CHART: u16 = 28;
@@ -57,7 +57,7 @@ pub struct WhyPage {
 struct Panel {
     title: String,
     note: String,
-    /// Its place on a page of any height, once it is arranged.
+    /// The panel's area within the whole scrollable page. `placed` sets it.
     place: Rect,
     lines: Vec<Line<'static>>,
 }

@@ -20,7 +20,7 @@ use crate::util::amount::plural;
 /// Without a capacity, the scale ends at this multiple of its highest value.
 const OPEN_END: f64 = 1.3;
 
-/// The end of a shorter hold is given to the second.
+/// A hold that ends within this time has its end shown with seconds.
 const SOON: Duration = Duration::from_secs(120);
 
 const LABEL_GAP: usize = 2;
