@@ -22,7 +22,7 @@ const AROUND_TITLE: usize = 4;
 pub struct Heading<'a> {
     pub name: &'a str,
     pub value: Line<'a>,
-    /// More about it, if there is room.
+    /// Extra text at the right end of the border, which is left out if it does not fit.
     pub note: Line<'a>,
 }
 

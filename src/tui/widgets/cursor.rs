@@ -7,7 +7,7 @@ use super::{ChartSubject, Period};
 use crate::config::keymap::KeyAction;
 use crate::tui::view::{Context, Target};
 
-/// The keys for a page move the cursor by this part of the chart.
+/// How many presses of Page Up or Page Down move the cursor across the whole chart.
 const PAGE: usize = 10;
 
 /// Moves the cursor by the columns of the chart that was drawn last.

@@ -12,7 +12,7 @@ use crate::tui::view::Context;
 /// Samples are connected if they are at most this many intervals apart. A longer break is a gap.
 const MAX_DISTANCE: i64 = 2;
 
-/// This many samples on each side of a break tell the usual interval.
+/// How many samples before and after a gap are used to estimate the usual sample interval.
 const NEIGHBOURS: usize = 4;
 const USUAL_DISTANCE_MS: i64 = 120_000;
 
@@ -27,7 +27,7 @@ const STEPS: [u64; 9] = [300, 600, 900, 1800, 3600, 7200, 14_400, 28_800, 57_600
 pub struct Period {
     /// The newest moment.
     pub end: Timestamp,
-    /// How far back it goes.
+    /// The length of the period, counted back from `end`.
     pub range: Duration,
 }
 

@@ -35,9 +35,9 @@ pub struct RunningOperation<'a> {
     /// Who does what.
     pub title: String,
     pub is_release_step: bool,
-    /// What it does to its droplets.
+    /// The kind of change that the operation makes to its droplets.
     kind: Kind,
-    /// The other machine that runs it.
+    /// The machine that runs the operation, if that is another one.
     machine: Option<String>,
 }
 

@@ -16,7 +16,7 @@ use crate::tui::view::{Context, Target};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RowSelection {
     id: Option<u64>,
-    /// Its row when it was last seen. If it is gone, the next one takes its place.
+    /// The last known index of the selected row. If that row disappears, the next one is selected.
     row: usize,
     /// The first visible row.
     offset: usize,

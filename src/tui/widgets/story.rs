@@ -9,7 +9,7 @@ use crate::tui::format::age;
 use crate::tui::view::Context;
 use crate::util::sort::Sort;
 
-/// The size of a chart at least, with its border.
+/// The minimum width of a chart, including its border.
 const MIN_WIDTH: u16 = 26;
 const MIN_HEIGHT: u16 = 5;
 

@@ -20,12 +20,12 @@ use crate::tui::status::figures::Figures;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 
-/// The rows of a chart: its name and its value at least.
+/// The minimum height of a chart: one row for its name, and one for its value.
 const MIN_CHART: u16 = 2;
 const MAX_CHART: u16 = 9;
 const MAX_LANES: u16 = 13;
 
-/// This many charts are drawn however low the panel is.
+/// How many charts are drawn even in a short panel. They get their rows before the lanes do.
 const ESSENTIAL_CHARTS: usize = 2;
 
 /// The columns of the names beside the charts.

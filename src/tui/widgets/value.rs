@@ -88,7 +88,7 @@ impl Value {
         self.number
     }
 
-    /// Returns it with its unit. An outdated value starts with `~`.
+    /// Formats the value with its unit. An outdated value starts with `~`.
     pub fn text(&self) -> String {
         let Some(number) = self.number else { return UNKNOWN.to_owned() };
         let prefix = if self.is_current { "" } else { "~" };
@@ -101,7 +101,7 @@ impl Value {
         Self { number: self.number.and(number), ..self }
     }
 
-    /// Returns it as it is drawn.
+    /// Returns the value as styled text.
     pub fn span(&self, context: &Context) -> Span<'static> {
         self.span_in(context, self.style(context))
     }
@@ -139,7 +139,7 @@ pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> St
 
 /// Returns the style of a cell at some height, in the column of a value.
 pub fn area_style(context: &Context, metric: Metric, value: f64, height: f64) -> Style {
-    /// A lower share of errors is shown as 0.0%.
+    /// The smallest error percentage that is not rounded to 0.0% on the screen.
     const LEAST_ERROR_PERCENT: f64 = 0.05;
 
     let theme = context.theme();

@@ -23,7 +23,7 @@ use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 
-/// The columns from one time to the next at least.
+/// The columns that each time label needs. This limits how many labels a wide chart has.
 const MIN_TIME_DISTANCE: usize = 11;
 
 /// Above this multiple of the highest value, a limit would flatten the values.
@@ -56,7 +56,7 @@ impl ChartSubject {
         is_known(Metric::OutboundBandwidth).then_some(Self::Metric(Metric::OutboundBandwidth))
     }
 
-    /// Returns its history, from the recording if that has more.
+    /// Returns the subject's history. Recorded traffic takes precedence over the API's samples.
     pub(super) fn series<'a>(self, context: &Context<'a>) -> Option<Cow<'a, Series>> {
         let recorded = |metric| context.recorded?.replay.traffic.get(&metric).map(Cow::Borrowed);
         match self {
@@ -218,7 +218,7 @@ impl<'a> Charts<'a> {
         let limits = MetricLimits::new(metric, &self.context.cluster.policy);
         let top = round_up(limits.top(highest(values)));
         let mut guides = Guide::all(&limits);
-        // Even no errors cover the lowest row, so the number there would seem to be their value.
+        // An error rate of 0 also fills the lowest row, so a guide there would look like the value.
         let is_misleading = |value| metric == Metric::Errors && chart.is_in_lowest_row(value, top);
         guides.retain(|guide| guide.value < top && !is_misleading(guide.value));
 

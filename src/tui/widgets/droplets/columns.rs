@@ -151,7 +151,7 @@ impl DropletTable<'_> {
         u16::try_from(longest + indent).unwrap_or(u16::MAX).clamp(8, max_width)
     }
 
-    /// The column only grows for the mark of a suspect.
+    /// Returns the width of the status column, which only grows to fit the mark of a suspect.
     fn status_width(&self) -> u16 {
         let marks = self.members.iter().filter_map(|it| self.context.mark_of(it.droplet.id));
         let longest = marks.map(|mark| "! ".len() + mark.len()).max().unwrap_or(0);
@@ -180,7 +180,7 @@ impl DropletTable<'_> {
         }
     }
 
-    /// Only the setting counts, so that a visit to the Live tab changes no column.
+    /// Returns true if live metrics are configured and present. Visiting the Live tab is not enough.
     fn is_live(&self) -> bool {
         self.context.options.is_live && self.context.live.is_some_and(Live::has_samples)
     }
@@ -240,7 +240,7 @@ impl DropletTable<'_> {
         metrics
     }
 
-    /// The column of the busiest program needs its room first.
+    /// Returns the table width from which outbound traffic fits. The program column comes first.
     fn min_width_with_outbound(&self) -> u16 {
         if self.is_live() { WIDE + 30 } else { WIDE }
     }

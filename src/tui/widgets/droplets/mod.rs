@@ -43,7 +43,7 @@ const KEPT_BY_FILTER: usize = 8;
 
 const MAX_VALUE_WIDTH: u16 = 10;
 
-/// In a lower terminal, the border would take two droplets' rows.
+/// The minimum terminal height for a border around the table, which takes room from droplets.
 const MIN_HEIGHT_WITH_BORDER: u16 = 30;
 
 /// The droplets to show, in their order.
@@ -253,7 +253,7 @@ impl<'a> DropletTable<'a> {
         title
     }
 
-    /// The account has an order of its own, and the arrow at a column names a chosen one.
+    /// Returns true if the table lists a cluster or group, and the user has not sorted it.
     fn has_default_order(&self) -> bool {
         self.column_set != ColumnSet::Account && self.context.settings.sort.is_none()
     }
@@ -273,7 +273,7 @@ impl<'a> DropletTable<'a> {
         note(Span::styled(text, self.context.theme().label))
     }
 
-    /// Only live samples take the rows into the past. A cursor leaves them in the present.
+    /// Describes how many droplets serve. Rewinding live metrics changes this, but a cursor does not.
     fn count_serving(&self, observation: &Observation) -> String {
         let context = self.context;
         if context.past().is_some() {

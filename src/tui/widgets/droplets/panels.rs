@@ -29,7 +29,7 @@ const MAX_HEIGHT: u16 = 14;
 const AROUND_NAME: usize = 7;
 const AROUND_VERSION: usize = 5;
 
-/// The columns of a panel for each of its rows that look best.
+/// The preferred ratio of a panel's width in columns to its height in rows.
 const BEST_SHAPE: u16 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
