@@ -43,7 +43,7 @@ pub fn toggle_auto(context: &Context) -> Vec<Effect> {
     effects
 }
 
-/// Returns the footer's words for that key.
+/// Returns the footer hint for the key that toggles autoscaling.
 pub fn auto_hint(cluster: &ClusterState) -> Hint {
     let label = match Autoscaling::of(cluster) {
         _ if stops_without_asking(cluster) => "stop auto",
@@ -380,7 +380,7 @@ fn describe_state(context: &Context) -> Vec<Line<'static>> {
     lines
 }
 
-/// Names those that scale the cluster unless it is paused.
+/// Names the machines that scale the cluster when autoscaling is not paused.
 fn scalers(cluster: &ClusterState) -> String {
     let scales_here = cluster.auto && cluster.policy.mode != ScalingMode::Advise;
     match other_scaler(cluster) {

@@ -11,7 +11,7 @@ use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::account::{configured_cluster, init_line, savings_line};
 use crate::tui::widgets::text_overlay;
 
-/// The way from a group to a cluster.
+/// An overlay that explains how to start autoscaling a watched group.
 pub struct InitHint {
     group: usize,
     droplet: Option<DropletId>,

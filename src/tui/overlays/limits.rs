@@ -30,7 +30,7 @@ const SIZE: (u16, u16) = (62, 10);
 const FIRST_FIELD_ROW: usize = 2;
 const EXPLANATION_ROW: usize = FIRST_FIELD_ROW + LABELS.len() + 1;
 
-/// A dialog with three text fields.
+/// The dialog for a temporary minimum and maximum, and the time at which they end.
 pub struct LimitsDialog {
     fields: [Input; LABELS.len()],
     selected: usize,

@@ -25,13 +25,13 @@ pub enum Typed {
     OnlyFilter,
 }
 
-/// The rows of a list with a text field at most.
+/// The maximum height of a list that has a text field.
 const MAX_HEIGHT: u16 = 22;
 
-/// The index of the entry that the text itself is.
+/// The id of the entry that runs the typed text as a command.
 const TYPED: u64 = u64::MAX;
 
-/// With fewer letters, the person may mean something else than a name that starts with them.
+/// How many letters must be typed before a risky entry is ranked like any other.
 const TELLING_LETTERS: usize = 3;
 
 /// How well an entry of the palette matches the text, the best first.
@@ -47,17 +47,17 @@ enum Match {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Risk {
     Harmless,
-    /// It leads to a change of the cluster, or stops autoscaling. So it never moves up.
+    /// The entry changes the cluster or stops autoscaling, so a short prefix does not rank it higher.
     Change,
-    /// It changes the demo's cluster without a question. So it is not listed yet.
+    /// The entry changes the demo without confirmation, so one or two letters do not list it.
     Immediate,
 }
 
 pub struct ListEntry {
     pub label: String,
-    /// More about it, such as its key.
+    /// Secondary text beside the label, such as the entry's key.
     pub detail: String,
-    /// Returns whether it is switched on. An entry without this closes the list.
+    /// Returns whether the entry is checked. Choosing an entry without a check closes the list.
     pub is_on: Option<Check>,
     pub risk: Risk,
     /// What happens when it is chosen.

@@ -11,7 +11,6 @@ use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{PAGE_ROWS, fact, scrolled, text_overlay};
 use crate::util::text::clean;
 
-/// A line of a log with its full text.
 pub struct LineDetails {
     line: LogLine,
     scroll: u16,

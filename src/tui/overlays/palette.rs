@@ -57,7 +57,7 @@ pub fn palette(context: &Context) -> List {
     List::new("Commands", entries).with_filter().with_parser(parse_typed)
 }
 
-/// An entry that acts without asking must not be found by the words for its opposite.
+/// Returns the label of a binding. A key that stops autoscaling at once says only that.
 fn describe_binding(binding: &Binding, context: &Context) -> &'static str {
     if binding.action == KeyAction::ToggleAuto && stops_without_asking(context.cluster) {
         return TURN_OFF;

@@ -85,12 +85,12 @@ pub enum Question {
 }
 
 impl Question {
-    /// Returns true if it opens as soon as another question has been answered.
+    /// Returns true for a follow-up question, which opens as soon as the first one is confirmed.
     fn is_second(&self) -> bool {
         matches!(self, Self::InterruptJobs(_) | Self::EndProtection(_))
     }
 
-    /// Returns true if a change that is waiting stands in its way. A rollback takes its place.
+    /// Returns true if a waiting change blocks this question. A rollback replaces that change.
     fn needs_queue(&self) -> bool {
         match self {
             Self::Operate(change) | Self::InterruptJobs(change) => {
@@ -220,13 +220,13 @@ pub(super) fn confirm_change(change: Change) -> Effect {
 pub struct Confirm {
     question: Question,
     is_accept_selected: bool,
-    /// Whether it was last drawn with the waiting change in place of its question.
+    /// Whether the last frame showed the waiting change instead of the question.
     shows_waiting_change: bool,
     scroll: u16,
     /// The dialog as it was last drawn.
     drawn: Option<Dialog>,
     changed_at: Option<Instant>,
-    /// When it was first drawn, or last refused a repeated answer.
+    /// When the dialog was first drawn, or last refused a repeated confirmation.
     shown_at: Option<Instant>,
 }
 
@@ -328,7 +328,7 @@ impl View for Confirm {
         KeyContext::Dialog
     }
 
-    /// A hurried user presses the key twice, which must not close the dialog as text would.
+    /// Lets the dialog accept keys such as the one that opened it, so a double press is not text.
     fn borrowed_keys(&self) -> &'static [KeyAction] {
         match self.question {
             _ if self.shows_waiting_change => &[KeyAction::Withdraw],

@@ -10,7 +10,7 @@ pub struct Start<'a> {
     pub expected: ExpectedCluster<'a>,
     /// The number of droplets after the running operation.
     pub count: usize,
-    /// Those of them that serve, or will. The user sees and types this number, as for `scale`.
+    /// The droplets that serve, or will. The user sees and types their number, as for `scale`.
     pub serving: CountedDroplets,
     /// The number that was confirmed, if that change has not started.
     pub waiting: Option<usize>,
@@ -78,11 +78,11 @@ impl<'a> Start<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// This many more than are confirmed already.
+    /// A number of droplets to add on top of all confirmed changes.
     More(usize),
     Fewer(usize),
     Exactly(usize),
-    /// This many serving droplets, as in the `scale` command.
+    /// The desired number of serving droplets, as in the `scale` command.
     Serving(usize),
     /// Like `Serving`, and the next digit is appended.
     Typed(usize),

@@ -237,7 +237,7 @@ impl<'a> Text<'a> {
         Some(self.row(&label, vec![before.into(), result.bold(), self.remark(&remark)]))
     }
 
-    /// Right after a scaling, the headline quotes what is expected instead of the last sample.
+    /// Formats a metric's current value. Right after scaling, this may be the expected one.
     fn current_value(&self, metric: Metric) -> String {
         if metric == Metric::Cpu
             && let Some(percent) = live_cpu_percent(self.context)
