@@ -33,9 +33,9 @@ pub enum Request {
 pub enum CommandError {
     /// The line is no command.
     Unknown,
-    /// It never works here.
+    /// The command is never available in the interface, for this reason.
     Unusable(String),
-    /// It does not fit the cluster as it is now.
+    /// The command is refused in the cluster's current state, for this reason.
     Refused(String),
 }
 

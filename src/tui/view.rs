@@ -41,7 +41,7 @@ pub trait View {
     /// Handles a key. Returns `None` if the key does here what it does on every page.
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>>;
 
-    /// What it shows, if that is a detail of its tab.
+    /// Returns the view's title, if the view shows details in front of its tab.
     fn title(&self, _context: &Context) -> Option<String> {
         None
     }
@@ -56,7 +56,7 @@ pub trait View {
         &[]
     }
 
-    /// Returns true if it says itself what dropscale does, so that it gets no headline.
+    /// Returns true if the view reports dropscale's activity itself, and so needs no headline.
     fn shows_operation(&self, _context: &Context) -> bool {
         false
     }
@@ -114,32 +114,32 @@ pub trait View {
         None
     }
 
-    /// The logs that belong to what it shows.
+    /// Returns the droplet and the moment for which the Logs tab opens from this view.
     fn log_scope(&self, context: &Context) -> LogScope {
         LogScope { droplet: self.selection(), moment: context.moment(), ..LogScope::default() }
     }
 
-    /// The earlier moment that it shows, which the headline then describes.
+    /// Returns the past moment that the view shows, which the headline then describes.
     fn shown_moment(&self, context: &Context) -> Option<Timestamp> {
         context.moment()
     }
 
-    /// The moment whose recorded programs it shows.
+    /// Returns the moment around which the view needs recorded live samples.
     fn moment(&self, _context: &Context) -> Option<Timestamp> {
         None
     }
 
-    /// Its content as Markdown.
+    /// Returns the view's content as a Markdown report, if it offers one.
     fn report(&self, _context: &Context) -> Option<String> {
         None
     }
 
-    /// The droplet whose newest log lines it shows in a panel.
+    /// Returns the droplet whose newest log lines the view shows in a panel.
     fn followed_logs(&self, _context: &Context) -> Option<DropletId> {
         None
     }
 
-    /// Receives the logs that were read for it.
+    /// Receives the logs that were read for this view.
     fn add_logs(&mut self, _batch: ParsedBatch) {}
 
     /// The texts that can be copied, each with a label.
@@ -147,7 +147,7 @@ pub trait View {
         Vec::new()
     }
 
-    /// Its name and content for a file.
+    /// Returns a part of the file name and the records to save, if the view can be exported.
     fn export(&self, _context: &Context) -> Option<(String, Records)> {
         None
     }

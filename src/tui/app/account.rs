@@ -41,7 +41,7 @@ impl App {
         self.previous_tab = self.tab();
     }
 
-    /// Call this before another cluster is selected.
+    /// Saves the account page or the current cluster for the way back. Call it before switching.
     pub(super) fn remember_page(&mut self) {
         if self.shows_account() {
             self.visit.page = mem::take(&mut self.pages).into_iter().next();

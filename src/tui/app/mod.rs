@@ -216,7 +216,7 @@ impl App {
         self.shared.reviews = reviews;
     }
 
-    /// Sets the configuration whose lines the interface names.
+    /// Sets the configuration, so that advice can name the file and line of a setting.
     #[doc(hidden)]
     pub fn set_config(&mut self, config: Option<Arc<Config>>) {
         self.shared.config = config;
@@ -355,8 +355,7 @@ impl App {
             return;
         }
 
-        // Each cluster inspects one droplet, so only a cluster that gets no new one is told to
-        // stop.
+        // A new request replaces a cluster's previous one, so only another cluster needs a stop.
         let current_cluster = current.map(|inspected| inspected.cluster);
         if let Some(Inspected { cluster, .. }) = previous
             && current_cluster != Some(cluster)

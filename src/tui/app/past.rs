@@ -25,7 +25,7 @@ impl App {
         self.show_newest_past();
     }
 
-    /// A frozen overview keeps its recording, because a newer one would change its charts.
+    /// Shows the newest recording, unless the overview is frozen and its charts must not change.
     pub(super) fn show_newest_past(&mut self) {
         let is_frozen = self.shared.is_paused && self.tab() == Tab::Overview;
         if !is_frozen && let Some(past) = self.unshown_past.take() {

@@ -10,7 +10,6 @@ use crate::model::findings::Level;
 use crate::tui::frame::Toast;
 use crate::tui::view::View;
 
-/// How long a message stays.
 const TOAST_DURATION: Duration = Duration::from_secs(6);
 
 fn matters(event: &Event, min_level: Level) -> bool {
@@ -23,7 +22,7 @@ fn has_made_way(event: &Event) -> bool {
     kind.id() == Kind::StepAside && outcome.is_done()
 }
 
-/// A recovery often only ends an addition, so its name would alarm for nothing.
+/// Returns an event's text. A finished recovery only shows its result, as its name sounds alarming.
 fn describe(event: &Event) -> String {
     match &event.kind {
         EventKind::OperationEnded { kind, outcome: Outcome::Done(result), .. }

@@ -13,7 +13,7 @@ use crate::tui::headline::{self, Viewpoint};
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 
-/// Until then, the visitor watches how the cluster follows the traffic.
+/// How long the visitor watches the cluster follow the traffic before the tour starts.
 const FIRST_INVITATION_AFTER: Duration = Duration::from_secs(60);
 
 const FAREWELL_SHOWN_FOR: Duration = Duration::from_secs(30);

@@ -114,7 +114,7 @@ struct EventLoop {
     unsent: VecDeque<Command>,
     options: watch::Receiver<Options>,
     appearance: Option<Appearance>,
-    /// The terminal's last answer.
+    /// The background that the terminal last reported.
     background: Option<Background>,
     /// The folder for saved files.
     folder: PathBuf,
@@ -281,7 +281,7 @@ impl EventLoop {
         self.session.ask_for_background()
     }
 
-    /// The user may have switched the terminal's colours, or attached to tmux from another one.
+    /// Queries the background again, as the user may have changed colours or reattached to tmux.
     fn ask_again_for_background(&self) -> io::Result<()> {
         if self.background.is_none() || self.is_suspended {
             return Ok(());
@@ -298,7 +298,7 @@ impl EventLoop {
         self.needs_redraw = true;
     }
 
-    /// Call this after drawing, because some requests depend on what is on the screen.
+    /// Requests the data that the screen needs. Call it after drawing, which decides what is visible.
     fn request_what_is_shown(&mut self) {
         let tasks = self.app.drain_tasks();
         self.run_tasks(tasks);

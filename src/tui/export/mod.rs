@@ -41,7 +41,7 @@ impl Records {
         std::iter::once(names).chain(rows).collect()
     }
 
-    /// Returns them as a JSON array of objects.
+    /// Returns the records as a JSON array of objects.
     pub fn json(&self) -> String {
         let object = |row: &Vec<Value>| {
             self.names.iter().cloned().zip(row.iter().cloned()).collect::<Map<_, _>>()

@@ -25,7 +25,7 @@ pub struct LiveRequest {
 /// Reads the samples of one cluster until it is dropped.
 pub struct LiveFeed {
     request: watch::Sender<LiveRequest>,
-    /// This kind of channel drops the oldest batches if they are not received.
+    /// The sampled batches. A broadcast channel drops the oldest ones if the interface falls behind.
     batches: broadcast::Receiver<LiveBatch>,
 }
 

@@ -48,9 +48,9 @@ pub struct ReplayRequest {
 pub struct RecordedPast {
     /// The index of the cluster.
     pub cluster: usize,
-    /// Its droplets and events.
+    /// The cluster's recorded droplets and events.
     pub replay: Arc<Playback>,
-    /// The oldest first.
+    /// The incidents in the recording, the oldest first.
     pub incidents: Arc<Vec<Incident>>,
     /// The live samples around the requested moment.
     pub live: Arc<Vec<LiveBatch>>,

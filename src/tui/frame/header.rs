@@ -21,7 +21,7 @@ use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Target};
 use crate::tui::widgets::live::live_status;
 
-/// The columns of a name at most.
+/// The maximum width of a name, in columns.
 const MAX_NAME: usize = 20;
 
 /// A name is not shortened to fewer columns than this for the sake of the tabs.
@@ -185,7 +185,7 @@ fn fit_states(context: &Context, location: &Location, room: usize, is_narrow: bo
     States { health: symbol, mode: bare, overflow: Some(long) }
 }
 
-/// Only a badge stands apart from the health without its spaces.
+/// Trims the spaces around a badge. Plain text keeps them, or it would run into the health status.
 fn without_padding(mode: &Span<'static>) -> Span<'static> {
     let is_badge = mode.style.add_modifier.contains(Modifier::REVERSED);
     if is_badge { Span::styled(mode.content.trim().to_owned(), mode.style) } else { mode.clone() }

@@ -29,13 +29,13 @@ const MIN_WIDTH_OF_KEYS: u16 = 40;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Toast {
-    /// How important it is.
+    /// The severity, which decides the message's symbol and colour.
     pub level: Level,
-    /// One line.
+    /// The message, which must be a single line.
     pub text: String,
-    /// When it disappears.
+    /// When the message disappears.
     pub until: std::time::Instant,
-    /// Whether it answers a key in a dialog. The next dialog or answer makes it wrong.
+    /// Whether the message is removed when an overlay opens or closes, which makes it outdated.
     pub is_of_dialog: bool,
 }
 

@@ -22,9 +22,9 @@ pub struct Action {
     pub row: Row,
     /// Whether nothing is about to change, so that a long error may take this row.
     pub is_calm: bool,
-    /// Whether it has a figure of the load, which the first row then leaves out.
+    /// Whether this row quotes the load, which the first row then leaves out.
     pub quotes_load: bool,
-    /// Whether it ends with a reason that Why has, too.
+    /// Whether this row ends with a reason that the Why tab also shows.
     pub has_reason: bool,
 }
 

@@ -19,7 +19,7 @@ use crate::util::text::capitalize;
 /// A first row about something that is wrong.
 pub struct Lead {
     pub row: Row,
-    /// Whether it is also the reason for the decision, which the second row then leaves out.
+    /// Whether the problem is also the reason for the decision, which the second row then omits.
     pub is_reason: bool,
 }
 

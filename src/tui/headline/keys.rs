@@ -20,7 +20,7 @@ pub struct NamedKey {
 /// The keys and the droplet that the headline names.
 #[derive(Default)]
 pub struct Named {
-    /// Those of the first row come first.
+    /// The keys that the headline advises, starting with those in its first row.
     pub keys: Vec<NamedKey>,
     /// The first of the droplets that the headline is about.
     pub subject: Option<DropletId>,

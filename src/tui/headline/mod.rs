@@ -44,7 +44,7 @@ const INDENT: &str = "  ";
 #[derive(Clone, Copy)]
 pub struct Viewpoint<'a> {
     pub context: &'a Context<'a>,
-    /// What its page explains is left out.
+    /// The open tab. The headline leaves out what that tab already explains.
     pub tab: Tab,
     /// The droplet that the person has selected. A cursor that was never moved does not count.
     pub selected: Option<DropletId>,

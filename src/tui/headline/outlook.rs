@@ -215,7 +215,7 @@ impl Outlook {
     }
 }
 
-/// "No change" would read like a refusal while the droplets that the load needs are on their way.
+/// Returns the title for a steady cluster. While new droplets are starting, it names them.
 fn describe_rest(context: &Context) -> String {
     match context.cluster.observation.as_ref().map_or(0, |seen| seen.on_their_way().count()) {
         0 => "No change".to_owned(),

@@ -14,7 +14,7 @@ use crate::tui::format::age;
 use crate::tui::view::Context;
 use crate::util::amount::dollars;
 
-/// A shorter time is left out, because it would change every few seconds.
+/// How long a clone must be out before the duration is shown. Seconds would change too often.
 const LEAST_TIME_OUT: Duration = Duration::from_secs(60);
 
 /// Returns `None` if no clone is out. A base droplet is often out on purpose.

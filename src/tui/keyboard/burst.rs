@@ -11,7 +11,7 @@ use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 /// Keys belong to one burst unless there is a longer pause between them.
 pub const MAX_PAUSE: Duration = Duration::from_millis(60);
 
-/// Quick fingers press two keys at almost the same time.
+/// The fewest keys in a burst that count as text. Fast typists can press two almost at once.
 const MIN_TEXT_KEYS: usize = 3;
 
 /// Characters that arrive without a pause.

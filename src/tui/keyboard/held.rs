@@ -13,10 +13,10 @@ use crate::control::scaling::Change;
 use crate::control::worker::{Command, DemoCommand};
 use crate::tui::task::Task;
 
-/// Twice the time between two letters at 40 words a minute.
+/// How long a change waits for a further letter: twice the gap at 40 words a minute.
 pub const WAIT_FOR_NEXT_KEY: Duration = Duration::from_millis(600);
 
-/// A script may go on pressing keys until it sees the change.
+/// The longest that a change is delayed. A script may keep pressing keys until it sees the change.
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
 /// What has led up to the key that makes a change.
@@ -25,7 +25,7 @@ pub enum Lead {
     Nothing,
     /// Other keys came just before it.
     Keys,
-    /// It answers a dialog after a pause, or one that no word opens.
+    /// The key confirms a dialog after a pause, or a dialog that the palette opened.
     Question,
 }
 
@@ -120,7 +120,7 @@ impl Held {
     }
 }
 
-/// An SSH session counts, because the rest of a text would run on the droplet.
+/// Returns true for a task that text must not trigger. SSH would run the rest on the droplet.
 pub fn changes_cluster(task: &Task) -> bool {
     matches!(
         task,

@@ -49,7 +49,7 @@ pub struct Input {
 #[derive(Debug, Default)]
 pub struct LastChanges {
     pub deliberate: Vec<Task>,
-    /// Their keys may have been text.
+    /// The changes whose keys may have been text. They are not sent.
     pub doubtful: Vec<Task>,
 }
 
@@ -192,7 +192,7 @@ impl Keyboard {
         *at < before && Press::new(*key, *at, app).edits_word()
     }
 
-    /// "Changed nothing" must not stand beside a later change.
+    /// Removes the warning that text changed nothing, once a later key starts a change.
     fn dismiss_outdated_warning(&self, tasks: &[Task], app: &mut App) {
         if self.held.is_some() || app.is_asking() || tasks.iter().any(changes_cluster) {
             app.dismiss_toast(TEXT_WARNING);
@@ -295,7 +295,7 @@ impl Keyboard {
         if last_key_at.is_some() { Lead::Keys } else { Lead::Nothing }
     }
 
-    /// Returns the other tasks.
+    /// Delays the tasks that change something, and returns those that can run at once.
     fn hold_changes(&mut self, tasks: Vec<Task>, press: Press, lead: Lead) -> Vec<Task> {
         // A quit that needs a confirmation stops autoscaling or an operation.
         let quit_waits = press.context == KeyContext::Dialog || self.held.is_some();

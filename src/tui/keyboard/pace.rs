@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::KeyEvent;
 
-/// Three quarters of 256 kbit/s.
+/// The assumed throughput of a slow link: three quarters of 256 kbit/s.
 const BYTES_PER_SECOND: f64 = 24_000.0;
 
-/// The slowest usual rate of repetition is ten keys a second.
+/// The longest gap between repeats of a key. The slowest usual rate is ten keys a second.
 const MAX_REPEAT_PAUSE: Duration = Duration::from_millis(150);
 
 #[derive(Debug, Default)]

@@ -52,7 +52,7 @@ impl Press {
         matches!(self.context, KeyContext::Dialog | KeyContext::Number)
     }
 
-    /// tmux sends Escape and the next key just like that key with alt.
+    /// Returns true for Escape, or an unbound key with alt, which is how tmux sends Escape and a key.
     pub fn is_escape(self) -> bool {
         let has_alt = self.key.modifiers.contains(KeyModifiers::ALT);
         self.key.code == KeyCode::Esc || (has_alt && self.action.is_none())

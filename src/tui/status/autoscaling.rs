@@ -11,7 +11,7 @@ use crate::tui::Theme;
 use crate::tui::format::{age, fit};
 use crate::tui::view::Context;
 
-/// The columns of a machine's name at most.
+/// The maximum width of a machine's name, in columns.
 const MAX_HOST: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,14 +27,14 @@ pub enum Autoscaling<'a> {
     },
     /// A machine claims to scale, but has not added the droplets that are due.
     Overdue(&'a Presence),
-    /// It is on here, but the configuration only lets it recommend changes.
+    /// Autoscaling is on here, but the configuration only lets it recommend changes.
     Advising,
     /// No machine may scale.
     Paused {
         until: Timestamp,
     },
     Off,
-    /// It is off here, and the cluster has not been read.
+    /// Autoscaling is off here, and the cluster has not been read to see who else scales it.
     Unknown,
 }
 

@@ -36,7 +36,7 @@ pub struct Status {
     short_text: Option<String>,
     /// Whether the text has a figure that the headline has, too.
     pub(super) has_figure: bool,
-    /// How important it is.
+    /// The severity, which decides the colour.
     pub level: Level,
 }
 
@@ -55,7 +55,7 @@ impl Status {
         Self { short_text: Some(text.into()), ..self }
     }
 
-    /// Returns it in fewer words, for a narrow header.
+    /// Returns the status in fewer words, for a narrow header.
     pub fn shortened(&self) -> Self {
         let text = self.short_text.as_ref().unwrap_or(&self.text).clone();
         Self { text, short_text: None, ..*self }
@@ -95,7 +95,7 @@ impl Status {
         if self.level == Level::Info { theme.capacity } else { theme.level(self.level).1 }
     }
 
-    /// Returns it as it is drawn.
+    /// Returns the symbol and the text as a styled span.
     pub fn span(&self, theme: &Theme) -> Span<'static> {
         let span = Span::styled(format!("{} {}", self.symbol, self.text), self.style(theme));
         if self.level == Level::Error { span.bold() } else { span }

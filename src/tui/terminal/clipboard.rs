@@ -17,7 +17,7 @@ pub enum Multiplexer {
     Screen,
 }
 
-/// screen cuts off longer sequences.
+/// The most bytes in one wrapped sequence, because GNU screen cuts off longer ones.
 const MAX_CHUNK: usize = 240;
 
 impl Multiplexer {

@@ -40,7 +40,7 @@ impl<O: TerminalOutput> Screen<O> {
         std::mem::take(&mut self.written_bytes)
     }
 
-    /// Call this after the cursor was hidden by others.
+    /// Records that the cursor is hidden. Call it after other code has hidden the cursor.
     pub fn forget_cursor(&mut self) {
         self.cursor_shown = false;
     }

@@ -125,7 +125,7 @@ impl Tty {
             self.question.wait_for_answer();
             let _ = self.write_frame(&self.restore_sequences());
             let _ = tcsetattr(stdin(), OptionalActions::Now, &self.original);
-            // The thread that ends the process relies on this.
+            // The flag is cleared last, so that `abandon` still restores a terminal that blocks here.
             self.entered.store(false, Ordering::SeqCst);
         }
     }

@@ -38,13 +38,13 @@ impl Colors {
         }
     }
 
-    /// Detects them from the environment, and respects `NO_COLOR`.
+    /// Detects the supported colours from the environment, and respects `NO_COLOR`.
     pub fn detect(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_forbidden = variable("NO_COLOR").is_some_and(|value| !value.is_empty());
         if is_forbidden { Self::None } else { Self::of_terminal(variable) }
     }
 
-    /// Detects them from the environment, whatever `NO_COLOR` says.
+    /// Detects the supported colours from the environment, and ignores `NO_COLOR`.
     pub fn of_terminal(variable: impl Fn(&str) -> Option<String>) -> Self {
         const NONE: [&str; 6] = ["dumb", "vt52", "vt100", "vt102", "vt220", "wy60"];
 
@@ -215,11 +215,11 @@ const MAX_TOP: f64 = 3.0;
 /// How close a value is to scaling up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Zone {
-    /// Far from it, or without a limit.
+    /// The value is far from its limit, or the metric has none.
     Calm,
-    /// Close to it.
+    /// The value is close to its limit.
     Near,
-    /// Beyond it.
+    /// The value is beyond its limit.
     Busy,
 }
 
@@ -244,7 +244,7 @@ impl MetricLimits {
     /// The response times that visitors notice, and that make them leave.
     const SLOW_MS: [f64; 2] = [1000.0, 3000.0];
 
-    /// Returns those that the policy sets. Thresholds are ignored if there are targets.
+    /// Returns the limits that the policy sets. Thresholds are ignored if there are targets.
     pub fn new(metric: Metric, policy: &Policy) -> Self {
         let target = policy.targets.get(&metric).copied();
         let threshold = |all: &crate::model::policy::Thresholds| {
