@@ -308,13 +308,11 @@ impl ClusterState {
 
     /// Returns what is wrong. Certificates are read apart from the control loop.
     pub(crate) fn problems(&self, certificates: &[Notice]) -> ProblemList {
-        match &self.evaluation {
-            Some(evaluation) => evaluation.shown_problems(certificates, self.auto),
-            None => {
-                let notices = [&self.group_notices[..], certificates].concat();
-                ProblemList::without_evaluation(&self.findings, notices)
-            }
+        if let Some(evaluation) = &self.evaluation {
+            return evaluation.shown_problems(certificates, self.auto);
         }
+        let notices = [&self.group_notices[..], certificates].concat();
+        ProblemList::without_evaluation(&self.findings, notices)
     }
 
     /// Returns true if another machine should have added a droplet minutes ago.

@@ -225,7 +225,7 @@ impl AutoDialog {
         let mut lines = vec![durations];
         match context.cluster.plan_change(&Change::Pause(Some(pause))) {
             Some(Ok(plan)) => {
-                lines.extend(plan.warnings.texts().iter().map(|text| warning(text, context)))
+                lines.extend(plan.warnings.texts().iter().map(|text| warning(text, context)));
             }
             Some(Err(refusal)) => {
                 lines.push(warning(&context.advise(&context.cluster.explain(&refusal)), context));

@@ -231,8 +231,8 @@ impl WatchedMetrics {
         let start = self.due_start(key, range, steps, now)?;
 
         // The API may count its steps from the start of the window.
-        let step_s = i64::try_from(self.timing.metrics_step.as_secs()).unwrap_or(i64::MAX).max(1);
-        let aligned = Timestamp::from_second(start.as_second().div_euclid(step_s) * step_s).ok()?;
+        let unit_s = i64::try_from(self.timing.metrics_step.as_secs()).unwrap_or(i64::MAX).max(1);
+        let aligned = Timestamp::from_second(start.as_second().div_euclid(unit_s) * unit_s).ok()?;
         Some(Window { start: aligned, end: now })
     }
 

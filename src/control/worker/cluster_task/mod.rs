@@ -341,7 +341,7 @@ impl<'a> ClusterTask<'a> {
         if self.state.spec.has_load_balancer() {
             metrics.extend(Assessment::METRICS.iter().filter(|it| !Metric::WATCHED.contains(it)));
         }
-        if self.state.evaluation.as_ref().is_some_and(|it| it.needs_suspects()) {
+        if self.state.evaluation.as_ref().is_some_and(Evaluation::needs_suspects) {
             metrics.extend(Assessment::METRICS_OF_SUSPECTS);
         }
         metrics

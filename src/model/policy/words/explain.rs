@@ -164,8 +164,8 @@ impl Decision {
     }
 
     /// Names the droplets that an addition makes up for, and what their loss has done.
-    fn explain_loss(&self, loss: Motive) -> String {
-        let lost = loss.describe();
+    fn explain_loss(&self, motive: Motive) -> String {
+        let lost = motive.describe();
         let effect = match self.reason {
             Reason::Target { need } => need.measured(self),
             Reason::BelowMinimum { min } => format!("and the minimum is {min}"),
