@@ -505,8 +505,8 @@ const AUTOSCALING: &[TagKind] = &[
         read: |fields| TakeOut::from_fields(fields).map(TagValue::TakeOut),
         carrier: Carrier::Base,
         meaning: "`detach` has taken a droplet out, so [earlier \
-                  errors](autoscaling-rules.md#after-you-take-a-droplet-out) buy and teach nothing. \
-                  With `base`, that was the base droplet, which then sends no alert",
+                  errors](autoscaling-rules.md#after-you-take-a-droplet-out) add no clone and set no \
+                  limit. With `base`, that was the base droplet, which then sends no alert",
         end: "after 12 hours, or with five newer ones",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[],
