@@ -1,4 +1,4 @@
-//! Certificates that need a person.
+//! Warns about certificates of the load balancer that have failed or expire soon.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use crate::util::amount::plural;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// Buying and installing a certificate can take weeks.
+/// How long before its expiry a custom certificate is reported. Replacing one can take weeks.
 const NOTICE: Duration = DAY.saturating_mul(30);
 
-/// Let's Encrypt's certificates are renewed about 30 days before their end, so this is ten days
-/// overdue.
+/// How long before its expiry a managed certificate is reported. Let's Encrypt renews about 30 days
+/// ahead, so by then the renewal is ten days overdue.
 const MANAGED_NOTICE: Duration = DAY.saturating_mul(20);
 
 const URGENT: Duration = DAY.saturating_mul(7);

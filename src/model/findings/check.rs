@@ -11,7 +11,7 @@ use crate::model::policy::{ErrorLevel, Limits, Policy, recurring_error_percent};
 use crate::model::release::{Deployment, Rollout, lasting_rollback_command};
 use crate::util::sort::Sort;
 
-/// For this long, a release is the first suspect.
+/// How long after its end a release is the first suspect for server errors.
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
 
 /// Returns everything that is wrong, the most important first.
@@ -38,8 +38,8 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     findings
 }
 
-/// One clone may have been taken out in the control panel. Several at once are the work of a
-/// program.
+/// Marks detached clones as `DetachedTogether` if there are several. A person may have taken out
+/// one in the control panel, but several at once point to a tool such as Terraform.
 fn mark_detached_together(findings: &mut [Finding], observation: &Observation, spec: &ClusterSpec) {
     let stray: BTreeSet<DropletId> =
         observation.stray_clones(spec).map(|clone| clone.droplet.id).collect();
@@ -113,7 +113,7 @@ fn check_live(observation: &Observation) -> Option<FindingKind> {
     Some(FindingKind::NoLiveSamples { error: live.error.clone()? })
 }
 
-/// Returns who scaled the cluster last, if nothing does now.
+/// Reports the machine that scaled the cluster last, if no machine scales it now.
 fn check_presences(observation: &Observation) -> Option<FindingKind> {
     if observation.scaled_by().is_some() {
         return None;
@@ -218,8 +218,8 @@ fn check_health(observation: &Observation, spec: &ClusterSpec) -> Option<Finding
     Some(Finding { command, ..Finding::for_cluster(FindingKind::MassFailure(failure)) })
 }
 
-/// Returns true for a droplet that has passed the check until a moment ago, and has a finding of its
-/// own. That is no reason to doubt the check.
+/// Returns true if a droplet has only just started to fail the health check, and has a finding of
+/// its own. A reboot looks like that, so it is no reason to doubt the check.
 fn may_be_rebooting(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     // A single command cannot tell for how long a queue worker has been failing.
     if !spec.has_load_balancer() {

@@ -24,7 +24,7 @@ pub(super) fn check_droplet(
             let since = Duration::from_secs(elapsed(droplet.created_at, observation.at).as_secs());
             FindingKind::BeingCreated { since, usual: observation.creation_time }
         }
-        // A notice says what it waits for.
+        // `Notice::unconfirmed` already says that the clone waits for the load balancer.
         Stage::Joining if Notice::unconfirmed(member, observation).is_some() => return Vec::new(),
         _ if member.is_rolling() => FindingKind::LeftOut,
         Stage::Creating | Stage::Joining => FindingKind::PartlyCreated,
@@ -59,7 +59,7 @@ fn check_settled(
     let droplet = &member.droplet;
     let mut kinds = Vec::new();
     kinds.extend(foreign_operation_tag(droplet));
-    // A notice says why such a base droplet is out, and when it returns.
+    // `Notice::waiting_base` already explains a base droplet that is out during its release.
     let is_waiting = member.stage().is_detached() && WaitingBase::of(member, observation).is_some();
     if !is_waiting {
         kinds.extend(check_serving(member, observation, spec));
@@ -185,8 +185,8 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
     })
 }
 
-/// Returns true for a base droplet that serves another version, unless there is more to say about
-/// that.
+/// Returns true if the base droplet serves another version than the one in use, and no finding
+/// about the release reports that already.
 fn has_other_version(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     let is_other = member.role == Role::Base
         && observation.releasing.is_none()
@@ -295,7 +295,6 @@ pub(crate) fn attach_command(balancer: &LoadBalancer, id: DropletId) -> String {
     }
 }
 
-/// Returns the command that powers a droplet on.
 pub(crate) fn power_on_command(id: DropletId) -> String {
     format!("doctl compute droplet-action power-on {id}")
 }

@@ -40,7 +40,7 @@ impl Finding {
         }
     }
 
-    /// Returns true if it is an earlier problem under another name, which must not end twice.
+    /// Returns true if this finding is `earlier` under another kind, which must not end twice.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
         let is_detached = |finding: &Self| {
             matches!(finding.kind, FindingKind::Detached | FindingKind::DetachedTogether)

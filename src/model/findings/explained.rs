@@ -1,5 +1,5 @@
-//! Turns findings into notices. Those that the likely cause explains get its words, in place of advice
-//! of their own.
+//! Turns findings into notices. If the likely cause explains a finding, the notice gives the cause
+//! in place of the finding's usual advice.
 
 use super::CauseKind;
 use super::text::after_release;
@@ -25,7 +25,7 @@ impl Finding {
 }
 
 impl Notice {
-    /// A cause is only a note, because the harm that it explains has a level of its own.
+    /// Returns a cause as a mere note, because the harm that it explains has its own level.
     pub fn of_cause(cause: &LikelyCause) -> Self {
         let droplet = if let [only] = cause.suspects[..] { Some(only) } else { None };
         Self::new(NoticeKind::LikelyCause(cause.kind), Level::Info, cause.statement())

@@ -113,7 +113,7 @@ fn only_droplet(droplets: &[&Member]) -> Option<DropletId> {
     if let [only] = droplets { Some(only.droplet.id) } else { None }
 }
 
-/// Includes the IDs, because a later clone can get the same name.
+/// Lists droplets by name and ID, because a later clone can get the same name.
 fn names(droplets: &[&Member]) -> String {
     if droplets.is_empty() {
         return "a clone".to_owned();

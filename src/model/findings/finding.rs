@@ -32,9 +32,9 @@ pub struct Finding {
     pub name: String,
     /// The droplet's price per month, if known.
     pub price: Option<f64>,
-    /// The command that solves it, if there is one.
+    /// The command that solves the problem, if there is one.
     pub command: Option<String>,
-    /// True if dropscale can remove the droplet instead.
+    /// Whether removing the droplet is offered as another solution.
     pub is_removable: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The released kinds of findings about a cluster or a droplet.
+//! The kinds of findings about a cluster or a droplet that the library exports.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ pub enum FindingKind {
     Problem(Problem),
     /// There are more droplets than the maximum.
     TooManyDroplets {
-        /// How many there are.
+        /// The number of droplets in the cluster.
         count: usize,
         max: usize,
-        /// How many of them dropscale did not create.
+        /// The number of unmanaged droplets, which dropscale did not create.
         guests: usize,
     },
     /// More than half of the droplets fail the health check.
@@ -39,7 +39,7 @@ pub enum FindingKind {
     /// Several droplets have the same name.
     DuplicateName {
         name: String,
-        /// How many droplets have it.
+        /// The number of droplets with this name.
         count: usize,
     },
     /// The load balancer has droplets that are not in the cluster.
@@ -56,35 +56,35 @@ pub enum FindingKind {
     InvalidBackoff { until: Timestamp },
     /// A user has paused autoscaling.
     Paused {
-        /// The rest of the pause.
+        /// The time until the pause ends.
         remaining: Duration,
     },
     /// A user has set other limits for a while.
     TemporaryLimits {
         limits: Limits,
-        /// Their end, in the time zone of the configuration.
+        /// When the limits expire, in the time zone of the configuration.
         until: String,
     },
     /// No machine scales the cluster any more.
     NobodyScales {
-        /// The last one that did.
+        /// The machine that scaled the cluster last.
         host: String,
-        /// When it was last seen.
+        /// When that machine was last seen scaling the cluster.
         since: Timestamp,
-        /// Whether it has stopped normally.
+        /// Whether autoscaling on that machine stopped normally, instead of going silent.
         has_stopped: bool,
     },
     /// Another machine scales the cluster with other limits.
     OtherLimits {
         host: String,
-        /// Its minimum and maximum.
+        /// The minimum and maximum of the machine that scales the cluster.
         limits: (usize, usize),
         /// The minimum and maximum of this machine.
         own: (usize, usize),
     },
     /// The fast path gets too few live samples.
     NoLiveSamples {
-        /// The reason for one of the droplets.
+        /// Why one of the droplets cannot be sampled.
         error: String,
     },
     /// Something is wrong with a release.
@@ -92,33 +92,33 @@ pub enum FindingKind {
     /// A release replaces clones.
     Releasing {
         snapshot: String,
-        /// How many clones have been created from it.
+        /// How many clones run the version that is being released.
         new: usize,
         /// How many clones there are.
         all: usize,
     },
     /// The cluster was scaled more than once within the cooldown.
     ScaledRepeatedly {
-        /// The number of times.
+        /// How many times the cluster was scaled within the cooldown.
         times: usize,
     },
     /// Several controllers want to operate on the cluster.
     SeveralLocks {
-        /// How many.
+        /// The number of operations that have a live lock on the cluster.
         count: usize,
     },
     /// DigitalOcean is creating the droplet. The rest of its addition waits for that.
     BeingCreated {
-        /// For how long.
+        /// How long ago the droplet's creation started.
         since: Duration,
-        /// How long that took last time, if known.
+        /// How long the last creation of a clone took, if known.
         usual: Option<Duration>,
     },
     /// The droplet was only partly created.
     PartlyCreated,
     /// The droplet finishes its jobs, and is removed afterwards.
     Finishing {
-        /// For how long.
+        /// How long the droplet has been finishing its jobs.
         since: Duration,
     },
     /// The droplet has no jobs left. The next operation removes it.
@@ -137,8 +137,8 @@ pub enum FindingKind {
     Detached,
     /// The clone is one of several that have left the load balancer without being asked to.
     DetachedTogether,
-    /// `dropscale detach` has taken the clone out of the load balancer, or a release the base
-    /// droplet.
+    /// The droplet is out of the load balancer on purpose: `dropscale detach` has taken it out, or
+    /// it is the base droplet and a release has.
     TakenOut,
     /// The clone has an earlier version than the last release.
     Outdated,
@@ -152,7 +152,7 @@ pub enum FindingKind {
     FailsCheck,
     /// The droplet's metrics agent sends nothing.
     NoMetrics {
-        /// For how long, if it has ever sent anything.
+        /// The time since the agent's last sample, or `None` if no sample is known.
         silent_for: Option<Duration>,
     },
     /// The droplet was not created by dropscale.
@@ -160,8 +160,8 @@ pub enum FindingKind {
 }
 
 impl FindingKind {
-    /// Returns true if its solution is to put the droplet back into service. For a rejected
-    /// version, it has no command.
+    /// Returns true if the solution is to put the droplet back into service. Such a finding has no
+    /// command if the droplet may run a rejected version.
     pub(crate) fn is_out_of_service(&self) -> bool {
         matches!(self, Self::Off | Self::Detached | Self::TakenOut | Self::Untagged { .. })
     }

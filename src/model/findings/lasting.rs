@@ -31,7 +31,7 @@ impl Finding {
 
     fn has_expiring_advice(&self) -> bool {
         match &self.kind {
-            // These only have a command of their own if it is a `rollback --from`.
+            // These findings only have a `command` if it is still safe to run later.
             FindingKind::ServerErrors { released: Some(_), .. }
             | FindingKind::Release(
                 ReleaseFinding::ClonesFail { .. }

@@ -20,7 +20,7 @@ pub(crate) struct ProblemList {
     insight: Insight,
 }
 
-/// What an evaluation has worked out before its problems.
+/// The results of an evaluation from which the list of problems is built.
 pub(crate) struct ProblemSources<'a> {
     pub evidence: Evidence<'a>,
     pub diagnosis: &'a LoadDiagnosis,
@@ -89,7 +89,7 @@ impl ProblemList {
         self
     }
 
-    /// Keeps only some of the findings, although others may have shared their line.
+    /// Returns the list with only the findings that `is_kept` accepts, grouped again.
     pub fn with_only(&self, is_kept: impl Fn(&Finding) -> bool) -> Self {
         let others = self.iter().filter(|it| it.findings.is_empty() && !it.is_cause());
         let findings = self.findings().filter(|finding| is_kept(finding));
@@ -134,7 +134,7 @@ impl ProblemList {
         self.iter().any(|problem| problem.level == Level::Error)
     }
 
-    /// Counts the warnings and errors. As in the JSON, each droplet of a line counts.
+    /// Counts warnings and errors. As in the JSON, one about several droplets counts for each.
     pub fn count(&self) -> usize {
         let serious = self.iter().filter(|problem| problem.level >= Level::Warning);
         serious.map(|problem| problem.findings.len().max(1)).sum()
@@ -168,7 +168,6 @@ impl ProblemList {
     }
 }
 
-/// Returns the key by which problems are sorted.
 fn position(problem: &Notice) -> (Reverse<Level>, u8) {
     let within_level = match problem.kind {
         // A failure says why a droplet is unfinished, so it comes before that finding.

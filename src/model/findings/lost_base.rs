@@ -28,7 +28,7 @@ pub(crate) enum BaseState {
     Lost {
         attached_at: Timestamp,
     },
-    /// `detach` or a release has taken it out.
+    /// `detach` or a release has taken the base droplet out on purpose.
     TakenOut,
 }
 
@@ -49,7 +49,7 @@ impl BaseState {
         };
         let explains = |take_out: &TakeOut| {
             let is_since = elapsed(take_out.at, attached_at) <= LONGEST_STALE_READ;
-            // The tag of version 0.10.0 does not say whose it is, so its time has to fit.
+            // A tag from 0.10.0 does not say which droplet was taken out, so its time has to fit.
             let is_at_loss = elapsed(attached_at, take_out.at) <= LONGEST_STALE_READ;
             is_since && (take_out.is_of_base || is_at_loss)
         };

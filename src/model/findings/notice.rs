@@ -9,12 +9,12 @@ use crate::model::policy::LoadSource;
 pub(crate) enum NoticeKind {
     /// One of the released kinds, which [`Notice::finding_kind`] returns.
     Finding,
-    /// Such a finding, in the words of its likely cause.
+    /// A `Finding` that is described in the words of its likely cause.
     Explained,
     /// The finding about errors, if most of them are requests that got no response.
     Unanswered,
     LikelyCause(CauseKind),
-    /// The load is not what it seems.
+    /// The diagnosis has found that the metrics alone give a wrong idea of the load.
     Diagnosis(LoadSource),
     /// A certificate of the load balancer has failed, or expires soon.
     Certificate,
@@ -48,9 +48,9 @@ pub(crate) enum NoticeKind {
 pub(crate) struct Notice {
     pub kind: NoticeKind,
     pub level: Level,
-    /// The droplet, if it is about exactly one.
+    /// The droplet that the notice is about, if there is exactly one.
     pub droplet: Option<DropletId>,
-    /// For a released kind, the finding on each of its droplets.
+    /// The findings behind the notice, one for each droplet. Empty if it has another source.
     pub findings: Vec<Finding>,
     pub what: String,
     /// `what` without its evidence, if that is too long for a row.
@@ -107,7 +107,7 @@ impl Notice {
         matches!(self.finding_kind(), Some(FindingKind::ServerErrors { .. }))
     }
 
-    /// Returns true if it comes from the diagnosis.
+    /// Returns true if the notice comes from the diagnosis of the load.
     pub fn is_about_load(&self) -> bool {
         matches!(self.kind, NoticeKind::Diagnosis(_) | NoticeKind::Trial | NoticeKind::LearnedLimit)
     }
@@ -180,7 +180,7 @@ impl Notice {
         self.what.clone()
     }
 
-    /// Returns true if the consequence says what autoscaling does, so that even a line needs it.
+    /// Returns true if the consequence says what autoscaling does, so one-line texts include it.
     fn affects_scaling(&self) -> bool {
         matches!(
             self.kind,

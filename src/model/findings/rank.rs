@@ -2,7 +2,7 @@
 
 use super::Level;
 
-/// The most urgent comes first.
+/// The urgency of a piece of news about a cluster. The most urgent sorts first.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
     /// What visitors suffer.

@@ -13,7 +13,7 @@ use crate::model::release::{
     lasting_command_to_retire_base, lasting_rollback_command, next_step,
 };
 
-/// After this many unhealthy clones in a row, their version is the suspect.
+/// How many clones in a row must fail the health check before their version is suspected.
 const SUSPICIOUS_FAILURES: u32 = 3;
 
 const UNDO: &str = "dropscale deploy --undo";
@@ -32,7 +32,7 @@ pub enum ReleaseFinding {
     LimitsLost { limits: Limits },
 }
 
-/// Finds these problems, and a running release.
+/// Finds the problems of releases and of lost state, and reports a running release's progress.
 pub(super) fn check(
     observation: &Observation,
     spec: &ClusterSpec,

@@ -8,7 +8,7 @@ use crate::model::policy::Policy;
 use crate::model::release::{WaitingBase, deploy_command};
 
 impl Notice {
-    /// Finds those that do not depend on the load.
+    /// Finds the notices about the load balancer, snapshots and droplets that ignore the load.
     pub fn of_setup(observation: &Observation, policy: &Policy) -> Vec<Self> {
         let mut notices = Vec::from_iter(Self::errored_balancer(observation));
         notices.extend(Self::untried_snapshot(observation));

@@ -5,7 +5,7 @@ use crate::model::cluster::{Advice, DropletId, LoadBalancer, Remedy, StuckDrain}
 use crate::util::advice;
 
 impl Finding {
-    /// Returns what its command does. `Finding` is released, so it only holds the line.
+    /// Returns the finding's command as a `Remedy`. The public `Finding` only stores its text.
     pub(crate) fn remedy(&self) -> Option<Remedy> {
         let line = self.command.clone()?;
         Some(match (&self.kind, self.droplet) {
@@ -133,7 +133,7 @@ impl FindingGroup<'_> {
             FindingKind::NeverActive => {
                 self.or_replace(format!("check {them} at https://cloud.digitalocean.com/droplets"))
             }
-            // It may be the base droplet, whose update nothing shows until its release starts.
+            // The droplet may be a base whose update is invisible until its release starts.
             FindingKind::Detached if !self.first().is_removable => {
                 let holds = self.number("it holds", "they hold");
                 self.with_command(format!("unless {holds} an untried update, put {them} back"))
@@ -180,7 +180,7 @@ impl FindingGroup<'_> {
         self.or_else(solution.into(), "remove", remove)
     }
 
-    /// For sick clones, whose place the cluster may still need.
+    /// Offers to replace an unhealthy clone, because the cluster may still need its capacity.
     fn or_replace(&self, solution: impl Into<Advice>) -> Advice {
         self.or_else(solution.into(), "replace", Remedy::Replace)
     }

@@ -9,7 +9,7 @@ use crate::model::cluster::{
 };
 use crate::util::amount::{dollars, plural};
 
-/// What stands before a problem that has ended, and before that of a droplet that was deleted.
+/// The prefix for a problem that has ended. `GONE` is used if its droplet was deleted.
 pub const RESOLVED: &str = "Resolved";
 pub const GONE: &str = "Gone with the droplet";
 
@@ -249,7 +249,7 @@ impl FindingGroup<'_> {
         }
     }
 
-    /// Describes what follows from the problem. Empty if the problem says it.
+    /// Describes what follows from the problem. Empty if the problem's own text makes that clear.
     pub fn consequence(&self) -> &'static str {
         match &self.first().kind {
             FindingKind::Problem(problem) => problem.consequence(),

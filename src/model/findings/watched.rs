@@ -75,7 +75,7 @@ impl WatchedProblems {
     }
 }
 
-/// A tag such as `production` can have the droplets of a pool among many others, which does not count.
+/// Returns true if a pool's status concerns a group. For a tag, sharing droplets is not enough.
 fn depends_on(group: &Group, pool: &Pool) -> bool {
     let shares_droplets = group.members.iter().any(|id| pool.members.contains_key(id));
     group.id == GroupId::Account

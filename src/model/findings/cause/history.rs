@@ -130,7 +130,7 @@ fn is_contradicted(kind: CauseKind, affected: &[&Member], signs: &Signs<'_>) -> 
         }
         CauseKind::FullMemory => !affected.iter().all(|it| resources::is_memory_full(signs, it)),
         CauseKind::FullDisk => !affected.iter().all(|it| resources::is_disk_full(it)),
-        // These are measured, so they are found again for as long as they matter.
+        // The other causes are measured, so they are found again for as long as they matter.
         CauseKind::Steal
         | CauseKind::UnevenWork
         | CauseKind::Release

@@ -27,7 +27,7 @@ pub(crate) enum CauseKind {
     Unknown,
 }
 
-/// Where a cause tells a person to look. Another cause in the same place is no news.
+/// The part of the system that a cause points to. Another cause in the same part is no news.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Place {
     Capacity,

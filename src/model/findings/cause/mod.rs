@@ -31,11 +31,11 @@ use crate::util::text::capitalize;
 pub(crate) struct LikelyCause {
     pub kind: CauseKind,
     pub suspects: Vec<DropletId>,
-    /// A few words that start a sentence, so only a name is in lower case.
+    /// The cause in a few words. It starts with a capital letter, unless it starts with a name.
     pub summary: String,
     /// The summary for a narrow screen, which is often the same.
     pub brief: String,
-    /// The evidence, or what may be behind it. It can be empty, and so can the step.
+    /// The evidence for the cause, or what may be behind it. Like `step`, it can be empty.
     pub detail: String,
     pub step: Advice,
     /// Whether the cause explains why working droplets fail their health check.

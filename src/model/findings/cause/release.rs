@@ -10,7 +10,7 @@ use crate::model::findings::check::suspect_version;
 use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis};
 use crate::model::release::{Rollout, lasting_rollback_command};
 
-/// For this long after a release, one sample with errors is enough to suspect it. Later, they have to last.
+/// How long after a release one sample with errors is enough to suspect the new version.
 const JUST_RELEASED: Duration = Duration::from_secs(600);
 
 /// Returns the cause of errors, if a release has to do with them.

@@ -141,7 +141,7 @@ fn is_each_nearly_idle(signs: &Signs<'_>) -> bool {
     percents.is_some_and(|(now, before)| now < before * HARDLY_ANY_WORK)
 }
 
-/// Returns true if every request fails at once, whatever the trouble was when it began.
+/// Returns true if nearly all requests fail quickly while the droplets are almost idle.
 pub(super) fn has_application_stopped(signs: &Signs<'_>) -> bool {
     let Evidence { observation, spec, .. } = signs.evidence;
     let recent = observation.recent_responses(&spec.timing).unwrap_or_default();
@@ -255,7 +255,7 @@ fn is_overloaded(signs: &Signs<'_>) -> bool {
 /// Reports a rise in traffic as the cause, which can slow responses well below full CPU usage.
 fn traffic(signs: &Signs<'_>) -> Option<LikelyCause> {
     let rise = signs.rise()?;
-    // If each request takes less CPU than before, they wait for something else.
+    // If each request takes less CPU than before, the requests wait for something else.
     let work_per_request = work_share(signs).zip(signs.change_of(|step| step.all));
     let does_work_follow =
         work_per_request.is_some_and(|(work, requests)| work >= requests * SAME_WORK);

@@ -118,7 +118,7 @@ impl<'a> Signs<'a> {
         self.droplets.iter().filter(|it| has_crashed(it)).map(|it| it.droplet.id).collect()
     }
 
-    /// Returns a count of the newest responses, as a multiple of that before the trouble.
+    /// Returns the factor by which `count` has changed since the last sample before the trouble.
     pub fn change_of(&self, count: fn(&Responses) -> f64) -> Option<f64> {
         let newest = self.evidence.observation.responses.as_ref()?.last()?;
         Some(count(newest) / count(self.responses_before(self.started_at)?))
@@ -216,7 +216,7 @@ impl<'a> Signs<'a> {
         self.cpu_percent().is_some_and(|percent| percent >= OVERLOADED_PERCENT)
     }
 
-    /// Returns true if the requests of a droplet wait for its processors.
+    /// Returns true if a droplet's CPU usage has reached `BUSY_PERCENT`.
     pub fn is_busy(&self, id: DropletId) -> bool {
         let percent = self.evidence.observation.member(id).and_then(|it| self.now(it, Metric::Cpu));
         percent.is_some_and(|percent| percent >= BUSY_PERCENT)
@@ -235,7 +235,7 @@ impl<'a> Signs<'a> {
         self.droplets.iter().filter(|it| it.droplet.created_at < self.started_at).count().max(1)
     }
 
-    /// Returns how many droplets have had their share for long enough to end an overload.
+    /// Counts the droplets that have served requests for long enough to have ended an overload.
     pub fn count_settled(&self) -> usize {
         self.droplets
             .iter()

@@ -115,7 +115,7 @@ fn silent_droplets<'a>(signs: &Signs<'a>) -> Option<Suspects<'a>> {
     };
     let suspects = Suspects::of(measured.iter().copied().filter(is_silent))?;
 
-    // Several may be resting from an overload, which the health checks only show later.
+    // Several silent droplets may be overloaded, which the health checks only show later.
     if suspects.0.len() > 1 && signs.was_slow() && !suspects.0.iter().all(|it| is_new(it, signs)) {
         return None;
     }

@@ -28,7 +28,7 @@ impl LoadText<'_> {
         Some(description)
     }
 
-    /// Beside a suspect, a difference between droplets needs no guess.
+    /// Returns true if the likely cause already explains why some droplets are busier than others.
     fn is_spread_explained(&self) -> bool {
         self.cause.is_some_and(|it| it.mark().is_some() || it == CauseKind::UnevenWork)
     }

@@ -18,7 +18,7 @@ use crate::model::cluster::{Advice, Metric, elapsed, format_duration};
 use crate::model::policy::evidence::diagnosis::{Basis, Concern, LostTraffic, Outage, Topic};
 use crate::model::policy::{Decision, LoadDiagnosis, LoadSource};
 
-/// Puts a diagnosis into words. They know the likely cause, so that they do not contradict it.
+/// Puts a diagnosis into words that do not contradict the likely cause.
 #[derive(Clone, Copy)]
 pub(crate) struct LoadText<'a> {
     pub diagnosis: &'a LoadDiagnosis,
@@ -30,7 +30,7 @@ pub(crate) struct LoadText<'a> {
 pub(super) struct Description {
     /// The measurements, and what may have caused them.
     pub evidence: String,
-    /// The guess or the result alone.
+    /// A short form of `evidence`, for a row that has no room for all of it.
     brief: Option<String>,
     /// What autoscaling does about it, and until when.
     pub effect: String,
@@ -128,7 +128,7 @@ impl LoadText<'_> {
             .with_advice("check that visitors can reach the load balancer")
     }
 
-    /// Longer times are given in whole minutes, so that the screen rarely changes.
+    /// Formats the time until `end`. Longer times are whole minutes, so the screen rarely changes.
     fn time_until(&self, end: Timestamp) -> String {
         let seconds = elapsed(self.diagnosis.at, end).as_secs().max(1);
         let rounded = if seconds < 60 { seconds } else { seconds.next_multiple_of(60) };

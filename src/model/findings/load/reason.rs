@@ -55,7 +55,7 @@ impl LoadText<'_> {
         }
     }
 
-    /// Returns other words where the evidence would not fit the line of a change.
+    /// Returns a shorter reason if the full evidence would not fit on the line of the decision.
     fn shorter_reason(&self, basis: Basis) -> Option<String> {
         let Self { diagnosis, decision, .. } = *self;
         match (basis, decision.wanted) {

@@ -10,7 +10,7 @@ use crate::model::policy::evidence::diagnosis::{
 use crate::model::policy::first_fitting;
 use crate::util::amount::plural;
 
-/// A load of this many requests per second is given without a decimal.
+/// The load, in requests per second, from which it is shown without a decimal.
 const WHOLE_LOAD: f64 = 10.0;
 
 const NEXT_TRIAL: &str =
@@ -137,7 +137,7 @@ impl LoadText<'_> {
                 };
                 (describe_backfire(backfire), effect)
             }
-            // The cause has the numbers.
+            // The notice about the likely cause already gives the numbers of the plateau.
             _ if self.cause == Some(CauseKind::Bottleneck) => {
                 ("autoscaling cannot end the errors".to_owned(), NEXT_TRIAL)
             }
@@ -175,7 +175,7 @@ impl LoadText<'_> {
         Description::new(evidence, format!("{effect}.")).with_advice(self.advise_on_limit(limit))
     }
 
-    /// One overload may have taught a false limit, which a target would keep for ever.
+    /// Advises on a learned limit. An unconfirmed one may be false, so no target is suggested.
     fn advise_on_limit(&self, limit: &Limit) -> Advice {
         let forget = Advice::new("if the limit is wrong, ")
             .run(Remedy::command("dropscale limits --forget"));
@@ -194,7 +194,7 @@ impl LoadText<'_> {
         advice
     }
 
-    /// Ends "Keeping 5 droplets" with why visitors who suffer get no more. It has no figures.
+    /// Returns the words after "Keeping 5 droplets" that say why none are added despite trouble.
     pub fn describe_patience(&self) -> Option<&'static str> {
         let visitors = &self.diagnosis.visitors;
         let concerns = self.diagnosis.concerns(self.decision);
