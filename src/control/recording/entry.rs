@@ -44,7 +44,7 @@ pub struct RecordedDroplet {
     pub id: u64,
     pub name: String,
     pub created_at: i64,
-    /// The name of its snapshot.
+    /// The name of the snapshot that the droplet was created from.
     pub version: Option<String>,
     pub is_base: bool,
 }
@@ -83,7 +83,7 @@ impl RecordedDroplet {
     }
 }
 
-/// How a droplet was doing, the worst last.
+/// The state of a droplet at one refresh, ordered from harmless to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LaneState {
@@ -115,10 +115,10 @@ impl LaneState {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RecordedRefresh {
     pub at: i64,
-    /// If the next one comes later than this, there is a gap.
+    /// When this refresh expires. If the next refresh comes later, the recording has a gap.
     pub until: i64,
     pub droplets: BTreeMap<LaneState, Vec<u64>>,
-    /// Unknown in the recordings of 0.3.0.
+    /// What was wrong at this refresh, or `None` in the recordings of 0.3.0.
     #[serde(default)]
     pub symptoms: Option<Vec<Sighting>>,
     /// The droplets in service that have no current result of a health check.
@@ -133,11 +133,11 @@ pub struct RecordedRefresh {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RecordedRelease {
     pub at: i64,
-    /// The snapshot that was asked for, and the one that users get.
+    /// The snapshot being released. `in_use` is the snapshot that visitors get.
     pub version: String,
     pub in_use: String,
     pub result: ReleaseResult,
-    /// When that result was first seen.
+    /// When the release was accepted, rejected or rolled back. `None` until it is decided.
     pub decided_at: Option<i64>,
 }
 
@@ -203,10 +203,10 @@ pub struct RecordedEvent {
     /// The kind of operation that has ended, and its result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<(String, String)>,
-    /// The anomaly that it reports.
+    /// The anomaly that the event reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub symptom: Option<Symptom>,
-    /// Who has reported it, if a releasing process and a watching one may both report the same.
+    /// Whether the process made a step of a release itself or only saw it, as both may report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<Witness>,
 }
@@ -234,14 +234,14 @@ pub struct LastWords {
     pub name: String,
     pub log: Vec<String>,
     pub cloud_init: Vec<String>,
-    /// Why lines are missing.
+    /// Why the logs are missing or incomplete.
     pub problem: Option<String>,
-    /// The base droplet, which tells the cluster if the account is unknown.
+    /// The ID of the base droplet, which identifies the cluster if the account is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<u64>,
 }
 
-/// The manual's word for it. The struct keeps the name that was released.
+/// The final logs of a failed clone. The struct keeps its old name for compatibility.
 pub type FinalLogs = LastWords;
 
 impl FinalLogs {
@@ -260,7 +260,7 @@ impl FinalLogs {
         }
     }
 
-    /// Says what was kept. It quotes no line, since those can contain secrets.
+    /// Says whether the logs were kept, without quoting them, because they can contain secrets.
     pub fn summary(&self) -> String {
         match &self.problem {
             Some(why) if self.log.is_empty() => {
@@ -270,7 +270,7 @@ impl FinalLogs {
         }
     }
 
-    /// Returns all lines, those of the start first.
+    /// Returns the lines of cloud-init, followed by those of the log.
     pub fn lines(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.cloud_init.iter().chain(&self.log).map(String::as_str)
     }

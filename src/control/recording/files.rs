@@ -1,5 +1,5 @@
-//! The files of recordings. Each has one writer and one hour of one cluster, so writers never meet,
-//! and reading a night opens only that night.
+//! Names, finds and prunes the files of recordings. Each file holds one hour of one cluster from
+//! one process, so writers never conflict, and a reader opens only the hours that it needs.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 
 use crate::util::sort::Sort;
 
-/// Below the state folder. Its name has the version of the format.
+/// The folder of recordings within the state folder. `v1` is the version of the format.
 const FOLDER: &str = "recording/v1";
 
 pub const HOUR_S: i64 = 3600;
 
 const RESERVE_BYTES: u64 = 500_000_000;
 
-/// How much is kept of all clusters together.
+/// The limits on the age and size of the recordings of all clusters together.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordingLimits {
     pub hours: i64,
@@ -36,11 +36,11 @@ impl RecordingLimits {
     }
 }
 
-/// Tells the files of a cluster from those of others.
+/// Distinguishes the recorded files of one cluster from those of other clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordingKey {
     cluster: u64,
-    /// 0 if the account is unknown.
+    /// The hash of the account's ID, or 0 if the account is unknown.
     account: u64,
 }
 
@@ -92,7 +92,7 @@ pub fn count_accounts(state_folders: &[&Path], key: RecordingKey) -> usize {
     keys.collect::<BTreeSet<_>>().len()
 }
 
-/// Returns the files in no order. It leaves out whatever has another kind of name.
+/// Lists the recorded files in a folder, unsorted. Files with other names are skipped.
 fn list(folder: &Path) -> io::Result<impl Iterator<Item = RecordedFile> + use<>> {
     Ok(fs::read_dir(folder)?.flatten().filter_map(|entry| parse_entry(&entry)))
 }
@@ -131,7 +131,7 @@ pub fn find(
     Ok(files)
 }
 
-/// Deletes the oldest files until the rest is young enough, and leaves `room_bytes` below the
+/// Deletes expired files, and then the oldest ones until another `room_bytes` fit within the size
 /// limit.
 pub fn prune(
     folder: &Path,
@@ -153,7 +153,7 @@ pub fn prune(
 
         let is_too_old = file.hour <= now_hour - retention.hours;
         if is_too_long || is_too_old || total_bytes > retention.bytes {
-            // Another process may have been faster.
+            // Another process may have deleted the file already.
             let _ = fs::remove_file(&file.path);
         }
     }

@@ -17,7 +17,7 @@ use crate::io::logs::fetch_final_logs;
 use crate::io::ssh::{ConfiguredHooks, Ssh};
 use crate::model::cluster::{ClusterSpec, Droplet, Member, Nonce, Outliers, Role};
 
-/// The removal waits ten seconds at most.
+/// The timeout for reading final logs. The clone's removal waits at most ten seconds for them.
 const READING_TIME: Duration = Duration::from_secs(8);
 
 /// Adds the reading of final logs to the configured hooks.
@@ -25,7 +25,7 @@ const READING_TIME: Duration = Duration::from_secs(8);
 pub struct FinalLogsHooks {
     hooks: Arc<ConfiguredHooks>,
     recorder: Option<Arc<Recorder>>,
-    /// `Some` if a command wants them, whatever the configuration says.
+    /// The final logs collected for a command. While `Some`, logs are read even without `record`.
     collected: Arc<Mutex<Option<Vec<FinalLogs>>>>,
 }
 

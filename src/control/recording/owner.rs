@@ -15,13 +15,13 @@ use crate::control::journal::Record;
 pub(super) struct OwnDroplets {
     pub ids: BTreeSet<u64>,
     searched: BTreeMap<PathBuf, SearchedFile>,
-    /// The droplets whose final logs are in those files.
+    /// The droplets that have final logs in the searched files.
     with_final_logs: BTreeSet<u64>,
     /// The droplets that the history file gives to a known account other than the reader's.
     foreign: BTreeSet<u64>,
     /// The droplets whose final logs name no base droplet, as in 0.3.0.
     without_base: BTreeSet<u64>,
-    /// The droplets that this machine has handled with a token that knew no account either.
+    /// The droplets whose history records have no account, if the reader's account is unknown too.
     without_account: BTreeSet<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Collects the entries of a period, also while they are written. A damaged line costs only itself.
+//! Reads the entries of a period, even while they are being written. Damaged lines are skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -17,18 +17,18 @@ use crate::io::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
 use crate::model::cluster::{Member, Metric, Sample, Series};
 use crate::util::sort::Sort;
 
-/// Longer lines are damaged.
+/// The length above which a line counts as damaged, which limits the memory for reading it.
 const MAX_LINE_BYTES: u64 = 1 << 20;
 
-/// A longer file is damaged, and is not read. The busiest hour of a cluster has less than half of
-/// that.
+/// The size above which a file counts as damaged and is not read. The busiest hour of a cluster
+/// takes less than half of this size.
 const MAX_FILE_BYTES: u64 = 200_000_000;
 
 const LIVE: &[u8] = br#"{"live":"#;
 pub(super) const DROPLET: &[u8] = br#"{"droplet":"#;
 pub(super) const FINAL_LOGS: &[u8] = br#"{"last_words":"#;
 
-/// The lines that only charts need.
+/// The prefix of the lines with droplet metrics, which only charts need.
 const FOR_CHARTS: &[u8] = br#"{"metrics":"#;
 
 /// The samples of each droplet, and those of the load balancer.
@@ -42,31 +42,31 @@ pub struct RecordedPeriod {
     pub(super) metrics: BTreeMap<(u64, Metric), Series>,
     /// The metrics of the load balancer.
     pub(super) traffic: BTreeMap<Metric, Series>,
-    /// By their start.
+    /// The releases, by the second at which they started.
     pub(super) releases: BTreeMap<i64, RecordedRelease>,
-    /// Each with the run that has recorded it.
+    /// The events, each with the ID of the process that recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
-    /// The name is part of the released library.
+    /// The final logs of failed clones. The field keeps its old name for compatibility.
     pub last_words: Vec<FinalLogs>,
-    /// The lines that cannot be read.
+    /// The number of lines that could not be parsed.
     pub damaged: usize,
     /// The files that are too long to be read.
     pub oversized: BTreeSet<PathBuf>,
     /// How far each file was read.
     offsets: BTreeMap<PathBuf, u64>,
-    /// Without them, the cluster's name decides which files are read.
+    /// The droplets known to be in the cluster. If `None`, files are selected by their names alone.
     own_droplets: Option<OwnDroplets>,
     skips_charts: bool,
 }
 
 impl RecordedPeriod {
-    /// Returns one that skips the metrics of droplets.
+    /// Returns an empty period that skips the metrics of droplets when it reads files.
     pub(crate) fn without_charts() -> Self {
         Self { skips_charts: true, ..Self::default() }
     }
 
-    /// From now on, reads only files of the account, and those that share a droplet with the
-    /// cluster. These are some of its droplets.
+    /// Notes that `droplets` belong to the cluster. Later reads skip every file that neither has
+    /// the cluster's account nor shares a droplet with the cluster.
     pub fn identify(&mut self, droplets: impl IntoIterator<Item = u64>) {
         self.own_droplets.get_or_insert_default().ids.extend(droplets);
     }
@@ -162,8 +162,8 @@ impl RecordedPeriod {
         }
     }
 
-    /// Returns the events that one run has not reported, the oldest first. Of two processes that
-    /// report the same, the first counts.
+    /// Returns the events that the process `own_run` has not reported, the oldest first. If two
+    /// processes reported the same event, only the first report is returned.
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
         all.stable_sort_by_key(|(_, event)| event.at);
@@ -191,7 +191,7 @@ impl RecordedPeriod {
 struct DistinctEvent<'a> {
     event: &'a RecordedEvent,
     first_run: &'a str,
-    /// Whether the reader is one of those processes.
+    /// Whether the reading process has reported the event too.
     is_own: bool,
 }
 
@@ -207,7 +207,7 @@ impl DistinctEvent<'_> {
     }
 }
 
-/// Without a droplet, the values are those of the load balancer.
+/// Adds the values of one moment to a droplet's samples, or the load balancer's for `None`.
 fn add_samples(
     samples: &mut NewSamples,
     droplet: Option<u64>,
@@ -235,7 +235,7 @@ pub fn read_live(state_folders: &[PathBuf], key: RecordingKey, period: [i64; 2])
 #[derive(Default)]
 struct RecordedLive {
     members: BTreeMap<u64, Arc<Member>>,
-    /// By second and droplet.
+    /// The samples, by their second and the ID of their droplet.
     samples: BTreeMap<(i64, u64), StoredSample>,
 }
 
@@ -276,8 +276,8 @@ fn is_oversized(path: &Path) -> bool {
     path.metadata().is_ok_and(|about| about.len() > MAX_FILE_BYTES)
 }
 
-/// Passes on the whole lines after an offset. Returns the offset after them. A file that was
-/// deleted meanwhile has none.
+/// Calls `receive` for each complete line after `offset`, and returns the offset after the last
+/// one. A file that is missing or too large counts as having no new lines.
 pub(super) fn read_lines(path: &Path, mut offset: u64, mut receive: impl FnMut(&[u8])) -> u64 {
     if is_oversized(path) {
         return offset;

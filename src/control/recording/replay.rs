@@ -12,8 +12,8 @@ use crate::control::worker::PastMetrics;
 use crate::model::cluster::{DropletId, Metric, Sample, Scope, Series};
 use crate::util::sort::Sort;
 
-/// A recorded sample counts for this long. Charts of long periods have other times than the
-/// recording.
+/// How long a recorded sample stays valid. Charts of long periods ask for times that lie between
+/// the recorded samples.
 const SAMPLE_VALID_S: i64 = 150;
 
 /// The past of a cluster.
@@ -40,13 +40,13 @@ pub struct Playback {
 pub struct Lane {
     pub droplet: RecordedDroplet,
     pub spans: Vec<([Timestamp; 2], LaneState)>,
-    /// When it was first missed.
+    /// The time by which the droplet was gone, usually that of the first refresh without it.
     pub gone_by: Option<Timestamp>,
     pub cpu: Series,
 }
 
 impl Lane {
-    /// Returns the worst condition within a period, if it was seen then.
+    /// Returns the droplet's worst state within a period, or `None` if it was not recorded then.
     pub fn condition(&self, from: Timestamp, to: Timestamp) -> Option<LaneState> {
         let later = &self.spans[self.spans.partition_point(|([_, end], _)| *end <= from)..];
         later
@@ -79,7 +79,7 @@ impl Lane {
 }
 
 impl Playback {
-    /// `history` is what the API still knows.
+    /// Arranges a recording for display, together with the metrics that the API still has.
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
         let mut final_logs = recording.last_words.clone();
         final_logs.stable_sort_by_key(|logs| logs.at);
@@ -182,7 +182,7 @@ fn lanes(recording: &RecordedPeriod) -> Vec<Lane> {
     lanes
 }
 
-/// Adds the states of each droplet to its lane, and when it was first missed.
+/// Adds the states of each droplet to its lane, and the time of the first refresh without it.
 fn add_refreshes(lanes: &mut BTreeMap<u64, Lane>, recording: &RecordedPeriod) {
     let mut present_before = BTreeSet::new();
     for (refresh, period) in refresh_periods(recording) {
@@ -241,7 +241,7 @@ impl Total {
     }
 }
 
-/// One metric of one droplet, from both sources.
+/// One metric of one droplet, from both the API and the recording.
 struct DropletValues<'a> {
     from_api: Option<&'a Series>,
     recorded: &'a [Sample],

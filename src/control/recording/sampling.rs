@@ -25,12 +25,12 @@ use crate::model::findings::Level;
 
 /// The time between two samples while nothing happens.
 const CALM_INTERVAL_S: i64 = 120;
-/// Every second is kept for this long before and after something has happened.
+/// How many seconds before and after a notable event the sample of every second is recorded.
 const AROUND_S: i64 = 30;
-/// An anomaly that returns within this time is still the same.
+/// How long an anomaly must be absent before its return is reported as a new anomaly.
 const SAME_ANOMALY_S: i64 = 600;
 
-/// What has been odd lately, such as `web004: convert 71% CPU for 20s`.
+/// The descriptions of recent anomalies, such as `web004: convert 71% CPU for 20s`.
 pub type RecentAnomalies = watch::Receiver<Vec<String>>;
 
 enum Wakeup {
@@ -87,7 +87,7 @@ pub fn record_live(
     receiver
 }
 
-/// Exists while the configuration asks for live samples.
+/// The sampler and its recorder, which exist only while the configuration asks for live samples.
 struct Reading {
     sampler: Sampler,
     live: LiveRecorder,
@@ -137,7 +137,7 @@ impl Density {
 #[derive(Default)]
 pub struct LiveRecorder {
     timeline: Timeline,
-    /// Every second is kept until this one.
+    /// The time until which the sample of every second is recorded.
     dense_until: i64,
     /// The last kept second of each droplet.
     kept: BTreeMap<DropletId, i64>,
@@ -182,7 +182,7 @@ impl LiveRecorder {
         events
     }
 
-    /// Reports only the first droplet, since a key that is refused is refused everywhere.
+    /// Reports only the first unreadable droplet, since a refused SSH key fails on all of them.
     fn report_unreadable(&mut self, batch: &LiveBatch) -> Option<RecordedEvent> {
         let Some((droplet, error)) = first_unreadable(batch) else {
             self.has_unreadable_droplet = false;

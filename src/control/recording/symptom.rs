@@ -35,7 +35,7 @@ pub enum Symptom {
     UnevenWork,
     /// One droplet is overloaded, and the others are not.
     Busiest,
-    /// One of a later version.
+    /// A symptom that a later version of dropscale has recorded.
     #[serde(other)]
     Unknown,
 }

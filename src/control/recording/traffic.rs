@@ -1,5 +1,5 @@
-//! The load balancer's metrics. DigitalOcean keeps them, too, but an incident must be told without
-//! a request.
+//! Records the load balancer's metrics. DigitalOcean keeps them too, but describing an incident
+//! must not depend on a request to the API.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use super::RecordedPeriod;
 use crate::control::worker::PastMetrics;
 use crate::model::cluster::{Metric, Sample, Series};
 
-/// A recorded sample takes precedence over those of the API that are closer, which can be means of
-/// a long time.
+/// The distance within which a recorded sample takes precedence over one from the API, which can be
+/// a mean over a long time.
 const NEAR_S: i64 = 120;
 
 /// Returns the errors, the response time, and the requests of all droplets together.

@@ -19,7 +19,7 @@ use crate::model::cluster::{
     DropletId, Health, Member, Metric, Observation, Problem, Series, Stage, elapsed,
 };
 
-/// A cluster that has not changed is noted this often.
+/// How often a refresh is recorded while the cluster does not change.
 const REFRESH_INTERVAL_S: i64 = 120;
 
 /// The next refresh is never expected sooner than this.
@@ -52,7 +52,7 @@ pub struct StateRecorder {
     /// The last recorded sample of each metric of the load balancer.
     traffic: BTreeMap<Metric, i64>,
     release: Option<RecordedRelease>,
-    /// The hours whose file describes a droplet.
+    /// The pairs of hour and droplet ID for which the hour's file already describes the droplet.
     described: BTreeSet<(i64, u64)>,
     /// The droplets that have passed a health check, so that their boot explains no failure.
     once_healthy: BTreeSet<DropletId>,
@@ -84,8 +84,8 @@ impl StateRecorder {
         recorder.append(key, now, entries);
     }
 
-    /// A lost batch may have held the description of a droplet, without which nothing is shown of
-    /// it.
+    /// Records the droplets and the release again after the writer has lost a batch. The batch may
+    /// have held the description of a droplet, which cannot be shown without one.
     fn start_over_after_loss(&mut self, recorder: &Recorder) {
         let lost_batches = recorder.lost_batches();
         if lost_batches != self.lost_batches {
@@ -244,7 +244,7 @@ impl StateRecorder {
             return;
         }
 
-        // In the file of its own time, an old release expires like everything else.
+        // A release goes into the file of its own hour, so that an old one expires with that file.
         let at = release.decided_at.unwrap_or(release.at);
         entries.push((at, RecordedEntry::Release(release.clone())));
         self.release = Some(release);
@@ -269,7 +269,7 @@ impl StateRecorder {
                 {
                     recorded.ended = Some((kind.key.to_owned(), outcome.text().to_owned()));
                 }
-                // These are about the process, not about the cluster.
+                // Switching autoscaling on or off concerns this process, not the cluster.
                 EventKind::Autoscaling { .. } | EventKind::AutoscalingRefused(_) => continue,
                 kind if kind.is_outlook() => continue,
                 _ => {}

@@ -17,16 +17,16 @@ use super::entry::RecordedEntry;
 use super::files::{self, HOUR_S, RecordingKey, RecordingLimits};
 use crate::util::writer::WriterThread;
 
-/// The batches that can wait for a slow disk.
+/// How many batches can wait for a slow disk before further ones are lost.
 const QUEUE_LENGTH: usize = 256;
 
-/// The size of all files is checked whenever this part of the limit was written.
+/// The files are pruned whenever the size limit divided by this number has been written.
 const PARTS_OF_LIMIT: u64 = 100;
 
 /// Entries, each with the time that decides about its file.
 pub(super) type Entries = Vec<(i64, RecordedEntry)>;
 
-/// Entries with their cluster and the time.
+/// Entries of one cluster that are written together. `now` decides which of them have expired.
 #[derive(Debug)]
 struct Batch {
     key: RecordingKey,
@@ -34,7 +34,7 @@ struct Batch {
     entries: Entries,
 }
 
-/// What was not written.
+/// The number of batches that could not be written, and the latest reason.
 #[derive(Debug, Default)]
 struct Losses {
     batches: AtomicU64,
@@ -59,7 +59,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// `run` has to be unique, and safe in the name of a file.
+    /// Creates a recorder. `run` names this process, and must be unique and safe in a file name.
     pub fn new(state_folder: &Path, api_url: &str, run: &str, retention: RecordingLimits) -> Self {
         Self {
             state_folder: state_folder.to_owned(),
@@ -100,13 +100,13 @@ impl Recorder {
         self.losses.batches.load(Ordering::Relaxed)
     }
 
-    /// Only blocks if it is [lossless](Self::lossless). `now` is the server's time.
+    /// Queues entries, and only blocks if [lossless](Self::lossless). `now` is the server's time.
     pub(super) fn append(&self, key: RecordingKey, now: i64, entries: Entries) {
         if entries.is_empty() {
             return;
         }
 
-        // A file is only old if both clocks say so.
+        // Use the earlier of the two clocks, so that one wrong clock cannot make files expire.
         let local_now = self.started_at.saturating_add_unsigned(self.started.elapsed().as_secs());
         let batch = Batch { key, now: now.min(local_now), entries };
 
@@ -127,7 +127,6 @@ impl Recorder {
         }
     }
 
-    /// Waits until all entries are written.
     pub(crate) fn finish(&self) {
         if let Some(Some(thread)) = self.thread.get() {
             thread.finish();
@@ -169,7 +168,7 @@ struct Appender {
     folder: PathBuf,
     run: String,
     retention: RecordingLimits,
-    /// The hour of the last check of all files, and what was written since.
+    /// The hour in which the files were last pruned. `unchecked_bytes` were written since then.
     pruned_in: i64,
     unchecked_bytes: u64,
     /// Whether a file may end within a line.

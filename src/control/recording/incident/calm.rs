@@ -1,4 +1,4 @@
-//! What a recording without incidents can tell.
+//! Describes a period without incidents, including what was not measured in it.
 
 use super::coverage::Coverage;
 use super::harm::NOTICED_MS;
@@ -8,7 +8,7 @@ use crate::control::worker::ClusterState;
 use crate::model::cluster::Metric;
 
 pub struct Calm {
-    /// Whether everything was examined over the whole period.
+    /// Whether the recording, the health checks and the traffic metrics cover the whole period.
     pub is_complete: bool,
     pub story: String,
 }

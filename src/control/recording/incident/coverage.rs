@@ -12,7 +12,7 @@ const USUAL_ERROR_PERCENT: f64 = 5.0;
 /// The error percentage above which a site has an outage, whatever `warn_errors` is set to.
 pub const OUTAGE_PERCENT: f64 = 50.0;
 
-/// A sample is read up to this many steps after it was taken.
+/// How many metric steps can pass between taking a sample and reading it from the API.
 pub const LAG_STEPS: i64 = 2;
 
 #[derive(Clone, Copy)]

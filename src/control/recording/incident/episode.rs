@@ -14,13 +14,13 @@ use crate::model::cluster::{Metric, Sample};
 use crate::model::findings::Level;
 use crate::util::sort::Sort;
 
-/// A limit is an incident after this many steps.
+/// How many metric steps a cluster must spend at its maximum or spending limit to be an incident.
 const LIMIT_STEPS: i64 = 3;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Episode {
     pub start: i64,
-    /// Otherwise, it may have started earlier.
+    /// Whether the recording shows the start. If not, the episode may have started before `start`.
     pub is_start_seen: bool,
     pub end: i64,
     pub ending: Ending,
@@ -31,7 +31,7 @@ pub struct Episode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ending {
     Seen,
-    /// The recording stops before it does.
+    /// The recording or its measurements stop before the episode ends.
     Unknown,
     Ongoing,
 }
@@ -68,7 +68,7 @@ impl Episode {
         if let EpisodeKind::Harm { unmeasured_s, .. } = self.kind { unmeasured_s } else { 0 }
     }
 
-    /// Returns true if it is known from health checks, whose results arrive late.
+    /// Returns true if the episode comes from health checks, whose results arrive late.
     pub fn is_seen_late(&self) -> bool {
         self.symptom() == Some(&Symptom::Unhealthy)
     }
@@ -81,7 +81,7 @@ impl Episode {
         matches!(self.symptom(), Some(Symptom::AtMaximum { .. } | Symptom::AtSpendingLimit))
     }
 
-    /// Returns true if it is an incident by itself. The others are only mentioned with one.
+    /// Returns true if the episode is an incident by itself, and not only context for one.
     pub fn is_problem(&self, step_s: i64) -> bool {
         match &self.kind {
             EpisodeKind::Harm { is_serious, .. } => *is_serious,
@@ -112,7 +112,7 @@ pub fn find_episodes(facts: &RecordedFacts) -> Vec<Episode> {
     all
 }
 
-/// Leaves out that a droplet was the busiest one, if the program that caused it is known.
+/// Removes the episodes that call a droplet the busiest, if a runaway program explains its load.
 fn remove_explained_load(episodes: &mut Vec<Episode>) {
     let runaways =
         episodes.iter().filter(|it| matches!(it.symptom(), Some(Symptom::Runaway { .. })));
@@ -266,7 +266,7 @@ impl<'a> Moment<'a> {
         }
     }
 
-    /// Returns until when this refresh vouches for a symptom.
+    /// Returns how long this refresh proves that a symptom lasted, and how the symptom ended.
     fn end(&self, sighting: &Sighting, now: i64) -> (i64, Ending) {
         let refresh = self.refresh;
         if is_hidden(refresh, sighting) {

@@ -15,7 +15,7 @@ const SEVERE_PERCENT: f64 = 20.0;
 pub const NOTICED_MS: f64 = 1000.0;
 /// A response time that is slow even on a usually slow site. Two such samples start an incident.
 const SEVERE_MS: f64 = 5000.0;
-/// The share of requests that are slower than the response time, which is the 95th percentile.
+/// The share of requests that take longer than the reported response time, a 95th percentile.
 const SLOWER_SHARE: f64 = 0.05;
 
 /// The most steps between two samples that do not count as a gap.

@@ -16,10 +16,10 @@ use crate::model::cluster::Metric;
 use crate::util::sort::Sort;
 use crate::util::text::clean;
 
-/// The steps have the rest.
+/// The most clauses about other events that a headline has. The incident's steps list the rest.
 const MAX_CLAUSES: usize = 4;
 
-/// Health results take longer to arrive than anything else.
+/// How quickly a sign of trouble is reported. Results of health checks arrive later than others.
 #[derive(Clone, Copy)]
 enum Arrival {
     Prompt,
@@ -31,7 +31,7 @@ impl Arrival {
         if episode.is_seen_late() { Self::Late } else { Self::Prompt }
     }
 
-    /// Returns within how many steps of the metrics the order is not known.
+    /// Returns how many metric steps must lie between two events for their order to be certain.
     fn margin_steps(self) -> i64 {
         match self {
             Self::Prompt => 1,
@@ -222,7 +222,7 @@ impl Story<'_> {
         episodes
     }
 
-    /// Denies the usual causes, as far as they were examined.
+    /// Lists the usual causes that the recording rules out, such as a release or a failed droplet.
     fn ruled_out(&self) -> Option<String> {
         let facts = self.facts;
         let [start, end] = self.title.period;
@@ -291,7 +291,7 @@ impl Story<'_> {
         sentences
     }
 
-    /// Says what dropscale did. A rollback stands for the droplets that it added and removed.
+    /// Says what dropscale did. A rollback is reported in place of its additions and removals.
     fn actions(&self, departures: &[&Departure]) -> Vec<String> {
         let rollbacks: Vec<_> = self.group.rejected_releases().map(describe_rollback).collect();
         if !rollbacks.is_empty() {
@@ -309,8 +309,8 @@ impl Story<'_> {
         actions
     }
 
-    /// Names some droplets. One that has the name of an earlier droplet of the story is called new,
-    /// after this article.
+    /// Lists the names of droplets. A droplet that reuses the name of an earlier one in the story
+    /// is called "a new web002" or "the new web002", depending on `article`.
     fn names(&self, lanes: &[&Lane], article: &str) -> Phrase {
         let mut names = Vec::new();
         for lane in lanes {
@@ -377,7 +377,7 @@ impl Story<'_> {
         sentences
     }
 
-    /// Errors are only denied if no sample is missing.
+    /// Says that errors stayed below the limit, unless a sample of the period is missing.
     fn deny_errors(&self, [start, end]: [i64; 2]) -> Option<String> {
         let coverage = self.facts.coverage;
         if coverage.unmeasured_s(Metric::Errors, [start, end]) != 0 {
@@ -422,13 +422,13 @@ fn describe_rollback(release: &RecordedRelease) -> String {
     format!("rejected {} and rolled back to {}", release.version, release.in_use)
 }
 
-/// Returns true if repetitions of the episode are real. Other episodes are found by two sources, or
-/// again and again while they last.
+/// Returns true if each episode of this kind is a separate failure that can be counted. Other kinds
+/// are reported by two sources, or repeatedly while they last.
 fn is_counted(episode: &Episode) -> bool {
     episode.is_failed_droplet() || matches!(episode.kind, EpisodeKind::FailedOperation(_))
 }
 
-/// Adds how often it happened, if that is the same for each droplet.
+/// Appends a count such as "3 times" if every droplet has failed equally often.
 fn repeated(what: Phrase, episodes: &[&Episode]) -> Phrase {
     let counts: Vec<usize> =
         phrase::by_droplet(episodes).iter().map(|group| repetitions(group)).collect();

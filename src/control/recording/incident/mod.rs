@@ -32,30 +32,30 @@ use crate::model::cluster::{DropletId, Metric, Sample, median};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
 
-/// What came this long before an incident can be a part of its story, and has to be read.
+/// How many seconds of the recording before an incident are read, because its story can use them.
 pub(crate) const STORY_BEFORE_S: i64 = 2 * 3600;
 
 // Times are counted in steps of the metrics, which are two minutes at DigitalOcean.
 
 /// Problems belong together if at most this many steps lie between them.
 const JOIN_STEPS: i64 = 5;
-/// The same for one droplet. A problem that lasts longer attracts no others, since a droplet can be
-/// off for a week.
+/// The most steps between two problems of one droplet in an incident. Also the longest that any
+/// problem but errors keeps an incident open, because a droplet can be off for a week.
 const LONG_STEPS: i64 = 15;
-/// An anomaly is mentioned if it was found this long before, and a release if it was accepted this
-/// long before.
+/// How many steps before an incident an anomaly is still mentioned in its story. `RELEASE_STEPS` is
+/// the same limit for the end of a release.
 const ANOMALY_STEPS: i64 = 8;
 const RELEASE_STEPS: i64 = 30;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Incident {
-    /// From the first sign to the last response.
+    /// The time from the first sign of trouble to the last response to it.
     pub period: [Timestamp; 2],
     /// The time that the headline is about. A long problem outlasts `period`.
     pub examined: [Timestamp; 2],
     /// When the first problem started.
     pub at: Timestamp,
-    /// The moment that shows it best.
+    /// The time of the worst sample, or the start of the incident if visitors were not affected.
     pub worst_at: Timestamp,
     /// An error if users were affected, and otherwise a warning.
     pub level: Level,
@@ -186,18 +186,17 @@ impl RecordedFacts<'_> {
     }
 }
 
-/// The episodes of one incident.
 struct Group<'a> {
     /// The problem that came first.
     first: &'a Episode,
-    /// All of them, the earliest first.
+    /// The problems and the episodes that are mentioned with them, the earliest first.
     episodes: Vec<&'a Episode>,
     /// The end of the last problem, unless that lasted very long.
     end: i64,
 }
 
 impl Group<'_> {
-    /// Returns the problems of this incident. One that started earlier has its own.
+    /// Returns the problems of this incident, without those that started in an earlier incident.
     fn problems(&self, step_s: i64) -> impl Iterator<Item = &Episode> {
         let episodes = self.episodes.iter().copied();
         episodes
@@ -228,8 +227,8 @@ impl Group<'_> {
 fn group_episodes<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Group<'a>> {
     let mut groups = group_problems(episodes, facts);
 
-    // Both are sorted by time, so one pass is enough. An episode stays relevant for as long as a
-    // later incident may mention it.
+    // Groups and episodes are sorted by time, so one pass is enough. An episode stays relevant for
+    // as long as a later incident may mention it.
     let mut upcoming = episodes.iter().peekable();
     let mut relevant = Vec::new();
     for group in &mut groups {

@@ -12,7 +12,7 @@ use crate::util::amount::plural;
 use crate::util::sort::Sort;
 use crate::util::text::{capitalize, clean};
 
-/// More droplets are counted instead of named.
+/// The most droplets that a phrase lists by name. For more, it gives only their number.
 pub const MAX_NAMES: usize = 3;
 
 /// A part of a sentence.
@@ -32,7 +32,7 @@ impl Phrase {
         Self { text, starts_with_name: true }
     }
 
-    /// Returns it as the start of a sentence.
+    /// Returns the phrase with a capital first letter, unless it starts with a name.
     pub fn sentence(&self) -> String {
         let text = if self.starts_with_name { self.text.clone() } else { capitalize(&self.text) };
         clean(&text).into_owned()
@@ -43,7 +43,7 @@ impl Phrase {
     }
 }
 
-/// Rounds to what the samples can tell.
+/// Formats a duration, rounded to minutes from 90 seconds on, because samples are not more exact.
 pub fn length(seconds: i64) -> String {
     match usize::try_from(seconds).unwrap_or(0) {
         seconds @ ..90 => plural(seconds.max(1), "second"),
@@ -101,7 +101,7 @@ pub fn percent(value: f64) -> String {
     }
 }
 
-/// Names a few droplets, and counts more.
+/// Lists the names of droplets, or gives their number if they are many or share a name.
 pub fn names(names: &[String]) -> Phrase {
     // A new clone can get the name of a deleted one.
     let are_distinct = names.iter().collect::<BTreeSet<_>>().len() == names.len();

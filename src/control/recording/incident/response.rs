@@ -20,7 +20,7 @@ impl Operations {
     }
 }
 
-/// The earliest first.
+/// The start and end of each operation of one kind, the earliest first.
 struct Periods(Vec<[i64; 2]>);
 
 impl Periods {
@@ -58,7 +58,7 @@ impl Periods {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
-    /// By dropscale.
+    /// dropscale removed the droplet.
     Removed,
     /// The droplet was deleted, and the recording does not show who did it.
     Deleted,
@@ -69,7 +69,7 @@ pub enum Fate {
 pub struct Departure<'a> {
     pub lane: &'a Lane,
     pub at: i64,
-    /// Otherwise, it happened in the gap before.
+    /// Whether `at` is exact. If not, the droplet left during the gap in the recording before `at`.
     pub is_time_known: bool,
     pub fate: Fate,
 }
@@ -106,7 +106,7 @@ impl<'a> Response<'a> {
         deletions.filter(|deletion| deletion.at >= start).count()
     }
 
-    /// Returns when each deleted suspect was first missed.
+    /// Returns the time of the first refresh without each deleted suspect, and the suspect's ID.
     pub fn deletions(&self) -> impl Iterator<Item = (i64, Option<u64>)> {
         let lanes = self
             .departures
@@ -164,7 +164,7 @@ pub fn taken_out_at_end<'a>(
     if errors.ending != Ending::Seen || group.rejected_releases().next().is_some() {
         return Vec::new();
     }
-    // One that left when they began is their cause.
+    // A droplet that left when the errors started may have caused them, so it does not count.
     let earliest = (errors.end - LAG_STEPS * facts.step_s).max(errors.start + facts.step_s);
     let period = [earliest, errors.end + facts.step_s];
 

@@ -3,11 +3,11 @@
 use super::{RELEASE_STEPS, RecordedFacts, usual_value};
 use crate::model::cluster::Metric;
 
-/// Requests have risen if they are this many times as many as before.
+/// The factor by which the request rate must grow to count as a rise in traffic.
 const RISE: f64 = 1.5;
 /// The most growth that counts as steady. Between this and `RISE`, a headline omits the traffic.
 const STEADY: f64 = 1.2;
-/// A level is the median of this many samples, so that a single low one makes no rise.
+/// How many samples form the median before a rise, so that one low sample does not fake a rise.
 const LEVEL_SAMPLES: usize = 3;
 
 pub struct Rise {

@@ -8,12 +8,12 @@ use crate::model::cluster::{Metric, Sample};
 pub struct Title<'a> {
     pub text: String,
     pub harm: Option<WorstSample>,
-    /// The episodes that it describes.
+    /// The episodes that the title describes.
     pub episodes: Vec<&'a Episode>,
     /// The slow responses that started in this incident.
     pub slow: Vec<&'a Episode>,
     pub first: &'a Episode,
-    /// Those episodes and the rest of the incident. A denial has to hold for all of it.
+    /// The time span of the whole incident. A headline only rules out a cause for all of this span.
     pub period: [i64; 2],
 }
 
@@ -65,7 +65,7 @@ fn about<'a>(metric: Metric, episodes: &[&'a Episode]) -> Vec<&'a Episode> {
     episodes.iter().copied().filter(|episode| episode.peak(metric).is_some()).collect()
 }
 
-/// Errors take precedence, unless only the slow responses are serious.
+/// Chooses the harm for the title: errors, unless only the slow responses are serious.
 fn main_harm(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<WorstSample> {
     let errors = about(Metric::Errors, episodes);
     let slow = about(Metric::ResponseTime, episodes);
@@ -114,7 +114,7 @@ fn describe_failure(facts: &RecordedFacts, episodes: &[&Episode]) -> String {
     }
 }
 
-/// Gives each droplet its own duration.
+/// Describes failed droplets, each with its own duration if the durations differ.
 fn failed_droplets(facts: &RecordedFacts, together: Phrase, episodes: &[&Episode]) -> String {
     let per_droplet = phrase::by_droplet(episodes);
     let first = &per_droplet[0];
