@@ -7,7 +7,7 @@ use crate::model::cluster::{LoadSample, Observation, Timing, elapsed};
 use crate::model::policy::rule::target::hidden_load;
 use crate::model::policy::{Decision, Policy, Rule, ScalingAction, Vote};
 
-/// A load this little above the target may not have asked for a droplet.
+/// The factor by which a load must exceed its target before an addition is certainly due.
 const TOLERANCE: f64 = 1.06;
 
 /// Means and metrics that add one droplet at a time need up to this many samples to react.

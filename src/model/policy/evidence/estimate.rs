@@ -116,7 +116,7 @@ impl LoadEstimate {
         self
     }
 
-    /// Starts from the live CPU usage, which is minutes ahead. That never takes back a warning.
+    /// Updates the estimate with the live CPU usage, which is newer. The level never falls.
     pub fn with_live_cpu(self, percent: f64) -> Self {
         if self.metric != Metric::Cpu || self.now <= 0.0 {
             return self;

@@ -29,8 +29,8 @@ pub(crate) struct RemainingLoad {
 }
 
 impl RemainingLoad {
-    /// Returns `None` without a load balancer or fresh data, and if none of these droplets serves,
-    /// or no other one.
+    /// Estimates the CPU usage without the `leaving` droplets. Returns `None` without a load
+    /// balancer or fresh data, or if none or all of the serving droplets leave.
     pub fn without(
         leaving: &[DropletId],
         observation: &Observation,

@@ -13,7 +13,7 @@ const SETTLING_STEPS: u32 = 5;
 pub(super) struct DropletWithJob {
     pub id: DropletId,
     pub percent: f64,
-    /// What its share of the requests needs of its processors.
+    /// The CPU usage that the droplet's share of the requests explains.
     pub requests_percent: f64,
 }
 
@@ -24,7 +24,7 @@ impl DropletWithJob {
 }
 
 pub(super) struct UnevenLoad<'a> {
-    /// The busiest comes last.
+    /// The droplets that are clearly busier than the others, the busiest last.
     pub with_jobs: Vec<DropletWithJob>,
     /// The other droplets whose CPU usage is known, and their mean.
     pub others: Vec<&'a Member>,
@@ -32,7 +32,7 @@ pub(super) struct UnevenLoad<'a> {
 }
 
 impl<'a> UnevenLoad<'a> {
-    /// Returns `None` if several droplets are full, because then the traffic is the likelier cause.
+    /// Finds the droplets with jobs. `None` if several are full, which suggests high traffic.
     pub fn find(observation: &'a Observation, policy: &Policy) -> Option<Self> {
         let with_usage = |member| Some((member, settled_usage(member, observation, policy)?));
         let mut usages: Vec<(&Member, f64)> =

@@ -12,7 +12,7 @@ use super::traffic::Traffic;
 use crate::model::cluster::DropletId;
 use crate::model::policy::evidence::diagnosis::{CLEARLY_MORE, Evidence, LoadDiagnosis};
 
-/// From this share of the capacity on, a small rise makes requests fail.
+/// The share of the capacity above which a small rise in traffic makes requests fail.
 const TIGHT_SHARE: f64 = 0.92;
 
 /// Traffic that was served well vouches for this multiple of itself, which only allows for noise.
@@ -32,13 +32,13 @@ pub(crate) enum Fit {
     /// The site has served as much, both in total and on each droplet.
     Proven,
     Untested,
-    /// It should fit, but visitors suffer already.
+    /// The traffic should fit, but visitors suffer already.
     Doubtful,
     Tight,
     Overloaded,
 }
 
-/// A rate is in requests per second, and a load is the rate of each droplet.
+/// How much traffic a cluster can take. A rate is in requests a second, and a load is per droplet.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct CapacityEstimate {
     pub traffic: Traffic,
@@ -46,7 +46,7 @@ pub(crate) struct CapacityEstimate {
     /// The highest rate at which visitors were fine.
     tested_rate: Option<f64>,
     tested_load: Option<f64>,
-    /// One of these two limits can be infinite.
+    /// The load at which a droplet is full. Either this or `shared_rate` can be infinite.
     full_load: f64,
     shared_rate: f64,
     load_source: CapacitySource,

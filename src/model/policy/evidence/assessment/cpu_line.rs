@@ -4,7 +4,7 @@
 use crate::model::cluster::quantile;
 use crate::util::sort::Sort;
 
-/// The slope only shows if busy times have this many times the load of quiet ones.
+/// The smallest ratio between busy and quiet loads from which a slope can be measured.
 const LEAST_GROWTH: f64 = 1.3;
 
 /// At most this share of the usage is taken to be independent of the load. A flatter line is more
@@ -56,7 +56,7 @@ impl CpuLine {
         Some(line)
     }
 
-    /// In doubt, all usage counts as that of the load, which errs on the safe side.
+    /// Returns the CPU usage per unit of load. Unknown idle usage counts as 0, to be safe.
     pub fn slope(self) -> f64 {
         (self.busy.percent - self.idle_percent.unwrap_or(0.0)) / self.busy.load
     }

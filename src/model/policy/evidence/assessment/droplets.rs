@@ -6,7 +6,7 @@ use crate::model::policy::Policy;
 use crate::model::policy::evidence::diagnosis::LoadDiagnosis;
 use crate::model::policy::evidence::uneven::UnevenLoad;
 
-/// A reading is a mean. For this many steps after a boot, it can include the time without requests.
+/// For how many steps after a boot a droplet's mean can still include time without requests.
 const IDLE_TRACE_STEPS: u32 = 8;
 
 impl Outliers {

@@ -18,12 +18,12 @@ const RECURRENCE_STEPS: u32 = 6;
 /// Errors are much worse if they are this many times as high as a known level, or this many points higher.
 const WORSE_FACTOR: f64 = 3.0;
 const WORSE_POINTS: f64 = 30.0;
-/// A level that the errors have reached within this time is known, so that wavering errors are no news.
+/// How long an error level is remembered, so that errors that fluctuate send no new alert.
 const KNOWN_LEVEL_PERIOD: Duration = Duration::from_secs(1800);
 /// The shortest time between an alarm and the news that the errors are worse.
 pub(crate) const NEWS_INTERVAL: Duration = Duration::from_secs(600);
 
-/// On a quiet site, this many errors in a row are enough, within this time.
+/// How many requests in a row must fail, and within what time, for lasting errors on a quiet site.
 const ERRORS_IN_A_ROW: f64 = 4.0;
 const QUIET_ERRORS_PERIOD: Duration = Duration::from_secs(3600);
 

@@ -7,10 +7,10 @@ use crate::model::policy::evidence::diagnosis::{Evidence, LoadDiagnosis, Trouble
 use crate::model::policy::evidence::estimate::SharedLoad;
 use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 
-/// Responses are slow from this multiple of their threshold on, even if that is usual.
+/// The multiple of its target or threshold at which even a usual response time is slow.
 const SLOW_FACTOR: f64 = 2.0;
 
-/// The variants are in the order of their severity.
+/// What visitors suffer from, with the most severe variant first.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Harm {
     /// No droplet is serving.
@@ -18,7 +18,7 @@ pub(crate) enum Harm {
     /// More requests fail than `warn_errors` allows.
     Errors {
         percent: f64,
-        /// Whether most of them got no response at all.
+        /// Whether most of the failed requests got no response at all.
         are_unanswered: bool,
     },
     Overloaded {
@@ -88,7 +88,7 @@ impl Harm {
         overload.or(of_responses)
     }
 
-    /// Returns true if it is an error, and not only a warning.
+    /// Returns true if the harm is reported as an error, and not only as a warning.
     pub fn is_severe(self) -> bool {
         matches!(self, Self::Down | Self::Errors { .. })
     }

@@ -96,7 +96,7 @@ impl Hold {
             Refusal::Cooldown { remaining }
             | Refusal::BackingOff { remaining, .. }
             | Refusal::Paused { remaining } => HoldEnd::At(now.checked_add(remaining).ok()?),
-            // These pass in a moment, or leave the marks true.
+            // These refusals end soon, or do not change the load at which scaling starts.
             Refusal::InFlight { .. }
             | Refusal::BeingCreated { .. }
             | Refusal::WouldOverload { .. }
@@ -107,7 +107,7 @@ impl Hold {
     }
 }
 
-/// Of equally long holds, the first counts.
+/// Returns the hold that lasts longest, and the first one in a tie.
 fn longest(holds: impl DoubleEndedIterator<Item = Hold>) -> Option<Hold> {
     holds.rev().max_by_key(|hold| match hold.end {
         HoldEnd::At(at) | HoldEnd::Latest(at) => (!hold.only_delays(), at),

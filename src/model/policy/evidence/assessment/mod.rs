@@ -43,12 +43,12 @@ pub(crate) struct Assessment {
     /// `None` without request counts, or if the droplets have been too idle to tell.
     pub capacity: Option<CapacityEstimate>,
     harm_of_responses: Option<Harm>,
-    /// For queue workers, full processors are normal.
+    /// Whether the cluster has a load balancer. Without one, full processors are normal.
     has_visitors: bool,
 }
 
 impl Assessment {
-    /// What it reads, whatever the policy scales by.
+    /// The metrics that an assessment needs, whatever the policy scales by.
     pub const METRICS: [Metric; 4] =
         [Metric::Cpu, Metric::Requests, Metric::Errors, Metric::ResponseTime];
 

@@ -12,7 +12,7 @@ use crate::model::policy::rule::forecast::SETTLED_AFTER;
 use crate::model::policy::rule::target::LOOKBACK_STEPS;
 use crate::model::policy::{Decision, Need, Refusal, Rule, ScalingAction, Vote};
 
-/// A search moves by this factor, which cannot skip the range in which a learned limit adds droplets.
+/// The step factor of the search for a mark. A larger one could skip over a learned limit.
 const STRIDE: f64 = 1.2;
 const MAX_STRIDES: usize = 16;
 
@@ -21,7 +21,7 @@ const REFINEMENTS: usize = 4;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Ruler {
-    /// `None` for the requests per second of the whole cluster.
+    /// The metric of the scale, or `None` for the requests per second of the whole cluster.
     pub metric: Option<Metric>,
     pub now: f64,
     pub removal: Side,
@@ -31,12 +31,12 @@ pub(crate) struct Ruler {
 /// What it takes to change the number of droplets in one direction.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Side {
-    /// `None` if no load would lead to the change.
+    /// The value at which the change starts, or `None` if no load would lead to it.
     pub mark: Option<f64>,
     /// For how long the load has to be beyond the mark.
     pub patience: Duration,
     pub hold: Option<Hold>,
-    /// What other metrics still have to do.
+    /// The conditions that other metrics must meet before the change can happen.
     pub conditions: Vec<Condition>,
 }
 

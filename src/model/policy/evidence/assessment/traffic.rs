@@ -17,7 +17,7 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// Returns `None` without a fresh count of all requests.
+    /// Reads the current and the peak rate. Returns `None` without a fresh count of all requests.
     pub(super) fn read(evidence: Evidence<'_>) -> Option<Self> {
         let observation = evidence.observation;
         let requests = observation.requests.samples().iter().copied();

@@ -18,7 +18,7 @@ use crate::model::policy::evidence::diagnosis::{Evidence, Past};
 use crate::model::policy::rule::stepwise;
 use crate::model::policy::{Decision, decide_after};
 
-/// The median of this many samples counts, so that the answer does not follow their noise.
+/// How many recent samples a simulation starts from. Their median evens out noise.
 const REFERENCE_SAMPLES: usize = 5;
 
 /// Returns true if more requests raise a metric in proportion.
@@ -94,7 +94,7 @@ impl WhatIf<'_> {
         shifts.take(REFERENCE_SAMPLES).collect()
     }
 
-    /// Only the work of the requests grows, and not that of a job or of an idle droplet.
+    /// Returns what `rate` would add to a droplet's value. Jobs and idle usage do not grow.
     fn shift(&self, metric: Metric, sample: &LoadSample, rate: f64) -> Option<f64> {
         let Evidence { observation, past, .. } = self.evidence;
         let rate_then = rate_at(sample.at, self.evidence).filter(|rate| *rate > 0.0)?;

@@ -69,7 +69,7 @@ pub struct Adjustment {
 }
 
 impl LoadDiagnosis {
-    /// Lets a metric with a trial keep its clone until that is judged, and then ask for none.
+    /// Makes a metric keep its trial clone until that is judged, and ask for none if it failed.
     pub fn hold_for_trials(&self, needs: &mut [Need], current: usize) {
         for need in needs {
             if let Some(droplets) = self.need_during_trial(need, current) {
@@ -95,7 +95,7 @@ impl LoadDiagnosis {
         Some(self.ask(Basis::VisitorTrial, &[], current).unwrap_or(0).max(current))
     }
 
-    /// Returns the count instead of the one that the rules have `asked` for.
+    /// Returns the droplet count that the rules have `asked` for, corrected by the diagnosis.
     pub fn adjust(&self, asked: usize, rules: &[Rule], current: usize) -> usize {
         let Some(Adjustment { droplets, basis }) = self.adjustment(rules, current) else {
             return asked;
@@ -248,7 +248,7 @@ impl LoadDiagnosis {
     }
 }
 
-/// Returns the highest count of these, and of equal ones the first.
+/// Returns the basis with the highest count, and the first one in a tie.
 fn highest<const N: usize>(
     bases: [Basis; N],
     count: impl Fn(Basis) -> Option<usize>,

@@ -36,7 +36,7 @@ pub(crate) enum Topic {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Floor {
     pub droplets: usize,
-    /// `None` if the tag of a command keeps them.
+    /// The evidence that needs the droplets, or `None` if the tag of a command keeps them.
     pub basis: Option<Basis>,
 }
 
@@ -210,7 +210,7 @@ impl LoadDiagnosis {
         is_reason.then_some(adjustment)
     }
 
-    /// A backup that holds nothing back is not worth a word until it has lasted.
+    /// Returns false for a small difference between droplets, or a brief job such as a backup.
     fn is_spread_notable(&self) -> bool {
         self.busiest().is_none_or(|busiest| match busiest.burden {
             Burden::Extra => busiest.is_notable(),
@@ -239,7 +239,7 @@ impl Busiest {
         self.burden == (Burden::Own { are_others_idle: true }) && self.is_base() && self.is_lasting
     }
 
-    /// Returns how many droplets are only there, or about to be, for this one.
+    /// Returns how many current or planned droplets only the busiest droplet needs.
     pub fn extra_droplets(&self, decision: &Decision) -> usize {
         let needed = needed_now(&decision.rules, decision.current).unwrap_or(decision.current);
         let planned = decision.current.max(decision.desired);

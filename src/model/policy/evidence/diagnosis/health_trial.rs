@@ -15,7 +15,7 @@ use crate::model::policy::{Reason, Refusal, Rule, Vote};
 /// Below this share of the processors, a clone that fails as well shows that more would not help.
 const LOW_SHARE: f64 = 0.5;
 
-/// The start of a longer failure may be older than the results that are read.
+/// The longest failure whose start is known. Older health results may not have been read.
 const KNOWN_FAILURE: Duration = Duration::from_secs(80 * 60);
 
 #[derive(Debug, Clone)]
@@ -38,7 +38,7 @@ impl HealthTrial {
         }
 
         let step = match newest_clone_of_failure(evidence) {
-            // It proves the health check.
+            // A healthy new clone proves that the health check works.
             Some(clone) if clone.health == Health::Healthy => return None,
             Some(clone) if clone.health == Health::Unknown => {
                 TrialStep::Running { name: clone.droplet.name.clone() }
@@ -74,7 +74,7 @@ impl HealthTrial {
 
 fn after_failure_of(clone: &Member, evidence: Evidence<'_>) -> TrialStep {
     let Evidence { observation, spec, .. } = evidence;
-    // It may be all that serves once it passes again, so it stays even if there is no other room.
+    // A clone that has passed before may be the only one to recover, so the trial keeps it.
     if clone.has_passed_check() {
         return TrialStep::Due;
     }
@@ -85,7 +85,7 @@ fn after_failure_of(clone: &Member, evidence: Evidence<'_>) -> TrialStep {
         return TrialStep::Failed { id: clone.droplet.id, name: clone.droplet.name.clone() };
     }
 
-    // A person or another rule has added it, so it stays.
+    // A person or another rule has added the clone, so it stays.
     match TrialStep::next(failure_start(evidence), evidence) {
         TrialStep::Due => {
             let judged_at = clone.droplet.created_at + spec.timing.health_known();
@@ -122,7 +122,7 @@ enum Load {
     Moderate,
 }
 
-/// Returns `None` if the droplets may be overloaded, which a silent one can hide.
+/// Classifies the load. `None` if the droplets may be overloaded, or if one has no recent data.
 fn classify_load(evidence: Evidence<'_>) -> Option<Load> {
     let policy = evidence.policy;
     let mut metrics = policy.processor_metrics();

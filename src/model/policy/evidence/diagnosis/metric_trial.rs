@@ -9,7 +9,7 @@ use super::{Evidence, mean};
 use crate::model::cluster::{LoadSample, Member, Metric, Motive, Role, ScalingRecord};
 use crate::model::policy::rule::stepwise;
 
-/// If the requests have grown by this factor, the trial has shown nothing.
+/// The growth in requests at which a trial is inconclusive, so that another clone may be tried.
 const GROWN_TRAFFIC: f64 = 1.1;
 
 #[derive(Debug, Clone)]
@@ -32,7 +32,7 @@ impl MetricTrial {
             .collect()
     }
 
-    /// Returns true if its clone did not help, and is the one that a removal would take.
+    /// Returns true if the tried clone did not help, and is the one that a removal would take.
     pub(super) fn can_end(&self) -> bool {
         self.is_next_to_remove
     }
@@ -77,7 +77,7 @@ impl<'a> TriedClone<'a> {
             return None;
         };
 
-        // Its first samples have to be among those that are read.
+        // The clone can only be judged while its first samples are still among those that are read.
         let oldest = observation.at - evidence.policy.metrics_step * 40;
         let is_current = record.at >= since.unwrap_or(oldest).max(oldest);
         let is_working = clone.serves() || clone.is_pending();

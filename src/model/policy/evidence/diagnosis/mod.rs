@@ -69,7 +69,6 @@ use crate::model::policy::{Decision, Policy, ScalingAction};
 /// What is known about the past besides the [`Observation`], which is released and cannot grow.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Past<'a> {
-    /// The samples of each droplet.
     pub droplets: &'a BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     /// The scaling records, the newest last.
     pub records: &'a [ScalingRecord],
@@ -96,14 +95,14 @@ impl Past<'_> {
         self.unanswered_share(at) > 0.5
     }
 
-    /// A release and the ruler add newer steps, which are taken to be like the last one.
+    /// Returns the share of errors that got no response, from the last known step up to `at`.
     pub(super) fn unanswered_share(&self, at: Timestamp) -> f64 {
         let known = self.unanswered_shares.partition_point(|share| share.at <= at);
         self.unanswered_shares[..known].last().map_or(0.0, |share| share.value)
     }
 }
 
-/// What the load means, in the one word that matters most.
+/// The main cause of the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum LoadSource {
@@ -130,14 +129,14 @@ pub(crate) struct LoadDiagnosis {
     pub visitors: Visitors,
     pub only_droplet: Option<OnlyDroplet>,
     pub spread: Spread,
-    /// For each metric that only varies by noise.
+    /// The steady load of each metric that only varies by noise.
     steady: BTreeMap<Metric, Steady>,
     pub outage: Option<Outage>,
     pub lost_traffic: Option<LostTraffic>,
     pub errored_balancer: Option<LoadBalancer>,
     pub health_trial: Option<HealthTrial>,
     pub metric_trials: Vec<MetricTrial>,
-    /// During a series, a low load does not mean that a droplet is spare.
+    /// The hold of a running series, during which a low load does not mean that a droplet is spare.
     pub series_hold: Option<SeriesHold>,
 }
 
@@ -148,7 +147,7 @@ pub(crate) struct Evidence<'a> {
     pub spec: &'a ClusterSpec,
     pub policy: &'a Policy,
     pub past: Past<'a>,
-    /// `scale_on_errors = false`.
+    /// Whether `scale_on_errors` is turned off.
     pub ignores_errors: bool,
 }
 

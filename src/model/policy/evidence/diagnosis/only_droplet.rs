@@ -6,7 +6,7 @@ use super::{Evidence, processor_share};
 use crate::model::cluster::{DropletId, Member, Metric};
 use crate::model::policy::evidence::levels::CROWDED_SHARE;
 
-/// The full droplet and its clone.
+/// The most droplets for a suspected backup: the full droplet and one clone to compare it with.
 pub const MOST_DROPLETS: usize = 2;
 
 /// Above this share of its processors, the clone shows that the work comes with the requests.

@@ -66,7 +66,7 @@ impl Outage {
         None
     }
 
-    /// Judges the time from one sample until the next, or until now.
+    /// Returns the outage that a gap in the samples shows, from `last_at` until `end`.
     fn of_silence(last_at: Timestamp, end: Timestamp, evidence: Evidence<'_>) -> Option<Self> {
         let Evidence { observation, spec, policy, .. } = evidence;
         if elapsed(last_at, end) <= spec.timing.longest_sample_delay() {
@@ -147,7 +147,8 @@ impl LostTraffic {
         self.outage.is_silent
     }
 
-    /// Returns true if what an earlier fall had left has fallen too.
+    /// Returns true if the traffic has fallen again since `earlier`, or this fall is over an hour
+    /// later.
     pub fn is_further_fall(&self, earlier: &Self) -> bool {
         let left = earlier.outage.rate;
         let is_deeper = left >= LEAST_RATE && self.outage.rate < left * FALLEN_SHARE;

@@ -17,8 +17,8 @@ const MAX_GAP: Duration = Duration::from_secs(2 * 3600);
 /// An addition is judged by this many samples.
 pub const JUDGED_STEPS: usize = 2;
 
-/// New droplets have to bring this part of what they would if they were all that is missing. Fewer
-/// requests make any droplet a little better, even if the cause is elsewhere.
+/// The share of their ideal effect that new droplets must have to count as helpful. Fewer requests
+/// make any droplet a little better, even if the cause is elsewhere.
 pub const LEAST_EFFECT: f64 = 0.4;
 
 /// Returns true if a value has fallen enough, with new droplets that get this share of the requests.
@@ -45,7 +45,7 @@ pub enum TrialStep {
 }
 
 impl TrialStep {
-    /// Returns whether the next trial is due. Those before the start of the trouble don't count.
+    /// Returns whether the next trial is due. Trials from before the trouble don't count.
     pub(super) fn next(trouble_since: Option<Timestamp>, evidence: Evidence<'_>) -> Self {
         let Evidence { observation, policy, past, .. } = evidence;
         let failures = past.records.iter().rev().filter(|record| {

@@ -28,7 +28,7 @@ const RELIEF_MEMORY: Duration = Duration::from_secs(6 * 3600);
 /// A difference counts once it shows in this many samples.
 const SAMPLES: usize = 3;
 
-/// Shares of a droplet's processors.
+/// The usage levels by which droplets are compared, as shares of a droplet's processors.
 const NO_WORK_SHARE: f64 = 0.05;
 const IDLE_SHARE: f64 = 0.15;
 const LITTLE_WORK_SHARE: f64 = 0.3;
@@ -57,7 +57,6 @@ pub(crate) fn cap_load_averages(loads: &mut [f64]) {
 
 #[derive(Debug, Clone)]
 pub enum Spread {
-    /// Nothing shows a difference.
     Even,
     Busiest(Busiest),
     Uneven(Uneven),
@@ -129,7 +128,7 @@ pub struct Busiest {
     pub role: Role,
     pub burden: Burden,
     pub metric: Metric,
-    /// Its newest value, and the median of the others.
+    /// The newest value of the busiest droplet. `others_value` is the median of the others.
     pub value: f64,
     pub others_value: f64,
     pub is_lasting: bool,
@@ -140,9 +139,10 @@ pub struct Busiest {
     loads: Vec<Loads>,
     /// How many of `loads` an addition is based on. A steady load needs more, to rule out chance.
     deciding_samples: usize,
-    /// The factor that a removal allows for noise.
+    /// The factor by which a removal overestimates the load, to leave room for noise.
     reserve: f64,
-    /// Whether the droplet was busier than the others before it became full.
+    /// Whether the droplet was busier than the others before it became full, or clones were
+    /// recently added for a busy droplet.
     may_hide_extra_work: bool,
 }
 
@@ -179,12 +179,12 @@ impl Busiest {
         processor_share(self.metric, self.value - self.others_value) >= NOTABLE_EXCESS
     }
 
-    /// Returns true if more clones would not take any of its work.
+    /// Returns true if more clones would not take any work from the busiest droplet.
     pub fn is_beyond_help(&self) -> bool {
         self.burden != Burden::Extra && !self.is_only_named
     }
 
-    /// Returns how many droplets, up to `most`, would relieve it if it is overloaded.
+    /// Returns how many droplets, up to `most`, would relieve the busiest one if it is overloaded.
     pub fn droplets_for_relief(&self, current: usize, most: usize) -> Option<usize> {
         let share_among = |droplets| {
             let loads = last(&self.loads, self.deciding_samples).iter();
@@ -206,7 +206,7 @@ impl Busiest {
         self.droplets_for(&self.loads, current, planned)
     }
 
-    /// Like [`Self::droplets_to_keep`], for its own load, and without the patience of scaling down.
+    /// Like [`Self::droplets_to_keep`], but only for the busiest droplet's newest samples.
     pub fn droplets_needed(&self, current: usize) -> usize {
         self.droplets_for(last(&self.loads, self.deciding_samples), current, None)
     }
@@ -222,11 +222,11 @@ impl Busiest {
             return current;
         }
         if is_full_anyway || (others_share <= NO_WORK_SHARE && share >= SHARE_AFTER_REMOVAL) {
-            // Alone, it would get a clone again.
+            // If the busiest droplet were left alone, its usage would add a clone again.
             return current.min(2);
         }
 
-        // It weighs more in the mean of fewer droplets, which must not bring a clone back.
+        // The busiest droplet weighs more in a mean of fewer, which must not add a clone again.
         let planned_share = planned.map_or(1.0, |mean| processor_share(self.metric, mean));
         let fits = |loads: &Loads, droplets| {
             loads.busiest_among(droplets) * self.reserve <= SHARE_AFTER_REMOVAL
@@ -247,7 +247,7 @@ struct Comparison<'a> {
     evidence: Evidence<'a>,
     metric: Metric,
     samples: Vec<&'a LoadSample>,
-    /// At least two, the oldest first.
+    /// The droplets that are compared: at least two, the oldest first.
     droplets: Vec<Measured<'a>>,
     newest_at: Timestamp,
 }

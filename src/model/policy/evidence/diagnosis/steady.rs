@@ -28,7 +28,7 @@ const MAX_NOISE_SHARE: f64 = 0.08;
 /// Noise explains up to this many of its standard deviations.
 const DEVIATIONS: f64 = 4.0;
 
-/// The load of all droplets together.
+/// A total load of the cluster that only varies by noise.
 #[derive(Debug, Clone, Copy)]
 pub struct Steady {
     work: f64,
@@ -90,7 +90,6 @@ impl Steady {
         Some(Self { work, tolerance, reserve: 1.0 + margin })
     }
 
-    /// The factor by which a removal allows the load to be higher.
     pub fn reserve(&self) -> f64 {
         self.reserve
     }
@@ -112,7 +111,7 @@ impl Steady {
             && self.work - self.tolerance <= limit * current as f64
     }
 
-    /// Returns the droplets with which noise will not bring one back.
+    /// Returns how many droplets must stay so that noise does not add one again.
     pub fn droplets_to_keep(&self, need: &Need) -> usize {
         round_up(self.work * self.reserve / need.ceiling())
     }

@@ -65,7 +65,7 @@ pub struct Backfire {
     pub error_share: f64,
     /// The count to return to, if the droplets were only tried.
     pub undone_at: Option<usize>,
-    /// Whether the traffic for which they came has gone. The hold would then only keep the errors.
+    /// Whether the traffic that needed the droplets has gone, so keeping them only prolongs errors.
     pub has_traffic_fallen: bool,
 }
 
@@ -151,7 +151,7 @@ fn have_errors_jumped(
     is_quick || (is_within_share && after.p95_ms() <= before.p95_ms().map(|ms| ms * CLEARLY_MORE))
 }
 
-/// Returns the droplets that seem to work, but at least those that were not just tried.
+/// Returns the count without the droplets that seem to fail. Only recent trials are undone.
 fn count_without_trials(
     record: &ScalingRecord,
     after: &TrafficStep,

@@ -9,7 +9,7 @@ use crate::model::cluster::{Motive, ScalingRecord, elapsed, last};
 
 const HALF_HOUR_STEPS: usize = 15;
 
-/// A site has collapsed above the first share of errors, and is as good as down at the second.
+/// The error share above which a site has collapsed, and the one at which it counts as down.
 const COLLAPSED_SHARE: f64 = 0.5;
 const TOTAL_SHARE: f64 = 0.9;
 

@@ -40,7 +40,7 @@ pub(super) struct Addition<'a> {
 }
 
 impl<'a> Addition<'a> {
-    /// Returns the additions of the trouble, the newest last.
+    /// Returns the additions that were made during the trouble, the newest last.
     pub fn find_all(trouble: &'a Trouble, timeline: &'a Timeline<'_>) -> Vec<Self> {
         let start = timeline.steps[trouble.first].at;
         // A decision comes up to two steps after its sample.
@@ -63,7 +63,7 @@ impl<'a> Addition<'a> {
         additions
     }
 
-    /// Returns `None` if the droplets have gone again without ever serving.
+    /// Reads the addition of a record. `None` if its droplets were removed without ever serving.
     fn new(
         record: &'a ScalingRecord,
         known_droplets: Option<f64>,
@@ -101,8 +101,8 @@ impl<'a> Addition<'a> {
         !self.after.is_empty()
     }
 
-    /// Returns the effect in the newest of its samples. A good one counts at once, because visitors
-    /// are waiting, but only the last can show that there is none.
+    /// Returns the effect of the addition in its newest sample. An improvement counts at once,
+    /// because visitors are waiting, but a lack of one only counts after `JUDGED_STEPS`.
     pub fn effect(&self) -> Effect {
         let Some(newest) = self.after.last() else { return Effect::Unknown };
         match self.effect_in(newest) {

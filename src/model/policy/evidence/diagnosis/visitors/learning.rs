@@ -19,7 +19,7 @@ const ENDING_STEPS: u32 = 4;
 /// With a long timeout, a queue fills for this many steps until its first requests fail.
 const QUEUEING_STEPS: usize = 3;
 
-/// The good steps that show how the trouble has ended.
+/// How many good steps after the trouble are used to judge how it ended.
 const STEPS_AFTER: usize = 4;
 
 /// Above this share of usual errors, a droplet may be failing all the time.
@@ -68,7 +68,7 @@ struct Ending {
     rate: f64,
     /// The load that this rate would have put on the droplets from the start of the trouble.
     demanded_load: f64,
-    /// The load that it would have put on the droplets before the last addition, which were still too few.
+    /// The load that `rate` would have put on the droplets before the last addition.
     last_bad_load: f64,
     load_after: f64,
 }
@@ -141,8 +141,8 @@ impl Ending {
             && percent * self.last_bad_load >= FULL_PERCENT / 2.0
     }
 
-    /// Overloaded droplets get slow, fail their check, or at least serve as much as before. Quick
-    /// errors in place of responses are something else.
+    /// Returns true if the droplets got slow, failed their check, or served as much as before.
+    /// Quick errors in place of responses have another cause.
     fn looks_like_overload(&self, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
         let is_slow = |step: &TrafficStep| trouble.is_slow(step, timeline.target_ms());
         let fine = self.load_after.max(load_before(trouble, timeline).unwrap_or(0.0));
@@ -214,7 +214,6 @@ pub(super) fn load_of_failed_removal(trouble: &Trouble, timeline: &Timeline<'_>)
     (load >= LEAST_LOAD).then_some(load)
 }
 
-/// What one period of trouble says about the limit.
 pub(super) struct ObservedLimit {
     pub load: f64,
     pub certainty: Certainty,

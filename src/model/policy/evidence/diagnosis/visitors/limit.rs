@@ -59,8 +59,8 @@ impl Limit {
         }
     }
 
-    /// In a backtest, no failing request confirms the limit or adds droplets far above it. So it
-    /// counts as confirmed, and higher traffic is answered step by step.
+    /// Creates the limit for a backtest, which has no failing requests to learn from. The limit
+    /// therefore counts as confirmed, and higher traffic adds droplets step by step.
     pub fn for_backtest(
         learned: &LearnedLimit,
         observation: &Observation,
@@ -100,7 +100,7 @@ impl Limit {
         self.probe.map_or(planned, |probe| probe.fewest_droplets.min(planned))
     }
 
-    /// Returns the droplets to keep without a probe. Unknown requests are not few, so they keep all.
+    /// Returns the droplets to keep without a probe, which is all if the request rate is unknown.
     pub fn planned_droplets(&self, current: usize) -> usize {
         self.rate.map_or(current, |rate| round_up(rate / self.planned_load()))
     }
@@ -134,7 +134,7 @@ pub(super) fn highest_rate(period: Duration, timeline: &Timeline<'_>) -> Option<
     recent.filter(|step| !step.is_in_trouble).map(|step| step.rate).reduce(f64::max)
 }
 
-/// Extends a limit in its last day if it has been keeping droplets. Only its tag knows it by then.
+/// Extends a limit that is about to expire, if it is still needed and was not just assumed.
 fn renew(mut limit: LearnedLimit, timeline: &Timeline<'_>) -> LearnedLimit {
     let Evidence { observation, policy, .. } = timeline.evidence;
     let is_due =

@@ -91,7 +91,7 @@ pub struct Visitors {
     pub has_load_risen: bool,
     /// The most requests per second that the whole cluster has served without trouble.
     pub highest_good_rate: Option<f64>,
-    /// Like `known_good_load`, but one sample since the last trouble is enough.
+    /// Like `known_good_load`, but a single good sample since the last trouble is enough proof.
     pub highest_good_load: Option<f64>,
     /// The requests per second beyond which more droplets did not help, now or in the last hours.
     pub shared_limit: Option<f64>,
@@ -260,7 +260,7 @@ pub(super) fn are_visitors_fine(evidence: Evidence<'_>) -> Option<bool> {
 /// The responses of up to twelve hours, and the periods of trouble in them.
 struct Timeline<'a> {
     evidence: Evidence<'a>,
-    /// The oldest first, like the periods of trouble.
+    /// The steps of the metrics, the oldest first. `troubles` has the same order.
     steps: Vec<TrafficStep>,
     troubles: Vec<Trouble>,
     /// When the size of the clones last changed. Earlier loads do not apply to the new size.
@@ -282,7 +282,7 @@ impl<'a> Timeline<'a> {
         self.evidence.policy.targets.get(&Metric::ResponseTime).copied()
     }
 
-    /// Returns true if a person may have ended the trouble. A target still counts.
+    /// Returns true if a person may have ended the trouble, and no target is being missed.
     fn is_outdated(&self, trouble: &Trouble) -> bool {
         let misses_target = self.newest().is_some_and(|step| step.misses(self.target_ms()));
         !misses_target && person::awaits_sample(trouble, self)
@@ -307,7 +307,7 @@ impl<'a> Timeline<'a> {
         self.steps.last().filter(|step| self.age(step) <= max_age)
     }
 
-    /// Returns the last trouble, unless so much time has passed that the next would be another one.
+    /// Returns the last period of trouble, unless it is over or its last bad sample is too old.
     fn present_trouble(&self) -> Option<&Trouble> {
         let trouble = self.troubles.last().filter(|trouble| !trouble.is_over)?;
         let Evidence { observation, spec, policy, .. } = self.evidence;

@@ -10,8 +10,8 @@ use super::{MEMORY, Timeline};
 use crate::model::cluster::LearnedLimit;
 use crate::model::policy::rule::target::round_up;
 
-/// Droplets that answer every request are at most just full, so one step only goes to this share of
-/// their load. The known-good load may be far lower.
+/// The share of the current load that an addition aims for if responses are only slow. Such
+/// droplets are barely full, and the known-good load may be far lower.
 const SHARE_OF_SLOW_LOAD: f64 = 0.75;
 
 #[derive(Debug, Clone, Copy)]

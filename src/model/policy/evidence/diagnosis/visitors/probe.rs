@@ -29,7 +29,7 @@ const SETTLING_STEPS: u32 = 2;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Probe {
-    /// The fewest droplets that its next removal may leave.
+    /// The fewest droplets that the probe's next removal may leave.
     pub fewest_droplets: usize,
 }
 

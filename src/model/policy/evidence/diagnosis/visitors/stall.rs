@@ -7,14 +7,14 @@ use super::{Evidence, Timeline};
 use crate::model::cluster::{Member, last, quantile};
 use crate::model::policy::evidence::diagnosis::processor_share;
 
-/// The work for each response has fallen if it is below this share of that before.
+/// The share of its earlier CPU usage below which a response suggests a stall.
 const FALLEN_WORK: f64 = 0.86;
 
 /// How many samples are compared, from before the trouble and from now.
 const STEPS_BEFORE: usize = 5;
 const STEPS_NOW: usize = 2;
 
-/// The shares of the processors of all droplets together.
+/// The processor usage of all droplets together, where 1 is one full droplet.
 #[derive(Clone, Copy)]
 struct ProcessorUse {
     total: f64,

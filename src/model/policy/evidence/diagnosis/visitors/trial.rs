@@ -9,16 +9,16 @@ use super::{HOUR, Timeline};
 use crate::model::cluster::{Member, Metric, Motive, ScalingRecord, elapsed};
 use crate::model::policy::rule::target::round_up;
 
-/// The bad samples that a trial waits for. Most stalls end sooner by themselves.
+/// How many bad samples a trial waits for. Most stalls end sooner by themselves.
 const PATIENCE_STEPS: usize = 4;
 
-/// A target for the response time asks for droplets, so only chance has to be ruled out.
+/// How many bad samples a trial waits for if the response time misses its target.
 const PATIENCE_STEPS_WITH_TARGET: usize = 2;
 
 /// After this many trials that did not help, the trouble only gets another if requests queue and fail.
 const MAX_USELESS_TRIALS: usize = 2;
 
-/// Each count includes the droplets that fail their check.
+/// The state of trying clones against trouble. Each count includes unhealthy droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VisitorTrial {
     /// One clone is tried.
@@ -40,7 +40,7 @@ pub enum VisitorTrial {
 pub enum Halt {
     /// The last clone that was added for this trouble did not end it.
     DidNotHelp,
-    /// None was added for this trouble, because one was useless shortly before.
+    /// No clone was added for this trouble, because one was useless shortly before.
     TriedEarlier,
     /// The cluster has grown as far as it may without more successful requests.
     AtCeiling,

@@ -36,7 +36,7 @@ const SLOW_STEPS: usize = 3;
 const MIN_USUAL_STEPS: usize = 3;
 const MAX_USUAL_STEPS: usize = RESPONSE_STEPS as usize / 2;
 
-/// Medians of hours move slowly, so they are calculated once in this many steps.
+/// How many steps pass between two calculations of the usual values, which change slowly.
 const USUAL_REFRESH_STEPS: u32 = 15;
 
 /// Trouble that shows within this many steps after a removal may be its result.
@@ -53,7 +53,7 @@ pub(super) struct Trouble {
     /// The indexes of the first and the last bad step of the trouble.
     pub first: usize,
     pub last: usize,
-    /// For a collapse, this can be before the oldest step.
+    /// When the trouble started. For a collapse, this can be before the oldest step.
     pub started_at: Timestamp,
     /// What was wrong in the last bad step.
     pub symptom: TroubleSign,
@@ -62,7 +62,7 @@ pub(super) struct Trouble {
     pub is_over: bool,
     /// Whether a good step has followed at once when a person took a droplet out or removed it.
     pub is_ended_by_person: bool,
-    /// The droplets that served before it, including any that were just being removed.
+    /// The droplets that served before the trouble, including any that were being removed.
     pub droplets_before: Option<f64>,
     pub removal: Option<Removal>,
 }
@@ -70,7 +70,7 @@ pub(super) struct Trouble {
 /// What autoscaling has removed right before the trouble.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Removal {
-    /// The index of the last step before it.
+    /// The index of the last step before the removal.
     pub step_before: usize,
     pub droplets: usize,
 }
@@ -177,7 +177,7 @@ impl Calm {
         }
     }
 
-    /// Stands in for good steps that are no longer read, with the most errors that they may have had.
+    /// Returns a lenient baseline for a collapse whose preceding good steps are no longer read.
     fn before_collapse() -> Self {
         let usual = Usual { error_share: MAX_GOOD_ERROR_SHARE, errors: 0.0, p95_ms: None };
         Self { usual: Some(usual), ..Self::default() }

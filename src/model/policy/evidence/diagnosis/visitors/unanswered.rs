@@ -6,7 +6,7 @@ use super::step::TrafficStep;
 use super::trouble::Trouble;
 use crate::model::cluster::Responses;
 
-/// No crawler takes away this share of the successes within so few steps.
+/// The share of successes whose loss within `SUDDEN_STEPS` a crawler cannot explain.
 const SUDDEN_LOSS: f64 = 0.4;
 const SUDDEN_STEPS: usize = 3;
 
