@@ -6,10 +6,11 @@ use super::target::round_up;
 use crate::model::cluster::{Observation, Scope, elapsed};
 use crate::model::policy::{CLEARLY_MORE, Need, Policy};
 
-/// Fewer requests per second come and go by chance, and explain little of the load.
+/// The lowest request rate that can explain the load. Less traffic comes and goes by chance.
 const LEAST_RATE: f64 = 1.0;
 
-/// Returns the droplets which that step needs, or `None` if the need already rests on it.
+/// Returns the droplets needed by the newest step that all sources have reported, or `None` if
+/// `need` is already based on that step.
 pub(crate) fn droplets_to_keep(
     need: &Need,
     observation: &Observation,

@@ -27,12 +27,12 @@ use crate::model::policy::{
     Surge, Vote, forecast,
 };
 
-/// With the fast path, the load removes no droplet until the newest clone has this age.
-/// DigitalOcean's samples lag, so until then they may not show the surge that it was added for.
+/// How long a new clone blocks removals for a low load if the fast path is on. DigitalOcean's
+/// samples lag, so at first they may not show the surge that the clone was added for.
 const SURGE_HOLD: Duration = Duration::from_secs(10 * 60);
 
-/// The load removes no droplet for this long after a person has added one, who may need it to start
-/// a series. With a short cooldown, it is at most [`MANUAL_HOLD_COOLDOWNS`] of them.
+/// How long a manual addition blocks removals for a low load, so that a user can start a series.
+/// The hold lasts at most [`MANUAL_HOLD_COOLDOWNS`] cooldowns.
 const MANUAL_HOLD: Duration = Duration::from_secs(10 * 60);
 const MANUAL_HOLD_COOLDOWNS: u32 = 5;
 
@@ -250,7 +250,7 @@ fn step_by_thresholds(
     Recommendation { action, desired, reason }
 }
 
-/// What the fast path asks for, if that is more.
+/// Returns the recommendation of the fast path, if it needs more droplets than `other`.
 fn recommend_by_surge(
     other: &Recommendation,
     observation: &Observation,
@@ -427,7 +427,7 @@ fn metrics_where(rules: &[Rule], condition: impl Fn(&Rule) -> bool) -> Vec<Metri
     rules.iter().filter(|rule| condition(rule)).map(|rule| rule.metric).collect()
 }
 
-/// Tells droplets whose first samples are still to come from those that should have sent some.
+/// Explains missing data, either as samples that are still expected or as overdue ones.
 fn explain_missing_data(
     metrics: Vec<Metric>,
     observation: &Observation,
@@ -595,7 +595,7 @@ fn wait_for_places(desired: usize, observation: &Observation) -> Option<Refusal>
     Some(Refusal::BeingCreated { droplets })
 }
 
-/// Returns true if the clones that are being created will bring every threshold back.
+/// Returns true if no scale-up threshold will be crossed once the pending clones serve.
 fn is_relief_coming(rules: &[Rule], reason: &Reason, observation: &Observation) -> bool {
     let Reason::Busy { metrics } = reason else { return false };
     let mut busy = rules.iter().filter(|rule| metrics.contains(&rule.metric));
@@ -615,7 +615,7 @@ pub(crate) fn refusals_down(
         found.push(Refusal::UpOnly);
     }
 
-    // They may never serve, so no working droplet leaves in their place.
+    // Unconfirmed clones may never serve, so no working droplet is removed in their place.
     let droplets: Vec<String> =
         observation.unconfirmed().map(|it| it.droplet.name.clone()).collect();
     if !droplets.is_empty() && !is_replacement {
@@ -651,7 +651,7 @@ pub(crate) fn refusals_down(
     found
 }
 
-/// Returns true if a removal only takes back the clone that has tried the health check.
+/// Returns true if a removal only deletes a trial clone that has never passed the health check.
 fn ends_trial(reason: &Reason, observation: &Observation, spec: &ClusterSpec) -> bool {
     let Reason::Unhealthy { droplet, .. } = reason else { return false };
     let clone = observation.member(*droplet);

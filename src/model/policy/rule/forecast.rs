@@ -25,19 +25,18 @@ const HOUR_S: i64 = 3600;
 /// How many hours and how many days the forecast looks back.
 const HOURS: i64 = 7 * 24;
 const DAYS: i64 = 14;
-/// The weight of this time of day. Most traffic follows the day more than the hour, so 14 days
-/// count as much as all other hours.
+/// The weight of a moment at the same time of day. Most traffic follows the day more than the hour,
+/// so the 14 days count about as much as all other hours.
 const DAY_WEIGHT: f64 = 12.0;
 
 /// How far back the droplets' metrics are used.
 const LOOKBACK: Duration = Duration::from_secs(90 * 60);
-/// A moment is compared with this time before it, which contains every hourly job once.
+/// The period whose mean a moment is compared with. An hour contains every hourly job once.
 const HOUR_BEFORE: Duration = Duration::from_secs(60 * 60);
-/// A droplet that is added now serves within this time. If droplets are created slowly, it takes
-/// longer.
+/// The shortest time that the forecast assumes until a new droplet serves.
 const UNTIL_SERVING: Duration = Duration::from_secs(6 * 60);
-/// What a reaction takes besides the creation. An addition covers the highest work of that long, up
-/// to when the droplet serves.
+/// The time that scaling up takes besides creating the droplet. An addition is planned for the
+/// highest work in a period of this length, which ends when the droplet serves.
 const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
 /// A droplet that is needed again within this time is not removed: keeping it costs less than a new
 /// one.
@@ -46,24 +45,24 @@ pub(crate) const BEFORE_REMOVAL: Duration = Duration::from_secs(16 * 60);
 /// hardly known.
 const AGREEMENT: Duration = Duration::from_secs(6 * 60);
 const AGREEMENT_IF_UNKNOWN: Duration = Duration::from_secs(8 * 60);
-/// Samples that must agree are this far apart. With short steps, a forecast from each of them would
-/// take too long.
+/// The interval between the samples that must agree on a change. With short steps, a forecast from
+/// every sample would take too long.
 const SAMPLE_SPACING: Duration = Duration::from_secs(2 * 60);
 
-/// The share of similar moments that an addition covers, and a removal.
+/// The share of similar past moments that must fit after an addition, and after a removal.
 const COVERED: f64 = 0.9;
 const COVERED_AFTER_REMOVAL: f64 = 0.95;
-/// Keeps one-off events out of the forecast.
+/// How often a change must have occurred to count as usual. This rules out one-off events.
 pub(crate) const MIN_OCCURRENCES: usize = 3;
-/// With fewer earlier moments, the plain target counts as well.
+/// How many earlier moments the forecast needs to be fully trusted over the plain target.
 const ENOUGH_MOMENTS: f64 = 24.0;
 
-/// Known moments may exceed the target by half, but are planned for [`BUSY_PERCENT`] at most. The
-/// rest is room for what the forecast misses.
+/// The factor by which predictable load may exceed the target. CPU usage is planned for
+/// [`BUSY_PERCENT`] at most, which leaves room for what the forecast misses.
 const PEAK_ALLOWANCE: f64 = 1.5;
-/// A metric may be off by this share of its target.
+/// The measurement error that is assumed for a metric, as a share of its target.
 const NOISE: f64 = 0.05;
-/// Requests explain up to this multiple of their usual work.
+/// The multiple of their usual work that requests can explain. The rest counts as a job.
 const REQUEST_ALLOWANCE: f64 = 1.05;
 
 /// The smallest rise over the previous hour's mean that can count as a spike.
@@ -71,22 +70,22 @@ const MIN_SPIKE_RISE: f64 = 0.2;
 /// Droplets are added only if they are needed by this margin, so that noise changes little. A plan
 /// for 80% CPU tolerates 85%.
 pub(crate) const TOLERANCE: f64 = 0.06;
-/// Nothing is removed until the newest clone is this old.
+/// The age that the newest clone must reach before a full forecast removes a droplet.
 pub(crate) const SETTLED_AFTER: Duration = Duration::from_secs(16 * 60);
 
-/// What is expected to be needed.
+/// The number of droplets that past traffic suggests will be needed soon.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Forecast {
     /// When a droplet that is added now will serve.
     pub at: Timestamp,
-    /// How long that takes.
+    /// How long it takes until a droplet that is added now serves.
     #[serde(skip)]
     pub within: Duration,
-    /// The number of droplets needed then. More than there are only if that is certain enough.
+    /// The number of droplets needed at `at`. It only exceeds the current count for a confirmed rise.
     pub droplets: usize,
-    /// The work now, in droplets that are as busy as they may be.
+    /// The current work, as the number of droplets that it would fill to the planned load.
     pub work: f64,
-    /// How much the work may grow until then, as a share.
+    /// The share by which the work may grow until `at`.
     pub growth: f64,
     /// False if too little is known about moments like this one, so that the plain target counts.
     pub is_usual: bool,
@@ -100,7 +99,7 @@ pub(crate) fn can_be_forecast(metric: Metric) -> bool {
     !stepwise::applies_to(metric) && metric.own_kind().is_none()
 }
 
-/// Returns the mean that known moments are planned for.
+/// Returns the mean that droplets are planned for while the load is predictable.
 pub(crate) fn planned_limit(metric: Metric, target: f64) -> f64 {
     if metric == Metric::Cpu {
         (target * PEAK_ALLOWANCE).min(BUSY_PERCENT).max(target)
@@ -179,9 +178,8 @@ fn forecast_window(observation: &Observation, past: &PastRequests) -> RangeInclu
     steps_until_serving - reaction_steps..=steps_until_serving
 }
 
-/// The work during one step, in droplets that are as busy as they may be.
+/// The work during one step, as the number of droplets that it would fill to the planned load.
 struct WorkLevel {
-    /// The number of the step.
     step: i64,
     value: f64,
     /// The value minus and plus its margin of error.
@@ -189,13 +187,13 @@ struct WorkLevel {
     high: f64,
     /// What the requests do not explain, such as an hourly job.
     unexplained: f64,
-    /// The factor by which a surprise gets more droplets than the work.
+    /// The factor by which the work is multiplied during an unexpected spike.
     reserve: f64,
 }
 
 impl WorkLevel {
-    /// Returns the droplets that are needed, as far as the past can be trusted. Surprises get the
-    /// target.
+    /// Returns the droplets that are needed: by the forecast as far as it is trusted, and otherwise
+    /// by the plain target.
     fn needed(&self, work: f64, expected: Expectation) -> f64 {
         work.max(expected.work) * expected.trust + work * self.reserve * (1.0 - expected.trust)
     }
@@ -205,7 +203,7 @@ impl WorkLevel {
 #[derive(Clone, Copy)]
 struct Expectation {
     work: f64,
-    /// How far the past can be trusted about it: 1 if completely.
+    /// How far the expected work can be trusted, from 0 (not at all) to 1 (completely).
     trust: f64,
 }
 
@@ -233,7 +231,7 @@ impl WorkSample {
         }
     }
 
-    /// Returns the work beside the requests, if this sample can tell what they cost.
+    /// Returns the work and the request rate, if this sample can show what a request costs.
     fn work(&self, target: f64) -> Option<Work> {
         let rate = self.rate?;
         if self.is_saturated() || rate <= 0.0 {
@@ -300,11 +298,10 @@ impl WorkSample {
     }
 }
 
-/// The recent work of the cluster.
 struct RecentLoad {
     /// Oldest first. Never empty.
     levels: Vec<WorkLevel>,
-    /// How much work a request per second is.
+    /// The work that one request per second causes.
     per_request: f64,
     is_cost_guessed: bool,
 }
@@ -405,9 +402,9 @@ impl RecentLoad {
 struct PastRequests {
     step_s: i64,
     first: i64,
-    /// `NaN` if unknown.
+    /// The requests per second of each step, or `NaN` if unknown.
     rates: Vec<f64>,
-    /// The known rates before each step, and after the last one.
+    /// The total of the known rates before each step, and after the last one.
     totals: Vec<RunningTotal>,
     moments: Vec<Moment>,
 }
@@ -433,7 +430,7 @@ impl Moment {
 
 /// How the work went on after an earlier moment.
 struct Case {
-    /// How much higher its jump was than the present one. Near 0, the two moments are alike.
+    /// How much more the work had jumped at that moment than now. Near 0, the two are alike.
     extra_jump: f64,
     rise: f64,
     weight: f64,
@@ -478,7 +475,7 @@ impl PastRequests {
         self.rates.get(index).copied().filter(|rate| !rate.is_nan())
     }
 
-    /// Returns true if the requests of a step may only be later than the droplets' samples.
+    /// Returns true if the request count of a step is missing, but may still arrive.
     fn is_awaited(&self, step: i64) -> bool {
         let end = self.rates.len();
         (end..end + Timing::LONGEST_DELAY_STEPS as usize - 1).contains(&count(step - self.first))
@@ -565,7 +562,7 @@ impl PastRequests {
         cases
     }
 
-    /// Returns false right after a change.
+    /// Returns false while a clone is new, or if the request count of the last step is overdue.
     fn may_remove(&self, last: &WorkLevel, observation: &Observation) -> bool {
         let is_new = |created_at: Timestamp| elapsed(created_at, observation.at) < SETTLED_AFTER;
         let mut members =
@@ -638,7 +635,7 @@ fn count(steps: i64) -> usize {
     usize::try_from(steps).unwrap_or(0)
 }
 
-/// Traffic varies with the square root of its size. An idle cluster stays calm.
+/// Returns the scale of random changes in the work, which grows with its square root.
 fn spread(work: f64) -> f64 {
     (work.max(0.0) + 0.1).sqrt()
 }

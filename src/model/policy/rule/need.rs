@@ -8,7 +8,7 @@ use crate::model::cluster::Metric;
 use crate::model::policy::{Decision, Need};
 
 impl Need {
-    /// Returns true if the droplets share its load, so that their number can be calculated.
+    /// Returns true if the droplets share the metric's load, so their number can be calculated.
     pub(crate) fn is_shared(&self) -> bool {
         !stepwise::applies_to(self.metric)
     }
@@ -37,7 +37,7 @@ impl Need {
         self.expected(decision).unwrap_or(self.value) < self.target
     }
 
-    /// Returns the droplets for the newest sample alone: without peaks, growth or patience.
+    /// Returns the droplets that the newest sample needs, ignoring peaks, growth and delays.
     pub(crate) fn plain_count(&self) -> usize {
         if let Some(forecast) = self.forecast {
             return round_up(forecast.work);

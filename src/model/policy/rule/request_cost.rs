@@ -7,10 +7,10 @@
 use crate::model::cluster::median;
 use crate::model::policy::evidence::levels::IDLE_PERCENT;
 
-/// Fewer requests per second may be the smaller part of a droplet's work.
+/// The request rate below which background work may outweigh the work for requests.
 pub(crate) const LEAST_RATE: f64 = 1.0;
 
-/// The work follows the requests from this correlation on, in at least this many samples.
+/// The lowest correlation, and the fewest samples, that show that the work follows the requests.
 const LEAST_CORRELATION: f64 = 0.7;
 const LEAST_SAMPLES: usize = 10;
 
@@ -38,8 +38,8 @@ impl Work {
         self.processor_percent.is_some() && !self.is_idle() && self.rate < LEAST_RATE
     }
 
-    /// Returns the work of a request, if a quiet droplet is taken to have [`LEAST_RATE`], and to spend
-    /// no more on that than an idle one.
+    /// Returns a low estimate of the work of a request. A quiet droplet is assumed to get at least
+    /// [`LEAST_RATE`] requests a second, and to be no busier than an idle one.
     fn cautious_cost(&self) -> f64 {
         match self.processor_percent {
             Some(percent) if self.is_idle() || self.may_be_other_work() => {
@@ -59,7 +59,7 @@ pub(crate) enum RequestCost {
     Guessed(f64),
 }
 
-/// Returns `None` without any sample.
+/// Estimates the work that one request per second causes. Returns `None` without samples.
 pub(crate) fn estimate(samples: &[Work]) -> Option<RequestCost> {
     let whole_cost = median(samples.iter().map(|work| work.total / work.rate))?;
     let rough_cost = median(samples.iter().map(Work::cautious_cost))?;

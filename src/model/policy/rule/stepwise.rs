@@ -17,7 +17,7 @@ pub(crate) const HELPED: f64 = 0.05;
 /// The metric must be below this share of its target before a droplet is removed because of it.
 const CALM: f64 = 0.5;
 
-/// The periods before and after a change that are compared.
+/// The length of the periods before and after an addition whose means are compared.
 const COMPARED: Duration = Duration::from_secs(6 * 60);
 
 /// The need of a metric that has no say in the number of droplets. The highest need counts, so this
@@ -86,7 +86,6 @@ fn is_calm(mean: &Estimate, target: f64) -> bool {
     mean.value + mean.margin < target * CALM
 }
 
-/// What the samples of a metric ask for.
 enum StepwiseAdvice {
     Add,
     Keep,
@@ -127,7 +126,8 @@ fn choose_step(
     if was_calm { StepwiseAdvice::Remove } else { StepwiseAdvice::Keep }
 }
 
-/// Clones for a custom metric are not on trial, and would pile up.
+/// Returns true if a useless addition may be repeated. For a custom metric it never may, because
+/// those clones are not rolled back and would pile up.
 fn is_time_to_retry(
     added_at: Timestamp,
     last: &LoadSample,

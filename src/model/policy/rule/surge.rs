@@ -7,14 +7,13 @@ use super::target::round_up;
 use crate::model::cluster::{LiveCpu, LiveLoad};
 use crate::model::policy::evidence::levels::{NEVER_IDLE_PERCENT, OVERLOADED_PERCENT};
 
-/// The cluster's CPU usage must be above this in both periods. The ordinary rule plans well below
-/// it.
+/// The mean CPU usage that both live periods must exceed to trigger the fast path.
 const TRIGGER_PERCENT: f64 = OVERLOADED_PERCENT;
 
 /// The CPU usage that the added droplets lead to.
 const GOAL_PERCENT: f64 = 75.0;
 
-/// The periods in [`LiveCpu::percent`].
+/// The indexes of the two periods in [`LiveCpu::percent`].
 const PREVIOUS: usize = 0;
 const LATEST: usize = 1;
 

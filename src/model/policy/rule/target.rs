@@ -20,7 +20,7 @@ use crate::util::sort::Sort;
 /// The period that decisions are based on.
 const LOOKBACK: Duration = Duration::from_secs(90 * 60);
 
-/// How many steps of the API's metrics have to be fetched for that.
+/// How many steps of the API's metrics cover the 90 minutes that decisions are based on.
 pub const LOOKBACK_STEPS: u32 = 45;
 
 /// The period over which changes are compared. It always contains a job that runs every hour.
@@ -192,8 +192,7 @@ pub fn droplets_at_target(
     Some(value * serving * hidden_load(metric, value) / target)
 }
 
-/// The load of a saturated cluster cannot be measured, so it is estimated as a multiple of the
-/// measured one.
+/// Returns the factor for the load that full CPUs hide, which is 1 if they are not full.
 pub(crate) fn hidden_load(metric: Metric, value: f64) -> f64 {
     if is_saturated(metric, value) { HIDDEN_LOAD } else { 1.0 }
 }
@@ -253,7 +252,7 @@ impl PastLoad {
     fn new(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Self {
         let loads: Vec<Load> = history.iter().filter_map(|sample| load(sample, metric)).collect();
         let reaction_time = policy.paced(REACTION_TIME);
-        // A queue is the room for peaks itself.
+        // A queue absorbs peaks by itself, so it needs no spare droplets for them.
         let is_queue = metric.own_kind() == Some(OwnKind::Total);
         let changes = if is_queue {
             vec![None; loads.len()]
@@ -271,8 +270,7 @@ impl PastLoad {
         (peak > total * PEAK_ALLOWANCE).then_some(peak)
     }
 
-    /// The number of droplets needed after each step that ended since `start`, and the end of the
-    /// step.
+    /// Returns the droplets needed in each step since `start`, with the time of the step.
     fn counts(
         &self,
         start: Timestamp,
@@ -289,8 +287,7 @@ impl PastLoad {
         })
     }
 
-    /// The root mean square of the changes within the reaction time, up to the load with this
-    /// index.
+    /// Returns the root mean square of the recent changes, up to the load at index `last`.
     fn usual_change(&self, last: usize) -> f64 {
         let at = self.loads[last].at;
         let first = self.loads.partition_point(|load| elapsed(load.at, at) >= self.change_window);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::model::cluster::{ClusterSpec, Observation, Problem, elapsed, format_duration};
 use crate::model::policy::{Decision, LoadDiagnosis, Policy, Reason, ScalingAction, decide_after};
 
-/// Most stalls end within this time.
+/// How long the load must stay low before a removal while a source is unknown.
 const HOLD: Duration = Duration::from_secs(30 * 60);
 
 impl Decision {
