@@ -12,7 +12,7 @@ use crate::model::policy::refusal::titles;
 use crate::model::policy::{Decision, Reason, Refusal, ScalingAction, Vote};
 use crate::util::text::{fit, fit_name};
 
-/// What a line of 80 columns leaves after `1000 → 1000: `.
+/// The width left for the cause in a line of 80 columns, after `1000 → 1000: `.
 const CAUSE_WIDTH: usize = 67;
 
 pub(crate) const NAME_WIDTH: usize = 24;
@@ -70,8 +70,8 @@ impl Decision {
         self.cause(None, &format)
     }
 
-    /// With the observation, the cause can be a change of the traffic, or a droplet that has
-    /// stopped serving.
+    /// Explains the decision. With an observation, the cause can also be a change of the traffic,
+    /// or a droplet that has stopped serving.
     pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
         let cause = match observation.and_then(|it| self.loss_to_make_up_for(it)) {
             Some(loss) => self.explain_loss(loss),
@@ -174,7 +174,7 @@ impl Decision {
         first_fitting([format!("{lost}, {effect}"), lost])
     }
 
-    /// Like its `Display`, with the cause that the observation shows.
+    /// Describes the decision like `Display` does, with the cause that the observation shows.
     #[doc(hidden)]
     pub fn describe(&self, observation: &Observation) -> String {
         self.sentence(&self.explain(Some(observation)))

@@ -277,8 +277,8 @@ impl Need {
         with_target(&format!(", needs {}", plural(needed_by_sample, "droplet")))
     }
 
-    /// Explains a count that stays while the value is only expected. If that value is high, nobody
-    /// wonders why no droplet is removed.
+    /// Explains an unchanged count by the value that is expected after a recent scaling, if that
+    /// value is too high for a removal.
     fn explain_expected_load(&self, decision: &Decision) -> Option<String> {
         let value = self.expected(decision)?;
         if value < self.limit() {

@@ -32,7 +32,7 @@ impl fmt::Display for HoldCause {
 }
 
 impl Floor {
-    /// Returns `None` for evidence that only brakes an addition or ends a trial.
+    /// Says why the droplets are needed. `None` if the evidence only limits or undoes an addition.
     pub fn describe(self) -> Option<&'static str> {
         let Some(basis) = self.basis else { return Some("kept for a command") };
         Some(match basis {

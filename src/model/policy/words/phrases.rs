@@ -19,7 +19,7 @@ impl fmt::Display for ScalingAction {
 }
 
 impl Rule {
-    /// Says what an unknown vote lacks, unless it is the data of some droplets.
+    /// Says why a metric cannot be judged. `None` if the cause is droplets without data.
     pub(crate) fn explain_unknown(&self) -> Option<&'static str> {
         if self.known > 0 && self.known >= self.serving {
             Some("waiting for more samples")

@@ -119,7 +119,7 @@ impl RemainingLoad {
         None
     }
 
-    /// Describes it in a clause without a capital letter or full stop.
+    /// Describes the remaining load in a clause without a full stop.
     pub fn describe(&self) -> String {
         self.to_string()
     }

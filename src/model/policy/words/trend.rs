@@ -3,10 +3,10 @@
 use crate::model::cluster::{Observation, last};
 use crate::model::policy::{Need, ScalingAction};
 
-/// The samples that are compared: half an hour of the API's.
+/// How many samples are compared, which is about half an hour of the API's metrics.
 const SAMPLES: usize = 16;
 
-/// A smaller change may be noise.
+/// The smallest factor that counts as a rise or a fall. A smaller change may be noise.
 const MIN_FACTOR: f64 = 1.1;
 
 #[derive(Clone, Copy)]

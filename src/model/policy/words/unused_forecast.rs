@@ -16,7 +16,7 @@ pub(crate) enum UnusedForecast {
 }
 
 impl UnusedForecast {
-    /// Returns `None` if the forecast is in use, or off.
+    /// Returns why the forecast is not used, or `None` if it is in use or turned off.
     pub fn find(decision: &Decision, observation: &Observation, policy: &Policy) -> Option<Self> {
         if policy.forecast == ForecastMode::Off || decision.any_forecast().is_some() {
             return None;
