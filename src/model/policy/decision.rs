@@ -43,7 +43,7 @@ pub enum Vote {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Rule {
     pub metric: Metric,
-    /// Its mean over the serving droplets, if known.
+    /// The mean of the metric over the serving droplets, if known.
     pub value: Option<f64>,
     /// The margin of error of `value`: 0 unless only a sample of the droplets is read.
     pub margin: f64,
@@ -51,9 +51,9 @@ pub struct Rule {
     pub at: Option<Timestamp>,
     /// How many serving droplets have a fresh reading.
     pub known: usize,
-    /// How many serving droplets should have one: all, or those in the sample.
+    /// How many serving droplets should have a reading: all, or those in the sample.
     pub serving: usize,
-    /// The target, if the metric has one. Then it has no thresholds.
+    /// The target of the metric, if any. A metric with a target has no thresholds.
     pub target: Option<f64>,
     /// How many droplets the target needs, if known.
     pub need: Option<Need>,
@@ -72,8 +72,7 @@ pub struct Rule {
 pub struct Projected {
     /// The expected mean.
     pub value: f64,
-    /// Returns true if it is so close to the scale-up threshold that the removal would soon be
-    /// undone.
+    /// Whether the mean is so close to the scale-up threshold that the removal would soon be undone.
     pub too_busy: bool,
 }
 
@@ -82,9 +81,9 @@ pub struct Projected {
 pub struct Need {
     pub metric: Metric,
     pub target: f64,
-    /// Its mean in the newest sample.
+    /// The mean of the metric in the newest sample.
     pub value: f64,
-    /// The value that peaks are expected to reach, if the room for them decides.
+    /// The value that peaks are expected to reach, if they need more droplets than the mean.
     pub peak: Option<f64>,
     /// The mean number of droplets that served during the newest sample.
     pub serving: f64,
@@ -97,7 +96,7 @@ pub struct Need {
     pub droplets: usize,
     /// The most droplets that were needed recently. Scaling down stops there.
     pub recent: usize,
-    /// When they were needed.
+    /// The time of the sample that needed `recent` droplets.
     pub recent_at: Timestamp,
     /// False if droplets did not send their data.
     pub is_complete: bool,
@@ -138,7 +137,7 @@ pub enum Reason {
     /// Only some metrics have crossed their scale-down thresholds.
     NotAllCalm {
         calm: Vec<Metric>,
-        /// Metrics that have not.
+        /// The metrics that have not crossed their scale-down thresholds.
         others: Vec<Metric>,
     },
     /// What the most demanding metric needs to stay at its target.
@@ -147,12 +146,12 @@ pub enum Reason {
     },
     /// More droplets are usually needed at this time of the week.
     Forecast {
-        /// How many, and when.
+        /// How many droplets are expected to be needed, and when.
         forecast: Forecast,
     },
     /// Live samples show that the CPUs are full.
     Surge {
-        /// What they ask for.
+        /// The live CPU usage, and the number of droplets that it needs.
         surge: Surge,
     },
     /// Fewer droplets are serving than the minimum.
@@ -190,7 +189,7 @@ pub enum Reason {
     NoneServing,
     /// Nothing can be decided without the load balancer.
     NoLoadBalancer {
-        /// Why there is none.
+        /// Why the load balancer cannot be used.
         problem: Problem,
     },
 }
@@ -218,7 +217,7 @@ pub struct Decision {
     /// Everything that prevents the wanted action, the most important first.
     #[serde(rename = "stopped_by")]
     pub blocked_by: Vec<Refusal>,
-    /// Each metric with a threshold.
+    /// Each metric that has a target or a threshold, compared with it.
     pub rules: Vec<Rule>,
     /// How many droplets are usually needed soon, if the forecast is on or in advise mode.
     pub forecast: Option<Forecast>,

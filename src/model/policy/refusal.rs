@@ -126,7 +126,7 @@ pub enum Refusal {
     /// A reboot or a rolling command would take out droplets that the minimum needs.
     #[error("{}", none_to_spare(droplets, *min))]
     NoneToSpare { droplets: String, min: usize },
-    /// Nothing tells when a clone has finished its jobs.
+    /// No drain command is set, so it is unknown when a clone has finished its jobs.
     #[error(
         "without `clone.drain`, removing a clone could interrupt its jobs: set it in the \
          configuration"
@@ -306,7 +306,7 @@ impl Refusal {
         )
     }
 
-    /// Returns true if waiting is enough.
+    /// Returns true if the refusal is expected to end without a user's help.
     pub(crate) fn is_temporary(&self) -> bool {
         matches!(
             self,
@@ -319,7 +319,7 @@ impl Refusal {
         )
     }
 
-    /// Names the droplets that take up room although they get no work, if it is for lack of room.
+    /// For a refusal about a lack of room, names the droplets that take up room but get no work.
     pub(crate) fn describe_leavers(&self, observation: &Observation) -> Option<String> {
         let lacks_room = matches!(
             self,
@@ -349,7 +349,7 @@ impl Refusal {
         }
     }
 
-    /// Returns its text, with the remedies as values.
+    /// Returns the text of the refusal, with the remedies as values.
     pub(crate) fn message(&self) -> Advice {
         match self {
             Self::NoneToSpare { droplets, min } => none_to_spare(droplets, *min),
@@ -357,7 +357,7 @@ impl Refusal {
         }
     }
 
-    /// Describes it, with the droplets that are its cause.
+    /// Describes the refusal, and names the droplets that cause it.
     pub(crate) fn explain(&self, observation: &Observation) -> String {
         self.explanation(observation).to_string()
     }
@@ -408,7 +408,7 @@ impl Refusal {
         }
     }
 
-    /// Returns why autoscaling risks no further clone beside additions that are stuck.
+    /// Returns the refusal to add another clone while earlier additions are stuck.
     pub(crate) fn of_stuck_additions(observation: &Observation) -> Option<Self> {
         if observation.limit_beside_stuck_additions() != Some(0) {
             return None;
@@ -476,7 +476,7 @@ fn none_to_spare(droplets: &str, min: usize) -> Advice {
     advice
 }
 
-/// With fewer droplets, it still has room for a part of an addition.
+/// Describes the load balancer's limit, which an addition can exceed before the list is full.
 fn balancer_limit(count: usize) -> String {
     if count < MAX_MEMBERS_BY_ID {
         return format!("can list only {MAX_MEMBERS_BY_ID} droplets by ID");

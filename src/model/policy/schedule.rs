@@ -30,11 +30,11 @@ pub struct Schedule {
 /// Limits for a period.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScheduleEntry {
-    /// When they apply.
+    /// The period in which these limits apply.
     pub period: SchedulePeriod,
-    /// The minimum. If missing, the one that would apply otherwise.
+    /// The minimum number of droplets. `None` keeps the one that would apply otherwise.
     pub min: Option<usize>,
-    /// The maximum. If missing, the one that would apply otherwise.
+    /// The maximum number of droplets. `None` keeps the one that would apply otherwise.
     pub max: Option<usize>,
 }
 
@@ -42,7 +42,7 @@ pub struct ScheduleEntry {
 pub enum SchedulePeriod {
     /// From a time of certain weekdays until the next weekly entry starts, even on another day.
     Weekly {
-        /// The weekdays on which it starts.
+        /// The weekdays on which the period starts.
         days: Vec<Weekday>,
         time: Time,
     },
@@ -110,7 +110,7 @@ impl Schedule {
 }
 
 impl Policy {
-    /// Returns the limits of an entry. What it leaves out is taken from these limits.
+    /// Returns the limits of an entry, and takes those that it does not set from `limits`.
     fn limits_with(entry: &ScheduleEntry, limits: Limits) -> Limits {
         Limits { min: entry.min.unwrap_or(limits.min), max: entry.max.unwrap_or(limits.max) }
     }

@@ -19,7 +19,7 @@ pub enum ScalingMode {
     #[default]
     Auto,
     UpOnly,
-    /// Only report what it would do.
+    /// Only report what autoscaling would do.
     Advise,
 }
 
@@ -27,14 +27,14 @@ pub enum ScalingMode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ForecastMode {
-    /// Ignore it.
+    /// Ignore the forecast.
     #[default]
     Off,
-    /// Report it, but don't act on it.
+    /// Report the forecast, but don't act on it.
     Advise,
     /// Start droplets before they are needed.
     On,
-    /// Also remove them according to the forecast.
+    /// Both add and remove droplets according to the forecast.
     Full,
 }
 
@@ -99,15 +99,15 @@ pub struct ReleasePolicy {
     /// By how many percentage points the new droplets' server errors may rise. Like each limit,
     /// `None` if it is off.
     pub error_rise: Option<f64>,
-    /// The percentage of server errors that only a repair may have.
+    /// The percentage of server errors at which a version is rejected, unless it halves them.
     pub max_errors: Option<f64>,
     /// By how many percentage points the new droplets' client errors may rise.
     pub client_error_rise: Option<f64>,
     /// By which factor response times may rise.
     pub slowdown: Option<f64>,
-    /// With fewer requests, a version is not checked.
+    /// How many requests the canary must answer for its version to count as checked.
     pub min_requests: Option<f64>,
-    /// How long a version may stay suspicious.
+    /// How many minutes a version may stay suspicious before it is rejected.
     pub doubt_minutes: Option<f64>,
 }
 

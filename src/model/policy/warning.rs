@@ -22,7 +22,7 @@ pub(crate) enum WarningKind {
     SetAside,
     Paused,
     EarlierFailure,
-    /// The claim has no figures, so another claim is another warning.
+    /// A warning without figures, which is identified by the text of its claim.
     Fixed,
 }
 
