@@ -64,7 +64,7 @@ fn a_clone_that_does_not_lower_the_memory_leaves_again_but_no_other_in_its_place
     assert_eq!(story.desired(), 4);
 }
 
-/// The only droplet has crashed, and a clone was tried.
+/// Returns a cluster whose only droplet has crashed, after a trial clone was added.
 fn with_trial_clone() -> Story {
     let story = Story::new(1).fine(30, 30.0).with_failing(0).with_samples(3, 30.0, 1.0, 100.0);
     assert_eq!(story.decision().wanted, ScalingAction::Up);

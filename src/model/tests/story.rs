@@ -25,7 +25,7 @@ pub struct Story {
     pub observation: Observation,
     /// The CPU usage in percent that a successful request per second causes.
     pub cpu_per_request: f64,
-    /// What the base droplet has besides its requests.
+    /// The CPU usage in percent that a job adds on the base droplet.
     pub base_job_percent: f64,
     pub memory_percent: f64,
     pub spec: ClusterSpec,
@@ -85,12 +85,12 @@ impl Story {
         self.with_samples(samples, rate, 0.0, 100.0)
     }
 
-    /// Requests wait in a queue, and this share of them fails.
+    /// Adds samples in which requests wait in a queue, and `error_share` of them fail.
     pub fn overloaded(self, samples: usize, rate: f64, error_share: f64) -> Self {
         self.with_samples(samples, rate, error_share, 5000.0)
     }
 
-    /// This share of the requests fails at once, and the droplets have little to do.
+    /// Adds samples in which `error_share` of the requests fail at once, at a low CPU usage.
     pub fn stalled(mut self, samples: usize, rate: f64, error_share: f64) -> Self {
         let usual = self.cpu_per_request;
         self.cpu_per_request *= 0.3;
@@ -161,7 +161,7 @@ impl Story {
         self
     }
 
-    /// Carries out what autoscaling decides, which has to be this count.
+    /// Asserts that autoscaling wants this many droplets, and scales to that count.
     #[track_caller]
     pub fn scales_to(self, droplets: usize) -> Self {
         assert_eq!(self.desired(), droplets, "{}", self.cause());

@@ -11,7 +11,7 @@ fn known_good() -> Story {
     story
 }
 
-/// The same after a surge to 186 requests a second has shown that each takes 50.
+/// The `known_good` cluster after a surge to 186 requests a second has shown a limit of 50 each.
 fn after_one_overload() -> Story {
     known_good().overloaded(1, 186.0, 36.0 / 186.0).scales_to(5).fine(12, 186.0)
 }
@@ -437,7 +437,7 @@ fn errors_that_follow_the_number_of_droplets_teach_no_limit_unless_requests_wait
     assert!(removal_and_return(0.01, 100.0).is_some());
 }
 
-/// Errors have begun with the two clones that a rush has bought.
+/// Returns a cluster whose errors started when two clones were added for a rush.
 fn after_harmful_clones() -> Story {
     let story = Story::new(3).fine(30, 170.0).fine(2, 270.0).scales_to(5);
     story.with_samples(4, 270.0, 0.4, 100.0)
@@ -462,16 +462,16 @@ fn no_clone_is_tried_for_errors_from_before_a_removal() {
     assert!(confirmed.diagnosis().visitors.trial.is_some());
 }
 
-/// This is accepted, because one sample of quick errors is just what a database's short stall looks like, and a
-/// false limit is billed for a day. If the droplets were too few, each repetition fails one more sample.
+/// The removal may be repeated, because one sample of quick errors looks like a database's short
+/// stall, and a false limit is billed for a day. Each repetition may fail one more sample.
 #[test]
 fn a_removal_is_repeated_if_its_overload_only_shows_as_quick_errors_in_one_sample() {
     let story = Story::new(4).fine(30, 160.0).scales_to(3).with_samples(1, 160.0, 0.4, 100.0);
     assert_eq!(story.scales_to(4).fine(20, 160.0).desired(), 3);
 }
 
-/// This is accepted, because a locked database looks the same: all requests time out, at a rate that used to be
-/// fine. An application that has collapsed at such a rate may therefore fail for a long time.
+/// A collapse at a rate that used to be fine looks like a locked database, so it only gets single
+/// clones. The application may therefore fail for a long time.
 #[test]
 fn a_collapse_that_the_rate_does_not_explain_gets_one_clone_at_a_time() {
     let collapsed = |story: Story, samples| story.overloaded(samples, 220.0, 0.97);
