@@ -147,7 +147,7 @@ fn status_says_why_nothing_scales_down_during_a_series() {
     let (_, status, _) = with_settings(&api, thresholds, &["status"]);
     let recommendation = status["recommendation"].as_str().unwrap();
     assert!(
-        recommendation.starts_with("no change: nothing scales down during a series"),
+        recommendation.starts_with("no change: nothing scales down while a command works"),
         "{status}"
     );
     assert_eq!(with_settings(&api, thresholds, &["auto"]).0, 0);

@@ -230,7 +230,9 @@ async fn a_scale_down_that_was_decided_before_the_series_is_refused() {
     hold_for(&bench, 300);
 
     let state = bench.controller().run(removal, Arc::new(|_| {}), std::future::pending()).await;
-    assert!(matches!(state.outcome, Some(Outcome::Refused(text)) if text.contains("series")));
+    assert!(
+        matches!(state.outcome, Some(Outcome::Refused(text)) if text.contains("nothing scales down"))
+    );
     assert_eq!(bench.count(), 3);
     assert!(bench.down().await.outcome.unwrap().is_done(), "a person may still scale down");
 }
