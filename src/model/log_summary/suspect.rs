@@ -126,7 +126,7 @@ pub(super) fn explain_failures(
     for id in other_logs.into_iter().take(MAX_OTHER_SITES) {
         let of_site = counted.of_logs(|log| log == id);
         let rules = Rules { is_other_site: true, ..Rules::new(&of_site, unread) };
-        if rules.has_only_polls() {
+        if rules.has_only_polls() && !rules.total.is_notable(rules.total.failed) {
             continue;
         }
 

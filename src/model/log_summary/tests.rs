@@ -323,6 +323,17 @@ fn a_droplet_is_not_accused_of_its_scanner() {
     assert!(matches!(summarise(&mut scanned).suspect, Some(Suspect::Widespread { .. })));
 }
 
+#[test]
+fn a_smaller_site_with_one_path_is_mentioned_although_most_of_its_clients_give_up() {
+    let mut tally = site(&[]);
+    for index in 0..100 {
+        let status = if index % 5 < 3 { 499 } else { 504 };
+        tally.add(DropletId(1), at(index * END_S / 100), "api.log", &request("/graphql", status));
+    }
+    let notes = summarise(&mut tally).notes_of_other_sites(&TimeZone::UTC);
+    assert!(notes.len() == 1 && notes[0].starts_with("api.log: "), "{notes:?}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
 
