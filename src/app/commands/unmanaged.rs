@@ -56,12 +56,24 @@ impl<'a> Wish<'a> {
             ));
         }
 
+        // doctl would bypass the lock and the draining of whatever manages such a droplet.
+        if droplets.iter().any(|droplet| droplet.has_manager()) {
+            return None;
+        }
+
         let action = self.action?;
         let commands: Vec<String> = droplets
             .iter()
             .map(|droplet| format!("`doctl compute droplet-action {action} {}`", droplet.id))
             .collect();
-        if commands.is_empty() { None } else { Some(format!("Run {}", commands.join(" and "))) }
+        match &commands[..] {
+            [] => None,
+            [only] => Some(format!("Run {only}")),
+            _ => Some(format!(
+                "Run these one at a time, and let each droplet return before the next: {}",
+                commands.join(", ")
+            )),
+        }
     }
 }
 
@@ -97,7 +109,11 @@ pub fn explain(
         let nothing = Resources::default();
         Ok(timeout(LISTING_TIMEOUT, read_account(&*account.client, &nothing)).await.ok())
     });
-    let Ok(Some(Ok((resources, _gaps)))) = listing else { return None };
+    let Ok(Some(Ok((resources, gaps)))) = listing else { return None };
+    // If a list is missing, a droplet could belong to a pool that is not known.
+    if !gaps.is_empty() {
+        return None;
+    }
 
     let advice = wish.advise(global.flags.cluster.as_deref(), &resources)?;
     let text = format!("no cluster is configured, so dropscale only reads. {advice}");

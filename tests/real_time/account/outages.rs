@@ -85,6 +85,21 @@ fn a_change_names_doctl_for_a_droplet_and_the_control_panel_for_a_pool() {
 }
 
 #[test]
+fn no_doctl_command_is_advised_that_could_take_a_site_down() {
+    let api = outages();
+    let (_, text) = stranger(&api.url, "reboot shop000 shop001 --yes -o text");
+    assert!(text.contains("one at a time"), "{text}");
+
+    let without_pools = rewritten(&api, |path, body| {
+        if path.contains("/autoscale") {
+            *body = json!(400);
+        }
+    });
+    let (code, text) = stranger(&without_pools.address, "reboot api-2 --yes -o text");
+    assert!(code == 2 && !text.contains("doctl"), "{text}");
+}
+
+#[test]
 fn an_account_with_only_a_pool_is_never_sent_to_init() {
     let api = outages();
     for name in api.droplets().iter().filter(|name| !name.starts_with("api")) {

@@ -81,6 +81,13 @@ fn is_managed_by_dropscale(droplet: &Droplet) -> bool {
     droplet.tags.iter().filter_map(|tag| TagKind::of(tag)).any(|kind| kind.shows(Sign::Managed))
 }
 
+impl Droplet {
+    /// Returns true if Kubernetes or dropscale manages the droplet.
+    pub(crate) fn has_manager(&self) -> bool {
+        is_node(self) || is_managed_by_dropscale(self)
+    }
+}
+
 impl Resources {
     /// Returns the groups in their order. Each droplet is listed in exactly one.
     pub fn groups(&self) -> Vec<Group> {
