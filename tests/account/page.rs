@@ -324,6 +324,7 @@ async fn errors_that_were_not_read_are_unknown_and_a_calm_account_has_no_word_ab
     });
     visit.expect("Metrics cannot be read").await;
     visit.screen.expect("web-lb  errors unknown");
+    visit.screen.expect_absent("● healthy");
 
     visit.world.with(World::clear_injection);
     visit.until(|screen| !screen.contains("error")).await;

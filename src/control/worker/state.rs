@@ -19,6 +19,7 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{
     CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList,
+    describe_missing_errors,
 };
 use crate::model::policy::{
     Assessment, Decision, Evidence, Explanation, Past, Policy, Refusal, Ruler,
@@ -313,6 +314,11 @@ impl ClusterState {
         }
         let notices = [&self.group_notices[..], certificates].concat();
         ProblemList::without_evaluation(&self.findings, notices)
+    }
+
+    /// Says why the server errors of a group that is only watched are not known, if they are not.
+    pub(crate) fn describe_missing_errors(&self) -> Option<&'static str> {
+        describe_missing_errors(self.group.as_ref()?, self.observation.as_ref()?, &self.spec.timing)
     }
 
     /// Returns true if another machine should have added a droplet minutes ago.

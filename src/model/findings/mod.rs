@@ -48,4 +48,4 @@ pub(crate) use rank::Rank;
 pub use release::ReleaseFinding;
 pub use text::{FindingGroup, group_findings};
 pub(crate) use text::{GONE, RESOLVED};
-pub(crate) use watched::WatchedProblems;
+pub(crate) use watched::{WatchedProblems, describe_missing_errors};

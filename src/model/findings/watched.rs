@@ -7,7 +7,8 @@ use super::check::watched_findings;
 use super::{Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::cluster::{
     Advice, ClusterSpec, Group, GroupId, Health, Observation, Pool, PoolCondition, PoolStatus,
-    Remedy, Resources, elapsed, format_duration, plural, quote_reason, quote_untrusted, short_list,
+    Remedy, Resources, Timing, elapsed, format_duration, plural, quote_reason, quote_untrusted,
+    short_list,
 };
 use crate::model::policy::Policy;
 use crate::util::advice;
@@ -133,5 +134,22 @@ impl Notice {
         let notice = Self::new(NoticeKind::GroupErrors, Level::Error, what)
             .with_solution(Advice::new("find the cause with ").name(command));
         Some(Self { findings: vec![finding.clone()], ..notice })
+    }
+}
+
+/// Says why the server errors of a group's load balancer are not known, if they are not. A load balancer
+/// without recent responses may be idle, but its metrics may just as well be late.
+pub(crate) fn describe_missing_errors(
+    group: &Group,
+    observation: &Observation,
+    timing: &Timing,
+) -> Option<&'static str> {
+    if !group.counts_responses() {
+        return None;
+    }
+    match observation.recent_responses(timing) {
+        None => Some("errors unknown"),
+        Some([]) => Some("no recent responses"),
+        Some(_) => None,
     }
 }

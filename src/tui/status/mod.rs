@@ -153,7 +153,8 @@ impl Status {
         // In a configured cluster, the others may be starting or leaving.
         let is_known_healthy =
             healthy == members.len() || (healthy > 0 && context.cluster.group.is_none());
-        Self::new(Level::Done, if is_known_healthy { "healthy" } else { "running" })
+        let is_proven = is_known_healthy && !has_unknown_errors(context);
+        Self::new(Level::Done, if is_proven { "healthy" } else { "running" })
     }
 
     /// Returns all that is wrong. Within a rank, what says more comes first.
@@ -269,6 +270,17 @@ fn is_stuck(cluster: &ClusterState) -> bool {
     }
     let mut refusals = cluster.decision.iter().flat_map(|decision| &decision.blocked_by);
     !Autoscaling::of(cluster).is_on() || refusals.any(Refusal::needs_attention)
+}
+
+/// Returns true if requests could be failing unseen in the watched group, or in any group of the account.
+fn has_unknown_errors(context: &Context) -> bool {
+    let is_unknown = |cluster: &ClusterState| cluster.describe_missing_errors().is_some();
+    match &context.state.account {
+        Some(account) if context.state.account_index() == Some(context.settings.cluster) => {
+            account.watched.iter().any(is_unknown)
+        }
+        _ => is_unknown(context.cluster),
+    }
 }
 
 /// What a droplet is doing during a phase.

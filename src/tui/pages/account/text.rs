@@ -130,7 +130,8 @@ fn describe_errors(context: &Context, cluster: &ClusterState) -> Option<Span<'st
     {
         ErrorLevel::Tolerated => return None,
         ErrorLevel::Unknown => {
-            return Some(Span::styled("  errors unknown", context.theme().label));
+            let why = cluster.describe_missing_errors().unwrap_or("errors unknown");
+            return Some(Span::styled(format!("  {why}"), context.theme().label));
         }
         ErrorLevel::High { percent } => (Level::Warning, percent),
         ErrorLevel::Lasting { mean_percent, .. } => (Level::Error, mean_percent),

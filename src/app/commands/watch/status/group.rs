@@ -13,8 +13,12 @@ use crate::app::program::subject::{Subject, WatchedGroup};
 use crate::control::observe::CertificateWatch;
 use crate::io::cloud::CloudError;
 use crate::io::cloud::digitalocean::Client;
-use crate::model::cluster::{Group, LoadBalancerId, Member, Metric, Observation, Resources};
-use crate::model::findings::{Level, Notice, NoticeKind, ProblemList, WatchedProblems};
+use crate::model::cluster::{
+    Group, LoadBalancerId, Member, Metric, Observation, Resources, Timing,
+};
+use crate::model::findings::{
+    Level, Notice, NoticeKind, ProblemList, WatchedProblems, describe_missing_errors,
+};
 use crate::model::policy::Policy;
 use crate::util::amount::plural;
 
@@ -51,6 +55,7 @@ pub async fn status(
     let mut reader = ProblemReader { watched, resources: &resources, certificates };
     let WatchedProblems { findings, mut notices } = reader.read(&group, &observation).await;
 
+    let timing = &Subject::Group(watched).spec().timing;
     let mut parts = Vec::new();
     if watched.is_account() {
         for (group, observation) in watched.parts().await {
@@ -58,12 +63,12 @@ pub async fn status(
                 reader.read(&group, &observation).await;
             notices.extend(own.iter().filter(|it| it.kind == NoticeKind::GroupErrors).cloned());
             let problems = ProblemList::without_evaluation(&findings, own);
-            parts.push(describe(&group, &observation, &problems, style));
+            parts.push(describe(&group, &observation, &problems, timing, style));
         }
     }
     let problems = ProblemList::without_evaluation(&findings, notices);
     let Description { mut document, text: group_text } =
-        describe(&group, &observation, &problems, style);
+        describe(&group, &observation, &problems, timing, style);
 
     let init_command = watched.init_command().await;
     let offered_command = if watched.group.manager.is_none() { init_command } else { None };
@@ -159,6 +164,7 @@ fn describe(
     group: &Group,
     observation: &Observation,
     problems: &ProblemList,
+    timing: &Timing,
     style: Style,
 ) -> Description {
     let document = json!({
@@ -170,7 +176,7 @@ fn describe(
         "at": observation.at,
     });
 
-    let mut text = overview(group, observation, style);
+    let mut text = overview(group, observation, timing, style);
     for problem in problems.iter() {
         text += &text::finding_line(problem.level, &problem.text(), style);
     }
@@ -178,13 +184,13 @@ fn describe(
 }
 
 /// Returns the headline of a group, and the table of its droplets.
-fn overview(group: &Group, observation: &Observation, style: Style) -> String {
+fn overview(group: &Group, observation: &Observation, timing: &Timing, style: Style) -> String {
     let name = style.paint(Ink::Strong, &safe(&group.name, style));
     let count = plural(observation.count(), "droplet");
     let cost = text::cost(observation.cost());
     let kind = safe(&group.describe(), style);
-    let is_unread = group.counts_responses() && observation.responses.is_none();
-    let unread = if is_unread { ", errors unknown" } else { "" };
+    let missing = describe_missing_errors(group, observation, timing);
+    let unread = missing.map(|why| format!(", {why}")).unwrap_or_default();
     let mut text = format!("{name}  {count}, {cost}, {kind}{unread}\n\n");
 
     if !observation.members.is_empty() {
