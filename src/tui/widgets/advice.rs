@@ -77,7 +77,8 @@ fn split_words(line: &Line) -> Vec<Span<'static>> {
     words
 }
 
-/// Returns `None` if there is no command, if it is in sight anyway, or if its clause is too long.
+/// Shortens a message so that the clause with its first command stays visible. Returns `None` if
+/// there is no command, if it is visible anyway, or if its clause is too long.
 fn keep_advice(
     words: &[Span<'static>],
     width: usize,

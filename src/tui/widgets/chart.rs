@@ -15,7 +15,7 @@ use crate::tui::view::Context;
 /// The columns of the scale, with a space after it.
 const SCALE_WIDTH: u16 = 5;
 
-/// The columns of the border that a title leaves.
+/// The columns of the upper border that the title cannot use.
 const AROUND_TITLE: usize = 4;
 
 /// The upper border of a chart.
@@ -91,7 +91,7 @@ impl<'a> Chart<'a> {
         let y = self.graph.y_of(value / top);
         let buffer = frame.buffer_mut();
 
-        // A dot stays on each side of it.
+        // One dash of the guide must remain on each side of the name.
         let is_guide = |x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == GUIDE);
         let mut columns = self.graph.area.left()..self.graph.area.right();
         if let Some(x) = columns.find(|&x| (x..=x + width + 1).all(is_guide)) {

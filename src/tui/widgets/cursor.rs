@@ -17,7 +17,7 @@ pub struct TimeCursor {
 }
 
 impl TimeCursor {
-    /// Returns the time to which a key moves it in the chart of a subject.
+    /// Returns the cursor's time after a key press, or `None` if it returns to the present.
     pub fn moved(
         self,
         action: KeyAction,

@@ -21,7 +21,7 @@ const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇',
 const DOTS: [[u32; 5]; 2] = [[0, 0x40, 0x44, 0x46, 0x47], [0, 0x80, 0xa0, 0xb0, 0xb8]];
 const EMPTY_BRAILLE: u32 = 0x2800;
 
-/// A lower graph is nearly all edge, and each change of style costs bytes.
+/// The minimum height for a dimmed fill. A shorter graph is nearly all edge.
 const MIN_HEIGHT_WITH_FILL: u16 = 4;
 
 pub struct Curve<'a> {
@@ -53,7 +53,7 @@ struct Bar {
 pub struct Graph {
     pub area: Rect,
     is_braille: bool,
-    /// What sets the area off from its upper edge, for colours without a vivid variant.
+    /// The modifier that sets the fill apart from its upper edge, for colours without shades.
     fill: Modifier,
     shades: Shades,
     /// The steps at the top that stay empty.
@@ -115,7 +115,7 @@ impl Graph {
         }
     }
 
-    /// Returns `None` for a gap.
+    /// Returns the bar in a column, or `None` if the column has no values.
     fn bar(self, curve: &Curve, column: usize) -> Option<Bar> {
         let per_column = usize::from(self.values_per_column());
         let first = column * per_column;

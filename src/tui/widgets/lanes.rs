@@ -1,4 +1,4 @@
-//! A row for each name of a droplet, with the CPU usage of all its lives. Deleted droplets stay.
+//! CPU usage over time, in one row per droplet name. Deleted droplets are included.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -67,7 +67,7 @@ pub struct LaneRows<'a> {
     rows: Vec<Vec<&'a Lane>>,
 }
 
-/// What a column shows of a droplet. Of several, the last one in this order is drawn.
+/// What a column shows of a droplet. If several marks share a column, the later variant wins.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 enum Mark {
     Absent,
@@ -114,8 +114,7 @@ impl<'a> LaneRows<'a> {
         u16::try_from(widest.min(NAME_WIDTH)).unwrap_or(0)
     }
 
-    /// Returns the name and the cells of at most this many rows. If not all fit, the last one has
-    /// the busiest of the rest.
+    /// Returns at most `max_rows` rows. If not all fit, the last one merges the rest.
     pub fn rows(&self, max_rows: usize, columns: usize, marked: Option<DropletId>) -> Vec<LaneRow> {
         if max_rows == 0 {
             return Vec::new();
@@ -225,7 +224,7 @@ impl<'a> LaneRows<'a> {
         }
     }
 
-    /// Returns the columns of one life.
+    /// Returns a mark for each column in which a droplet existed.
     fn marks(&self, lane: &Lane, columns: usize) -> Vec<(usize, Mark)> {
         let column_of = |at| self.period.column_of(at, columns);
         let created_at = Timestamp::from_second(lane.droplet.created_at).ok();

@@ -27,7 +27,7 @@ use crate::util::sort::Sort;
 /// The seconds for each dot of a chart, at each zoom level.
 const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
 
-/// How far the keys for a page move.
+/// The seconds by which Page Up and Page Down move through the samples.
 const PAGE_S: i64 = 60;
 
 pub fn gauge_style(theme: &Theme, gauge: Gauge, value: f64) -> Style {
@@ -100,7 +100,7 @@ fn draw_relative_times(frame: &mut Frame, chart: &Chart, live: &Live, context: &
     }
 }
 
-/// Says how many droplets a value of the cluster contains, unless these are all that serve.
+/// Returns `3 of 5 droplets` if a live value of the cluster lacks some serving droplets.
 pub fn describe_coverage(context: &Context, gauge: Gauge) -> Option<String> {
     let live = context.live?;
     let serving = context.cluster.observation.as_ref()?.serving().count();
@@ -141,8 +141,7 @@ pub fn level(anomaly: &Anomaly) -> Level {
     if anomaly.is_severe() { Level::Error } else { Level::Warning }
 }
 
-/// Returns what is odd and what cannot be read, of one droplet or of all, in at most this many
-/// lines.
+/// Returns up to `most` lines about anomalies and unreadable droplets, for one droplet or all.
 pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Vec<Line<'static>> {
     let Some(live) = context.live else { return Vec::new() };
     let theme = context.theme();
@@ -166,12 +165,12 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
 
 pub struct PresentAnomaly {
     pub level: Level,
-    /// Starts with the names of its droplets.
+    /// The message, which starts with the names of the affected droplets.
     pub text: String,
     pub droplets: Vec<DropletId>,
 }
 
-/// Returns what is odd about the droplets now.
+/// Returns the current anomalies and read failures, or nothing while the past is shown.
 pub fn present_anomalies(context: &Context) -> Vec<PresentAnomaly> {
     let Some(live) = context.live else { return Vec::new() };
     if live.timeline.is_past() || live.is_recorded() {
@@ -226,8 +225,7 @@ fn find_notices<'a>(
     notices
 }
 
-/// Handles the keys that move through the samples. During a pause, those for pages and for both
-/// ends do that, too.
+/// Handles the keys that move through the samples. Only Left works unless the display is paused.
 pub fn move_in_time(action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
     let step = context.live?.seconds_per_dot;
     let seconds = match action {

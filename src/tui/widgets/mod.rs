@@ -1,4 +1,4 @@
-//! What pages are made of, besides ratatui's own widgets.
+//! The widgets that pages use in addition to ratatui's own.
 
 pub mod account;
 mod advice;
@@ -60,7 +60,7 @@ use super::Theme;
 use super::view::{Context, Target};
 use crate::model::policy::Fit;
 
-/// Without this, titles would have the style of the border.
+/// The style of panel titles, which would otherwise inherit the style of the border.
 const TITLE: Style = Style::new().fg(Color::Reset).remove_modifier(Modifier::DIM);
 
 pub fn panel<'a>(theme: &Theme, title: impl Into<Line<'a>>) -> Block<'a> {
@@ -162,7 +162,7 @@ pub fn text_overlay(
     scroll: &mut u16,
 ) {
     const MAX_WIDTH: u16 = 84;
-    // What the border and the padding take. The same room stays free around the overlay.
+    // The size of the border and padding. The same room stays free around the overlay.
     const FRAME_COLUMNS: u16 = 4;
     const FRAME_ROWS: u16 = 2;
 
@@ -249,7 +249,7 @@ pub fn fact<'a>(theme: &Theme, label: &'a str, value: impl Into<Span<'a>>) -> Li
     Line::from(vec![Span::styled(format!("{label:<12}"), theme.label), value.into()])
 }
 
-/// Returns a comparison with the capacity, and its verdict. Only what the site has shown is green.
+/// Styles a comparison of traffic with capacity. Only a proven fit is green.
 pub(super) fn fit_span(text: &str, fit: Fit, theme: &Theme) -> Span<'static> {
     match fit {
         Fit::Proven => Span::styled(text.to_owned(), theme.ok),
@@ -260,7 +260,7 @@ pub(super) fn fit_span(text: &str, fit: Fit, theme: &Theme) -> Span<'static> {
     }
 }
 
-/// Returns a key hint: ` u scale up `. Without a label, the next key has the same one.
+/// Returns a key hint: ` u scale up `. A key without a label shares that of the next key.
 pub fn key_hint(theme: &Theme, key: &str, label: &str) -> [Span<'static>; 2] {
     let label = if label.is_empty() { String::new() } else { format!(" {label} ") };
     [format!(" {key}").bold(), Span::styled(label, theme.label)]

@@ -16,15 +16,15 @@ use crate::tui::feeds::replay_feed::RecordedPast;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::view::Context;
 
-/// A sample stands for a moment that is this close.
+/// The maximum distance in seconds between a moment and the sample that is shown for it.
 const NEAR_S: u64 = 130;
 
 const MAX_PROGRAMS: usize = 4;
 
-/// A lower panel has no blank line between the programs and the final logs.
+/// The minimum panel height for a blank line between the programs and the final logs.
 const MIN_HEIGHT_WITH_GAP: usize = 13;
 
-/// A sample only has the busiest programs, so the absence of an idle one means nothing.
+/// The CPU usage from which a program can be marked "only here". Samples omit idle programs.
 const NOTABLE_PERCENT: f64 = 20.0;
 
 /// Returns the recorded sample that is closest to a moment: of this droplet, or else of the busiest
@@ -190,7 +190,7 @@ fn choose_lines(severities: &[Severity], rows: usize) -> Vec<usize> {
     chosen
 }
 
-/// The journal starts each line with the date, the zone and the host.
+/// Removes the date, the zone and the host from the start of a systemd journal line.
 fn shorten_prefix(line: &str, host: &str) -> Option<String> {
     let (timestamp, rest) = line.split_once(' ')?;
     let (_date, time_and_zone) = timestamp.split_once('T')?;

@@ -9,11 +9,11 @@ use super::advice::shorten_below;
 use super::{indented, rows_of, wrap};
 use crate::tui::view::Context;
 
-/// What the first row is wider than the others.
+/// The indent of every row of notes except the first.
 const INDENT: u16 = 2;
 
-/// Draws as much of the notes as fits these rows, and returns the rest of the page. The rows are taken
-/// in any case, so that no note moves the page.
+/// Draws as much of the notes as fits in `rows`, and returns the rest of the page. The rows are
+/// reserved even without notes, so that the page never shifts.
 pub fn draw_notes(
     frame: &mut Frame,
     page: Rect,

@@ -16,10 +16,10 @@ const MAX_DISTANCE: i64 = 2;
 const NEIGHBOURS: usize = 4;
 const USUAL_DISTANCE_MS: i64 = 120_000;
 
-/// How old the newest sample usually is at most.
+/// The API's longest usual delay. If the newest sample is older, charts end at the last refresh.
 const MAX_DELAY: Duration = Duration::from_secs(300);
 
-/// The shorter periods, in seconds.
+/// The periods, in seconds, that charts use when they show less than the selected range.
 const STEPS: [u64; 9] = [300, 600, 900, 1800, 3600, 7200, 14_400, 28_800, 57_600];
 
 /// The period that charts show.
@@ -97,7 +97,7 @@ impl Period {
         peak.map_or(at, |sample| sample.at)
     }
 
-    /// Returns at most this many round times in the period.
+    /// Returns up to about `count` round times for the labels of the time axis.
     pub fn ticks(self, count: usize, zone: &TimeZone) -> Vec<Timestamp> {
         const MINUTES: [i64; 13] = [1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720, 1440, 2880];
         let range = i64::try_from(self.range.as_secs()).unwrap_or(i64::MAX);
@@ -217,8 +217,8 @@ fn step_covering(duration: Duration) -> Option<Duration> {
     STEPS.into_iter().map(Duration::from_secs).find(|step| *step >= duration)
 }
 
-/// Returns the interval of the samples around a break. Older samples are further apart than newer
-/// ones, so the coarser side counts.
+/// Returns the usual sample interval around a gap. Older samples are further apart than newer ones,
+/// so the side with the longer interval is used.
 fn usual_distance_ms(past: &[Sample], future: &[Sample]) -> i64 {
     let sides = [last(past, NEIGHBOURS), &future[..future.len().min(NEIGHBOURS)]];
     let intervals = sides.iter().filter_map(|side| side.windows(2).map(distance_ms).min());

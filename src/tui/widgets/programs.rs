@@ -136,7 +136,7 @@ fn fitting_widths(widths: &[u16], mut room: u16) -> Vec<u16> {
     fitting
 }
 
-/// Returns the area inside. A low table has no border.
+/// Draws the table's border if the area is tall enough, and returns the area inside.
 fn draw_border(frame: &mut Frame, area: Rect, context: &Context) -> Rect {
     if area.height < MIN_HEIGHT_WITH_BORDER {
         return indented(area);
@@ -161,8 +161,8 @@ fn incomplete_note(is_complete: bool) -> Line<'static> {
     if is_complete { "" } else { "some are hidden" }.into()
 }
 
-/// The kernel's threads have no memory of their own, and some CPU time belongs to no visible
-/// process.
+/// Returns the memory and process count cells. Zero is left blank, because kernel threads have no
+/// memory of their own, and some CPU time belongs to no visible process.
 fn sizes(memory_bytes: f64, processes: u64) -> [Line<'static>; 2] {
     let memory = if memory_bytes > 0.0 { format_bytes(memory_bytes) } else { String::new() };
     let count = if processes > 0 { processes.to_string() } else { String::new() };

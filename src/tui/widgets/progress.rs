@@ -32,7 +32,7 @@ const MAX_NAME_WIDTH: usize = 24;
 
 pub struct RunningOperation<'a> {
     pub state: Cow<'a, OperationState>,
-    /// Who does what.
+    /// The activity, preceded by the machine's name if another machine runs the operation.
     pub title: String,
     pub is_release_step: bool,
     /// The kind of change that the operation makes to its droplets.
@@ -107,12 +107,12 @@ impl<'a> RunningOperation<'a> {
         (expected != serving).then_some([serving, expected])
     }
 
-    /// Returns why it was started. The values in that are older than those on the screen, so this
-    /// says when.
+    /// Returns why and when the operation started. The time explains why the reason quotes older
+    /// values than the rest of the screen.
     pub fn reason(&self, context: &Context) -> String {
         match self.state.reason.as_str() {
             "" => String::new(),
-            // The title says it all.
+            // The title of a release step already gives the reason.
             _ if self.state.kind.id().is_of_release() => String::new(),
             cause => {
                 format!("{cause} (at {})", clock(self.state.started_at, &context.options.zone))
@@ -120,7 +120,7 @@ impl<'a> RunningOperation<'a> {
         }
     }
 
-    /// Says what it does to which droplets, in a short and a long form.
+    /// Describes the operation and its droplets, in a short and a long form.
     pub fn describe(&self) -> [String; 2] {
         let names: Vec<&str> =
             self.state.clones.iter().filter_map(|it| it.name.as_deref()).collect();
@@ -180,7 +180,7 @@ impl<'a> RunningOperation<'a> {
         Some([spans[current].clone().into(), all])
     }
 
-    /// Returns what it is waiting for. An outage of the API is a problem of its own.
+    /// Returns what the operation is waiting for, except during an API outage.
     pub fn note(&self, context: &Context) -> Option<String> {
         if context.cluster.connection != ConnectionState::Live {
             return None;
@@ -188,7 +188,7 @@ impl<'a> RunningOperation<'a> {
         Some(context.sentence(self.state.current()?.note.as_deref()?))
     }
 
-    /// Returns `about 8s left`, or how long it has taken if that is unknown.
+    /// Returns `about 8s left`, or the elapsed time once the operation takes longer than usual.
     pub fn time_left(&self, context: &Context) -> String {
         let time = self.time(context);
         if self.is_release_step || time.is_empty() {
@@ -207,8 +207,8 @@ impl<'a> RunningOperation<'a> {
         Duration::from_secs(elapsed(self.state.started_at, context.now).as_secs())
     }
 
-    /// Returns how long it has taken, and how long it usually takes: `8s of about 14s`. A step of a
-    /// release has the clock of the release instead.
+    /// Returns the operation's elapsed and usual time: `8s of about 14s`. For a step of a release,
+    /// returns the time that the whole release has left.
     pub fn time(&self, context: &Context) -> String {
         if self.is_release_step {
             return release_clock(context).unwrap_or_default();
@@ -259,7 +259,7 @@ fn resumes_addition(operation: &OperationState, context: &Context) -> bool {
     !removes && !members.is_empty() && members.iter().all(arrives)
 }
 
-/// Returns the key that ends a removal, and what it does.
+/// Returns the key that cancels a removal, and its label.
 pub fn put_back_hint(context: &Context) -> Option<(String, String)> {
     let key = context.first_key(KeyContext::Page, KeyAction::Operate(KeyOperation::Attach));
     let count = OwnRemoval::find(context)?.count_reversible();
@@ -270,7 +270,7 @@ pub fn put_back_hint(context: &Context) -> Option<(String, String)> {
     Some((key, format!("puts {clones} back")))
 }
 
-/// Describes the confirmed number of droplets that has not started, without and with how to change it.
+/// Describes a confirmed change that is waiting to start, without and with a key hint.
 pub fn waiting_change(context: &Context) -> Option<[Line<'static>; 2]> {
     let (text, key, effect) = if let Some(change) = &context.cluster.waiting {
         (name_change(change, context), key_of_change(change, context), "shows")

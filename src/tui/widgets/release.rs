@@ -14,7 +14,7 @@ use crate::model::release::{
 use crate::tui::Theme;
 use crate::tui::view::Context;
 
-/// How long the end of a release is news.
+/// How long a finished release counts as recent.
 const RECENT: Duration = Duration::from_secs(600);
 
 /// A release that waits for its snapshot, here or on another machine.
@@ -35,7 +35,7 @@ impl PendingRelease {
             (format!("Taking snapshot {}", own.snapshot), own.clone())
         } else if request.is_some() && observation.releasing.is_none() {
             let base = observation.base_member()?;
-            // Its options are not recorded yet. A detached base droplet is usually meant to return.
+            // The release's options aren't recorded yet. A detached base droplet usually returns.
             let retires_base = if base.stage().is_detached() { Some(true) } else { None };
             let has_extra = true;
             let likely = Deployment::of_new_snapshot(None, observation, &cluster.spec).ok()?;
@@ -58,7 +58,7 @@ impl PendingRelease {
     }
 }
 
-/// A clock with seconds would keep the terminal busy for as long as a release takes.
+/// Formats whole minutes. Showing seconds would redraw the terminal throughout a release.
 pub fn format_minutes(minutes: u64) -> String {
     if minutes == 0 { "<1m".to_owned() } else { format_duration(Duration::from_secs(minutes * 60)) }
 }

@@ -33,7 +33,7 @@ impl RowSelection {
         self.id
     }
 
-    /// Selects a row. Returns true if it already was.
+    /// Selects a row. Returns true if it was already selected.
     pub fn select(&mut self, id: u64) -> bool {
         self.id.replace(id) == Some(id)
     }
@@ -45,7 +45,7 @@ impl RowSelection {
         self.id = ids.get(self.row).copied();
     }
 
-    /// Moves the selection. Returns false if the key does not.
+    /// Moves the selection. Returns false if the key is not a navigation key.
     pub fn handle_key(&mut self, action: KeyAction, ids: &[u64]) -> bool {
         self.update(ids);
         let page = self.visible.max(1);
@@ -63,8 +63,7 @@ impl RowSelection {
         true
     }
 
-    /// Returns the rows to draw if there is room for this many, and scrolls so that the selected
-    /// one is among them.
+    /// Scrolls the selected row into view, and returns the range of at most `visible` rows to draw.
     pub fn visible_rows(&mut self, ids: &[u64], visible: usize) -> Range<usize> {
         self.update(ids);
         self.visible = visible;
@@ -103,8 +102,8 @@ impl RowSelection {
     }
 }
 
-/// Highlights a row of a table, and most of all its name. Where the theme allows, values keep the
-/// colours that say how they are.
+/// Highlights a table row, and its name most strongly. Values keep their status colours if the
+/// theme allows it.
 pub fn highlight_row(frame: &mut Frame, theme: &Theme, row: Rect, name: Rect) {
     let shades = Shades::of(theme);
     let is_reversed = theme.selected.add_modifier.contains(Modifier::REVERSED);

@@ -13,10 +13,10 @@ use crate::util::sort::Sort;
 const MIN_WIDTH: u16 = 26;
 const MIN_HEIGHT: u16 = 5;
 
-/// With more room, the charts get larger instead of more.
+/// Load average and memory are only added as extras while there are fewer charts than this.
 const USUAL_COUNT: usize = 5;
 
-/// Of two rows, the upper one has this many charts.
+/// The number of charts in the upper row, if there are two rows.
 const FIRST_ROW: usize = 2;
 
 /// Returns the charts, the most important first. A metric with a problem takes the place of another
@@ -59,7 +59,6 @@ fn essential_subjects(with_problems: &[Metric], context: &Context) -> Vec<ChartS
     }
 
     let mut metrics: Vec<Metric> = cluster.policy.metrics().collect();
-    // CPU comes first.
     metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
     metrics.extend(with_problems);
 
@@ -68,7 +67,7 @@ fn essential_subjects(with_problems: &[Metric], context: &Context) -> Vec<ChartS
     subjects
 }
 
-/// Returns true until a cluster with a load balancer has metrics. Their charts have places already.
+/// Returns true while a cluster with a load balancer waits for its first metrics.
 pub fn awaits_metrics(context: &Context) -> bool {
     context.cluster.history.cluster.is_empty() && context.cluster.spec.has_load_balancer()
 }
@@ -147,7 +146,7 @@ fn describe_age(subject: ChartSubject, context: &Context) -> Option<String> {
     Some(if time.as_secs() < 60 { String::new() } else { format!("data {} old", age(time)) })
 }
 
-/// With `shows_age`, the first chart that has samples says how old they are.
+/// Draws charts side by side. With `shows_age`, the first one with samples shows their age.
 fn draw_row(
     frame: &mut Frame,
     row: Rect,

@@ -37,13 +37,13 @@ const MIN_TIME_DISTANCE: u16 = 14;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Timeline {
     cursor: Option<Timestamp>,
-    /// The end of the period, while the cursor is before that of the other charts.
+    /// The end of the period while the timeline is scrolled into the past.
     end: Option<Timestamp>,
     /// The width of the values when they were last drawn.
     columns: usize,
 }
 
-/// One of the charts.
+/// One of the timeline's charts, which are stacked above the lanes.
 struct Strip<'a> {
     name: &'a str,
     series: Cow<'a, Series>,
@@ -51,7 +51,7 @@ struct Strip<'a> {
 }
 
 impl<'a> Strip<'a> {
-    /// Returns `None` if there are no samples.
+    /// Returns the chart of a subject, or `None` if it has no samples.
     fn new(subject: ChartSubject, context: &Context<'a>) -> Option<Self> {
         let series = subject.series(context)?;
         if series.is_empty() {
@@ -208,7 +208,7 @@ impl Timeline {
         errors.peak_near(at, self.period(context), self.columns, context)
     }
 
-    /// Returns how much of the room it can use.
+    /// Returns how many of the available rows the timeline can use.
     pub fn height(&self, context: &Context, room: u16) -> u16 {
         let lanes = LaneRows::new(context, self.period(context)).count().min(MAX_LANES);
         room.min(2 * MAX_CHART + lanes + 3)

@@ -57,8 +57,8 @@ impl Value {
         Self::live_mean(context, metric).unwrap_or(from_api)
     }
 
-    /// Returns the live value of a droplet while samples are read. Without a sample, that of the
-    /// API counts as outdated.
+    /// Returns a droplet's live value if live metrics are on. If the droplet has no sample, the
+    /// API's value is returned and marked as outdated.
     pub fn of_droplet(context: &Context, metric: Metric, member: &Member) -> Self {
         let from_api = || Self::new(context, metric, Some(member));
         let (Some(live), Some(gauge)) = (context.live, Gauge::of(metric)) else {
@@ -95,7 +95,7 @@ impl Value {
         format!("{prefix}{}", self.metric.format(number))
     }
 
-    /// Returns another number of the same age, unless the value is unknown.
+    /// Replaces the number if it is known, and keeps whether it is current and live.
     #[must_use]
     pub fn replace(self, number: Option<f64>) -> Self {
         Self { number: self.number.and(number), ..self }
@@ -230,8 +230,8 @@ fn value_of_harm(context: &Context, metric: Metric) -> Option<f64> {
     }
 }
 
-/// Returns the value in the sample that a target has decided on. Readings are means over several
-/// samples, so they would contradict the headline, which quotes this one.
+/// Returns the value of the sample that a target rule used. The headline quotes that sample, and a
+/// reading, which is a mean of several samples, would contradict it.
 fn decisive_value(cluster: &ClusterState, metric: Metric, member: Option<&Member>) -> Option<f64> {
     let mut needs = cluster.decision.as_ref()?.rules.iter().filter_map(|rule| rule.need);
     let need = needs.find(|need| need.metric == metric)?;

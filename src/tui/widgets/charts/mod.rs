@@ -26,7 +26,7 @@ use crate::tui::view::{Context, Target};
 /// The columns that each time label needs. This limits how many labels a wide chart has.
 const MIN_TIME_DISTANCE: usize = 11;
 
-/// Above this multiple of the highest value, a limit would flatten the values.
+/// A limit is hidden above this multiple of the highest value, as it would flatten the chart.
 const MAX_LIMIT_FACTOR: f64 = 3.0;
 
 /// What a chart shows of a cluster.
@@ -69,7 +69,7 @@ impl ChartSubject {
         }
     }
 
-    /// Returns the time of its peak in the column of a moment, or else that moment.
+    /// Returns the time of the subject's peak in the column that contains `at`, or else `at`.
     pub(super) fn peak_near(
         self,
         at: Timestamp,
@@ -94,12 +94,12 @@ struct Marked {
 pub struct Charts<'a> {
     context: &'a Context<'a>,
     period: Period,
-    /// The values in the titles. Those of the past have a cursor.
+    /// The source of the values in the titles: the present, or the moment at the cursor.
     figures: Figures<'a>,
     /// A part of the period that is marked, with its name.
     marked: Option<Marked>,
     ends_now: bool,
-    /// What the border of a metric says about it.
+    /// Extra text for a chart's upper border, such as the age of its data.
     note: &'a str,
 }
 

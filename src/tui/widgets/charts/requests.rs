@@ -1,4 +1,4 @@
-//! The requests, below a line of steps for what the droplets of each moment could take.
+//! The chart of requests, with a stepped line for the capacity of the serving droplets.
 
 use ratatui::Frame;
 use ratatui::style::Stylize;

@@ -8,7 +8,6 @@ use crate::tui::widgets::value;
 use crate::util::amount::dollars;
 use crate::util::sort::Sort;
 
-/// The space between two columns.
 pub(super) const SPACING: u16 = 2;
 
 /// The narrowest useful chart.
@@ -16,7 +15,7 @@ const MIN_CHART_WIDTH: u16 = 10;
 
 const VERSION_WIDTH: u16 = 17;
 
-/// In a narrower table, the busiest program takes the place of age and price.
+/// The table width from which age and price fit beside the busiest program.
 const WIDE: u16 = 110;
 
 /// Who decides about the columns: the user, or a page.
@@ -115,7 +114,7 @@ impl DropletTable<'_> {
             // Disk and memory change too slowly for a chart.
             Column::Metric(Metric::Disk) => false,
             Column::Metric(Metric::Memory) => self.context.settings.columns.is_some(),
-            // Unless it decides or was chosen, it leaves the room to the chart of the CPU.
+            // Outbound traffic only gets a chart if it drives scaling or the user chose it.
             Column::Metric(Metric::OutboundBandwidth) => {
                 let mut decisive = self.context.cluster.policy.metrics();
                 self.context.settings.columns.is_some()
@@ -245,8 +244,8 @@ impl DropletTable<'_> {
         if self.is_live() { WIDE + 30 } else { WIDE }
     }
 
-    /// Outbound traffic is only read with the requests that scaling leaves, so it may be missing.
-    /// An older sample counts, so that the column stays between two reads.
+    /// Returns true if outbound traffic has ever been read, so that its column stays between reads.
+    /// It may be missing, because it is only fetched with spare API requests.
     fn knows_outbound(&self) -> bool {
         let metric = Metric::OutboundBandwidth;
         let was_read = |member: &&Member| {

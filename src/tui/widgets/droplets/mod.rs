@@ -38,7 +38,7 @@ use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 use crate::util::amount::dollars;
 
-/// A filter leaves the table this many rows, so that the page stands still while it is typed.
+/// The most rows that the table keeps for filtered-out droplets, so that typing doesn't shift it.
 const KEPT_BY_FILTER: usize = 8;
 
 const MAX_VALUE_WIDTH: u16 = 10;
@@ -55,7 +55,7 @@ pub struct DropletTable<'a> {
 }
 
 impl<'a> DropletTable<'a> {
-    /// Filters and sorts the droplets. By default, the unhealthy one of hundreds is at the top.
+    /// Filters and sorts the droplets. By default, those with problems come first.
     pub fn new(context: &'a Context<'a>) -> Self {
         Self::sorted_by(context, context.settings.sort.or(Some(Column::Note)))
     }
@@ -183,7 +183,7 @@ impl<'a> DropletTable<'a> {
         }
     }
 
-    /// Writes what is odd about a droplet over the end of its row. A column would be almost empty.
+    /// Writes an outlier's note over the end of its row, because a column would be mostly empty.
     fn draw_oddities(&self, frame: &mut Frame, rows: &[(Rect, &Member)], columns: &[Rect]) {
         let style = Style::reset().patch(self.context.theme().warning);
         for (row, member) in rows {
@@ -409,8 +409,7 @@ impl<'a> DropletTable<'a> {
         )
     }
 
-    /// Returns its busiest program. Without a sample, returns the age of the API's values and the
-    /// reason.
+    /// Returns a droplet's busiest program, or else why it has no live sample.
     fn activity(&self, member: &Member, width: u16) -> Span<'static> {
         let context = self.context;
         let theme = self.context.theme();

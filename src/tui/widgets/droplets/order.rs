@@ -47,7 +47,7 @@ pub(super) fn describe_default(
     if starts_with_problem { "problems first, then oldest" } else { "oldest first" }
 }
 
-/// Searches name, status, role, address and tags.
+/// Returns true if a droplet's name, status, role, address or tags contain the filter text.
 fn matches(member: &Member, context: &Context, wanted: &str) -> bool {
     let contains = |text: &str| contains_ignoring_case(text, wanted);
     wanted.is_empty()
@@ -123,7 +123,7 @@ impl SortKey {
         matches!(self, Self::Number(None) | Self::Address(None))
     }
 
-    /// Unknown values come last in both directions.
+    /// Compares two sort keys. Unknown values come last in both directions.
     fn compare(&self, other: &Self, is_reversed: bool) -> Ordering {
         let ordering = match (self, other) {
             (Self::Number(Some(left)), Self::Number(Some(right))) => left.total_cmp(right),

@@ -20,7 +20,7 @@ use crate::tui::widgets::live::level;
 use crate::tui::widgets::{RowSelection, Value, boxed_panel};
 use crate::util::amount::dollars;
 
-/// The smallest panel has two rows for its chart.
+/// The minimum height of a panel, which leaves two rows for its chart.
 const MIN_HEIGHT: u16 = 6;
 const MIN_WIDTH: u16 = 28;
 const MAX_HEIGHT: u16 = 14;
@@ -40,7 +40,7 @@ pub struct PanelGrid {
 }
 
 impl PanelGrid {
-    /// Returns the arrangement with the largest panels, or `None` if this many do not fit.
+    /// Returns the arrangement with the largest panels, or `None` if `count` panels do not fit.
     pub fn new(count: usize, width: u16, height: u16) -> Option<Self> {
         let count = u16::try_from(count).ok()?;
         let max_columns = count.min(width / MIN_WIDTH);
@@ -200,8 +200,8 @@ impl DropletTable<'_> {
         ])
     }
 
-    /// Draws what it is doing and its traffic. Without live samples, draws how it differs, or its
-    /// age and its price.
+    /// Draws a droplet's busiest program and traffic. Without live metrics, draws how it differs
+    /// from the others (or else its age) and its price.
     fn draw_summary(&self, frame: &mut Frame, area: Rect, member: &Member) {
         let (left, right) = if self.context.live.is_some() {
             (self.activity(member, area.width), self.traffic(member).unwrap_or_default())
