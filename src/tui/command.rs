@@ -1,4 +1,4 @@
-//! The commands of the shell, as far as the interface can do them. The palette takes them.
+//! The CLI commands that can also be typed into the command palette.
 
 use super::view::{Context, Effect, Task};
 use crate::config::When;
@@ -9,7 +9,7 @@ use crate::model::findings::Level;
 
 pub const HIGHEST_LIMIT: usize = 1000;
 
-/// Reads a line as the command line does. That is defined above the interface, so it is passed in.
+/// Parses a line as the CLI does. The CLI is a higher layer, so its parser is passed in.
 pub type CommandParser = fn(&str, &Context) -> Result<Request, CommandError>;
 
 /// What a command does here.
@@ -18,7 +18,7 @@ pub enum Request {
     Press(KeyAction),
     /// Asks for confirmation.
     Operate(Change),
-    /// Asks whether to change to this many droplets.
+    /// Asks whether to scale to the given droplet count.
     Scale(usize),
     /// Asks whether to replace this clone.
     Replace(DropletId),

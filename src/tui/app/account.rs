@@ -15,7 +15,7 @@ use crate::tui::view::{Effect, Task};
 pub struct AccountVisit {
     /// The configured cluster to return to.
     cluster: usize,
-    /// The page of the account while another one is shown, with its selection and its filter.
+    /// The account page, saved with its selection and filter while another page is shown.
     page: Option<Page>,
     /// The droplets and groups on the screen, as the control loop knows them.
     shown_droplets: Vec<DropletId>,

@@ -129,7 +129,7 @@ fn draw_page(
         return view.draw(frame, area, context);
     }
 
-    // The page comes first, because the headline tells what the Logs tab finds while it draws.
+    // Draw the page first, because the headline reports what the Logs tab finds while drawing.
     let [top, page] = headline::split(area);
     view.draw(frame, page, context);
     let viewpoint = Viewpoint { context, tab, selected: view.shown_selection(), width: top.width };

@@ -224,7 +224,7 @@ fn explain_digits(context: &Context) -> Effect {
     Effect::info(format!("Digits select a cluster. For a tab, press its letter or {key}"))
 }
 
-/// Shows the clone that the headline names, because no key that deletes chooses its droplet unseen.
+/// Selects the clone that the headline names, so that the user sees it before replacing it.
 fn select_for_replacement(id: DropletId, context: &Context) -> Vec<Effect> {
     let name = context.current_droplet(id).map_or("The clone", |droplet| &droplet.name);
     let key = context.first_key(KeyContext::Page, KeyAction::Replace);

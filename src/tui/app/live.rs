@@ -59,8 +59,8 @@ impl App {
         vec![Effect::Toast(Level::Info, text.to_owned())]
     }
 
-    /// Forgets the samples. Only the setting allows logins before the live page is opened, and only
-    /// to configured clusters.
+    /// Discards the live samples. Reading only restarts if the `live` setting is on and the cluster
+    /// is a configured one, because it logs in to the droplets.
     pub(super) fn reset_live(&mut self) {
         self.stop_playing();
         let may_log_in = self.shared.options.is_live && self.page_context().cluster.group.is_none();

@@ -41,7 +41,7 @@ use crate::control::scaling::Resize;
 use crate::control::worker::{AppState, ClusterState, Command, Reviews};
 use crate::model::cluster::{DropletId, Nonce, elapsed};
 
-/// What all views see.
+/// The state that the app shares with all views.
 struct AppShared {
     options: Options,
     /// The state that is shown. While the display is paused, it is not the latest.
@@ -283,7 +283,7 @@ impl App {
         }
     }
 
-    /// Stops the time by which dialogs and messages age.
+    /// Freezes the clock that times dialogs and messages.
     #[doc(hidden)]
     pub fn stop_time_at(&mut self, at: Instant) {
         self.shared.stopwatch = Stopwatch::StoppedAt(at);

@@ -8,7 +8,7 @@ use crate::tui::live::Live;
 use crate::tui::pages;
 use crate::tui::tab::Tab;
 
-/// The live samples that were shown before, if any were.
+/// The current live samples, if any, which are set aside while a recording plays.
 pub(super) struct Present(pub Option<Live>);
 
 impl App {
@@ -44,7 +44,7 @@ impl App {
         }
     }
 
-    /// Opens the live page with the recorded samples of a second. It logs in nowhere.
+    /// Opens the live page with the recorded samples of a second, without logging in to droplets.
     pub(super) fn play(&mut self, second: i64, droplet: Option<DropletId>) {
         let context = self.page_context();
         let Some(live) =
@@ -64,7 +64,7 @@ impl App {
         self.present.is_some()
     }
 
-    /// Returns true if recorded samples were shown.
+    /// Stops playing a recording. Returns false if none was playing.
     pub(super) fn stop_playing(&mut self) -> bool {
         let Some(Present(live)) = self.present.take() else { return false };
         self.shared.live = live;

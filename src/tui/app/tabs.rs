@@ -189,7 +189,7 @@ impl App {
         self.reads_logs = true;
     }
 
-    /// Starts or stops the logs of a panel. The request of the log page replaces theirs.
+    /// Starts or stops reading logs for a droplet's panel, unless the log page is reading them.
     pub(super) fn follow_logs(&mut self) {
         let wanted = self.page().and_then(|page| page.view.followed_logs(&self.page_context()));
         if wanted == self.followed {
