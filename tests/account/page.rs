@@ -324,7 +324,8 @@ async fn errors_that_were_not_read_are_unknown_and_a_calm_account_has_no_word_ab
     });
     visit.expect("Metrics cannot be read").await;
     visit.screen.expect("web-lb  errors unknown");
-    visit.screen.expect_absent("● healthy");
+    let text = visit.screen.text();
+    assert!(text.lines().next().is_some_and(|header| !header.contains("healthy")), "{text}");
 
     visit.world.with(World::clear_injection);
     visit.until(|screen| !screen.contains("error")).await;
