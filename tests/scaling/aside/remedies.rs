@@ -244,6 +244,25 @@ async fn a_rush_that_begins_during_the_wait_of_a_remedy_gets_its_clones() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn autoscaling_never_replaces_the_clone_that_a_remedy_waits_for() {
+    for remedy in [Remedy::Attach, Remedy::PowerOn] {
+        let mut bench = rush(BY_ID).await;
+        bench.configure().replace_unhealthy_after = Some(MINUTE);
+        bench.set_cpu(2, 45.0);
+        let change = bench.take_suspect_away(remedy, false);
+        sleep(MINUTE * 20).await;
+        let _service = bench.control_loop(SERVICE, true);
+        sleep(SECOND * 30).await;
+
+        let outcome = bench.by_command(change).await;
+        assert!(
+            matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("was not healthy")),
+            "{remedy:?}: {outcome:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_droplet_that_is_taken_out_during_the_wait_without_the_lock_is_no_success() {
     let bench = rush(BY_ID).await;
     let change = bench.take_suspect_away(Remedy::Attach, false);

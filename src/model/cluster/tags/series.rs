@@ -77,6 +77,11 @@ impl Observation {
         self.members.iter().flat_map(|it| SeriesHold::of_droplet(&it.droplet, spec)).collect()
     }
 
+    /// Returns the hold of a command that works on this droplet. Such a clone is only removed by name.
+    pub(crate) fn hold_on(&self, droplet: &Droplet, spec: &ClusterSpec) -> Option<SeriesHold> {
+        SeriesHold::of_droplet(droplet, spec).find(|hold| hold.applies(self.at))
+    }
+
     /// Returns the hold that applies now: of several, the one that ends last.
     pub(crate) fn series_hold(&self, spec: &ClusterSpec) -> Option<SeriesHold> {
         self.series_holds(spec).into_iter().filter(|hold| hold.applies(self.at)).max()
