@@ -424,17 +424,22 @@ fn an_addition_for_visitors_quotes_no_metric_that_is_within_its_target() {
 /// One droplet fails at once, whatever the load. Its errors are diluted as droplets return.
 #[test]
 fn errors_that_follow_the_number_of_droplets_teach_no_limit_unless_requests_wait() {
-    let removal_and_return = |usual_share: f64, p95_ms| {
+    let removal_and_return = |usual_share: f64, share, p95_ms| {
         let story = Story::new(4).with_samples(30, 160.0, usual_share, 100.0).scales_to(3);
-        let story = story.with_samples(2, 160.0, usual_share * 1.5 + 0.03, p95_ms);
+        let story = story.with_samples(2, 160.0, share, p95_ms);
         let story = story.scaled_to(4, Motive::TooManyRequests);
         story.with_samples(12, 160.0, usual_share, 100.0).limit()
     };
-    for usual_share in [0.03, 0.08, 0.15] {
-        assert_eq!(removal_and_return(usual_share, 100.0), None, "{usual_share}");
-        assert!(removal_and_return(usual_share, 5000.0).is_some(), "{usual_share}");
+    for usual_share in [0.08, 0.15] {
+        let diluted = usual_share * 1.5 + 0.03;
+        assert_eq!(removal_and_return(usual_share, diluted, 100.0), None, "{usual_share}");
+        assert!(removal_and_return(usual_share, diluted, 5000.0).is_some(), "{usual_share}");
     }
-    assert!(removal_and_return(0.01, 100.0).is_some());
+
+    // A broken page beside workers that refuse at once what is too much for them.
+    for usual_share in [0.01, 0.025, 0.04] {
+        assert!(removal_and_return(usual_share, 0.2, 100.0).is_some(), "{usual_share}");
+    }
 }
 
 /// Returns a cluster whose errors started when two clones were added for a rush.

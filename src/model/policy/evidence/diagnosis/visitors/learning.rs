@@ -85,7 +85,7 @@ impl Ending {
 
         if trouble.is_ended_by_person
             || unanswered::is_only_evidence(trouble, timeline)
-            || may_be_diluted(trouble, timeline)
+            || may_be_diluted(trouble, after, timeline)
         {
             return None;
         }
@@ -153,11 +153,23 @@ impl Ending {
 }
 
 /// Returns true if added droplets may only have spread the errors of a failing one more thinly. The
-/// share of errors then follows the number of droplets just as in an overload, but no request waits.
-fn may_be_diluted(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
+/// share of errors then falls just as after an overload. But no request has waited, and the errors
+/// amount to as many droplets' requests as they do in the good steps `after` the trouble.
+fn may_be_diluted(trouble: &Trouble, after: &[TrafficStep], timeline: &Timeline<'_>) -> bool {
+    let during = timeline.steps_of(trouble);
     let is_slow = |step: &TrafficStep| trouble.is_slow(step, timeline.target_ms());
-    trouble.usual_error_share() > MAX_SOUND_ERROR_SHARE
-        && !timeline.steps_of(trouble).iter().any(is_slow)
+    if trouble.usual_error_share() <= MAX_SOUND_ERROR_SHARE || during.iter().any(is_slow) {
+        return false;
+    }
+
+    let failing_droplets = |step: &TrafficStep| Some(step.error_share() * step.serving?);
+    let bad_steps = during.iter().filter(|step| step.symptom.is_some());
+    let failing_during = quantile(bad_steps.filter_map(failing_droplets), 50);
+    let failing_after = after.iter().filter_map(failing_droplets).reduce(f64::max);
+    match (failing_during, failing_after) {
+        (Some(during), Some(after)) => during <= after * ERROR_FACTOR,
+        _ => true,
+    }
 }
 
 /// Returns true if the trouble may only be several of the site's usual bursts in a row.
