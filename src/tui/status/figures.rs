@@ -104,11 +104,7 @@ impl<'a> Figures<'a> {
     /// Returns the estimate if its total can be shown. There is none of the past.
     pub fn capacity(self) -> Option<CapacityEstimate> {
         let capacity = self.context.capacity()?;
-        if self.moment.is_none() && capacity.credible_total().is_some() {
-            Some(capacity)
-        } else {
-            None
-        }
+        if self.moment.is_none() && capacity.is_worth_showing() { Some(capacity) } else { None }
     }
 
     /// Says how much more traffic fits, unless there is none, or the live CPU usage already rules

@@ -132,6 +132,10 @@ impl News<'_> {
         let Some(capacity) = self.assessment.capacity else { return };
         let CapacityEstimate { traffic, serving, .. } = capacity;
 
+        if capacity.is_outdated() {
+            return self.add(Rank::Steady, &format!("Requests: {}", format_rate(traffic.rate)));
+        }
+
         let requests = match capacity.credible_total() {
             Some(_) => format!(
                 "{}, {}",

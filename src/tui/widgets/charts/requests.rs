@@ -52,7 +52,7 @@ impl Charts<'_> {
             totals.map(|total| total.filter(|total| *total <= most)).collect();
 
         // Trouble below the estimate disproves it, so the line ends where the trouble started.
-        if capacity.credible_total().is_none() {
+        if !capacity.is_worth_showing() {
             let since = capacity.troubled_since.unwrap_or(self.period.end);
             let column = self.period.column_of(since, limits.len()).unwrap_or(0);
             limits[column..].fill(None);

@@ -120,10 +120,16 @@ impl CapacityEstimate {
             && self.traffic.rate > self.total() * CLEARLY_MORE
     }
 
-    /// Returns the total, unless it is outdated, or would promise room while visitors suffer.
+    /// Returns the total, unless it would promise room while visitors suffer.
     pub fn credible_total(&self) -> Option<f64> {
         let is_refuted = self.do_visitors_suffer && self.total() * TIGHT_SHARE > self.traffic.rate;
-        if is_refuted || self.is_outdated() { None } else { Some(self.total()) }
+        if is_refuted { None } else { Some(self.total()) }
+    }
+
+    /// Returns true if people should see the total. Programs also get an outdated one, because their
+    /// alerts compare it with the traffic.
+    pub fn is_worth_showing(&self) -> bool {
+        self.credible_total().is_some() && !self.is_outdated()
     }
 
     pub fn source(&self, droplets: usize) -> CapacitySource {
