@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 
 use super::check::check_recurring_errors;
 use super::explained::Insight;
-use super::{Finding, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings};
+use super::{
+    Finding, FindingKind, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings,
+};
 use crate::model::policy::evidence::diagnosis::Basis;
 use crate::model::policy::{Assessment, Decision, Evidence, LoadDiagnosis};
 use crate::util::sort::Sort;
@@ -94,6 +96,20 @@ impl ProblemList {
         let others = self.iter().filter(|it| it.findings.is_empty() && !it.is_cause());
         let findings = self.findings().filter(|finding| is_kept(finding));
         Self::assemble(findings, others.cloned().collect(), self.insight.clone())
+    }
+
+    /// Returns the list with this share of errors in place of the mean of several samples.
+    pub fn with_error_percent(mut self, newest_percent: f64) -> Self {
+        for index in 0..self.problems.len() {
+            let mut findings = self.problems[index].findings.clone();
+            if let [Finding { kind: FindingKind::ServerErrors { percent, .. }, .. }] =
+                &mut findings[..]
+            {
+                *percent = newest_percent;
+                self.problems[index] = self.describe(&findings).remove(0);
+            }
+        }
+        self
     }
 
     /// Describes findings in the words of this list, with one notice for all droplets that have the
