@@ -31,6 +31,7 @@ use crate::tui::feeds::log_feed::LogRequest;
 use crate::tui::format::{date, fit};
 use crate::tui::headline::LogFinding;
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
+use crate::tui::status::figures::Figures;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{RowSelection, heading, indented, shorten, wrap};
 use crate::util::amount::plural;
@@ -460,9 +461,22 @@ impl LogsPage {
         lines
     }
 
+    /// Returns true if more droplets served at the shown moment than are left of them.
+    fn lacks_removed_droplets(&self, context: &Context) -> bool {
+        let (Some(at), None) = (self.scope.moment, self.scope.droplet) else { return false };
+        let Some(observation) = &context.cluster.observation else { return false };
+        let left = observation.members.iter().filter(|it| it.droplet.created_at <= at).count();
+        Figures::at(context, Some(at)).serving().is_some_and(|serving| serving > left)
+    }
+
     /// Draws what the summary says, and returns the rest of the page.
     fn draw_sentences(&self, frame: &mut Frame, page: Rect, context: &Context) -> Rect {
-        let sentences = self.panels.sentences(self.is_of_present(), context);
+        let mut sentences = self.panels.sentences(self.is_of_present(), context);
+        if self.lacks_removed_droplets(context)
+            && let Some(first) = sentences.first_mut()
+        {
+            first.spans.insert(0, "On the droplets that remain: ".into());
+        }
         let height = u16::try_from(sentences.len()).unwrap_or(1).min(page.height / 6).max(1);
         let [top, rest] =
             Layout::vertical([Constraint::Length(height), Constraint::Fill(1)]).areas(page);
