@@ -133,11 +133,10 @@ fn draw_page(
     let [top, page] = headline::split(area);
     view.draw(frame, page, context);
     let viewpoint = Viewpoint { context, tab, selected: view.shown_selection(), width: top.width };
+    let present = Viewpoint { context: latest, ..viewpoint };
     match view.shown_moment(context) {
-        Some(at) => {
-            let present = Viewpoint { context: latest, ..viewpoint };
-            headline::draw_past(frame, top, at, context, present);
-        }
+        Some(at) => headline::draw_past(frame, top, at, context, present),
+        None if context.is_paused => headline::draw_frozen(frame, top, viewpoint, present),
         None => headline::draw(frame, top, viewpoint),
     }
 }

@@ -72,6 +72,11 @@ pub fn draw_past(
     frame.render_widget(Paragraph::new(Vec::from(past::rows(at, context, present))), area);
 }
 
+/// Draws the headline of a frozen display, which must not hide what has happened since.
+pub fn draw_frozen(frame: &mut Frame, area: Rect, frozen: Viewpoint<'_>, present: Viewpoint<'_>) {
+    frame.render_widget(Paragraph::new(Vec::from(past::frozen_rows(frozen, present))), area);
+}
+
 /// Returns what the rows name. That does not depend on the width.
 pub fn named(viewpoint: Viewpoint<'_>) -> Named {
     let lead = health::describe_trouble(viewpoint, &mut News::beside_harm(viewpoint));

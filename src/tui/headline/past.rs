@@ -20,24 +20,45 @@ use crate::tui::view::Context;
 use crate::util::amount::plural;
 
 /// The columns of a time, and the gap after it.
-const LABEL_WIDTH: usize = 10;
+const LABEL_WIDTH: u16 = 10;
 
 /// Most sites always have fewer errors than this.
 const NOTABLE_ERROR_PERCENT: f64 = 1.0;
 
 /// `context` is that of the page, and `present` has the latest state.
 pub fn rows(at: Timestamp, context: &Context, present: Viewpoint<'_>) -> [Line<'static>; 2] {
-    let theme = context.theme();
-    let width = usize::from(present.width).saturating_sub(LABEL_WIDTH);
-    let with_label = |label: &str, row: Row| {
-        let mut line = row.fit(width).into_line(width, theme);
-        line.spans.insert(0, title(format!("{label:>8}  "), theme.warning));
-        line
-    };
+    let present = beside_label(present);
+    let mut now = describe_present(present);
+    let key = context.first_key(KeyContext::Page, Tab::Overview.key_action());
+    if !key.is_empty() && now.named().keys.is_empty() {
+        now.add_right(Part::of_key(&key, "returns", context.theme()));
+    }
 
     let time = clock_or_day(at, context.now, &context.options.zone);
-    let present = Viewpoint { width: u16::try_from(width).unwrap_or(present.width), ..present };
-    [with_label(&time, describe_moment(at, context)), with_label("Now", describe_present(present))]
+    [with_label(&time, describe_moment(at, context), present), with_label("Now", now, present)]
+}
+
+/// Like [`rows`], for a screen that is frozen at what was the present.
+pub fn frozen_rows(frozen: Viewpoint<'_>, present: Viewpoint<'_>) -> [Line<'static>; 2] {
+    let present = beside_label(present);
+    let mut then = describe_present(beside_label(frozen));
+    // Its advice may be outdated.
+    then.take_right();
+
+    let time = clock_or_day(frozen.context.now, present.context.now, &frozen.context.options.zone);
+    [with_label(&time, then, present), with_label("Now", describe_present(present), present)]
+}
+
+fn beside_label(viewpoint: Viewpoint<'_>) -> Viewpoint<'_> {
+    Viewpoint { width: viewpoint.width.saturating_sub(LABEL_WIDTH), ..viewpoint }
+}
+
+fn with_label(label: &str, row: Row, viewpoint: Viewpoint<'_>) -> Line<'static> {
+    let theme = viewpoint.context.theme();
+    let width = usize::from(viewpoint.width);
+    let mut line = row.fit(width).into_line(width, theme);
+    line.spans.insert(0, title(format!("{label:>8}  "), theme.warning));
+    line
 }
 
 /// Says what was measured. The samples of a moment are too few to call it healthy.
@@ -45,7 +66,10 @@ fn describe_moment(at: Timestamp, context: &Context) -> Row {
     let figures = Figures::at(context, Some(at));
     let mut row = describe_harm(figures, context).unwrap_or_else(|| Row::new(Part::none()));
 
-    let cpu = figures.mean(Metric::Cpu).get().map(|percent| Metric::Cpu.format(percent));
+    let mut cpu = figures.mean(Metric::Cpu).get().map(|percent| Metric::Cpu.format(percent));
+    if context.past().is_none() && has_count_just_changed(at, context) {
+        cpu = None;
+    }
     let load = match (figures.serving(), cpu) {
         (Some(serving), Some(cpu)) => format!("{} at {cpu} CPU", plural(serving, "droplet")),
         (Some(serving), None) => plural(serving, "droplet"),
@@ -61,6 +85,15 @@ fn describe_moment(at: Timestamp, context: &Context) -> Row {
         row.add(load);
     }
     row
+}
+
+/// Returns true if the sample of a moment has mostly measured another number of droplets.
+fn has_count_just_changed(at: Timestamp, context: &Context) -> bool {
+    let serving = |at| Figures::at(context, Some(at)).serving();
+    let Ok(earlier) = at.checked_sub(context.cluster.spec.timing.metrics_step / 2) else {
+        return false;
+    };
+    serving(earlier).zip(serving(at)).is_some_and(|(before, then)| before != then)
 }
 
 fn describe_harm(figures: Figures, context: &Context) -> Option<Row> {
@@ -102,10 +135,6 @@ fn describe_present(viewpoint: Viewpoint<'_>) -> Row {
     // A replay refuses every change, because its droplets may be gone.
     if context.live.is_some_and(Live::is_recorded) {
         row.take_right();
-    }
-    let key = context.first_key(KeyContext::Page, Tab::Overview.key_action());
-    if !key.is_empty() && row.named().keys.is_empty() {
-        row.add_right(Part::of_key(&key, "returns", context.theme()));
     }
     row
 }
