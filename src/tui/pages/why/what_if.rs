@@ -26,7 +26,7 @@ pub fn panel(context: &Context, width: u16) -> Panel {
         [
             "One droplet fails".to_owned(),
             format!("At the maximum, {max}"),
-            format!("Busiest in {period}, on {max}"),
+            format!("Peak of last {period}, on {max}"),
         ]
     } else {
         ["One fails".to_owned(), format!("At max {max}"), format!("{period} peak")]
