@@ -129,6 +129,7 @@ fn with_gauges(
     let utilisation = busy_vcpus / cores;
     let has_runaway = runaway_since(droplet, second).is_some();
     let serving_vcpus = if has_runaway { busy_vcpus / 2.0 } else { busy_vcpus };
+    let answering_vcpus = serving_vcpus * (1.0 - droplet.machine.conditions.failing_share);
 
     sample
         .with(Gauge::Cpu, utilisation * 100.0)
@@ -142,7 +143,7 @@ fn with_gauges(
         .with(Gauge::FreeMemory, metrics.memory_available / 1e6)
         .with(Gauge::OomKills, 0.0)
         .with(Gauge::Inbound, serving_vcpus * 2.6)
-        .with(Gauge::Outbound, serving_vcpus * (13.0 + 6.0 * rng.f64()))
+        .with(Gauge::Outbound, answering_vcpus * (13.0 + 6.0 * rng.f64()))
         .with(Gauge::Connections, (serving_vcpus * 90.0).ceil())
 }
 
