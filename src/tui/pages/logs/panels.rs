@@ -13,7 +13,7 @@ use serde_json::json;
 use super::tables::TableView;
 use crate::config::keymap::KeyAction;
 use crate::io::logs::Digest;
-use crate::model::cluster::DropletId;
+use crate::model::cluster::{DropletId, format_duration};
 use crate::model::log_summary::{ErrorRow, Row, RowKey, Summary, Suspect, Table, Topic};
 use crate::tui::export::Records;
 use crate::tui::view::Context;
@@ -194,7 +194,9 @@ impl Panels {
             let topic = if finding.is_failure { Topic::Failures } else { Topic::Traffic };
             sentences.retain(|sentence| sentence.topic != topic);
             if sentences.is_empty() {
-                return vec![summary.total.sentence().to_string().into()];
+                // The headline above quotes one sample, which covers another time.
+                let period = format_duration(summary.period.length());
+                return vec![format!("Last {period}: {}", summary.total.sentence()).into()];
             }
         }
 
