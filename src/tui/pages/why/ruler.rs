@@ -9,7 +9,8 @@ use ratatui::text::{Line, Span};
 use super::Panel;
 use crate::model::cluster::{Busy, Metric, elapsed, format_duration};
 use crate::model::policy::{
-    CapacityEstimate, CapacitySource, Decision, Hold, HoldEnd, Ruler, Side, format_estimate,
+    CapacityEstimate, CapacitySource, Decision, Hold, HoldCause, HoldEnd, Refusal, Ruler, Side,
+    format_estimate,
 };
 use crate::tui::format::clock;
 use crate::tui::status::autoscaling::format_end;
@@ -203,7 +204,19 @@ fn describe_hold(Hold { cause: why, end }: &Hold, context: &Context) -> String {
         }
         HoldEnd::At(at) => format!("{why} until {}", format_end(at, context)),
         HoldEnd::Latest(at) => format!("{why}, until {} at the latest", format_end(at, context)),
+        HoldEnd::Open if matches!(why, HoldCause::Refused(Refusal::AtMaximum { .. })) => {
+            format!("{why}{}", describe_idle_droplets(context))
+        }
         HoldEnd::Open => why.to_string(),
+    }
+}
+
+/// The title only counts the droplets that serve, whereas the maximum counts all.
+fn describe_idle_droplets(context: &Context) -> String {
+    let Some(observation) = &context.cluster.observation else { return String::new() };
+    match observation.count().saturating_sub(observation.serving().count()) {
+        0 => String::new(),
+        idle => format!(", counting {idle} not serving"),
     }
 }
 
