@@ -99,6 +99,18 @@ impl Graph {
         self.area.bottom().saturating_sub(u16::try_from(rows).unwrap_or(0))
     }
 
+    /// Returns the value that is drawn in the middle of this one's row, where a guide runs. A value
+    /// stays as it is if it could pass the next whole number that way.
+    pub fn on_guide(self, value: f64, top: f64) -> f64 {
+        if !self.is_braille || self.area.is_empty() {
+            return value;
+        }
+        let step = top / self.steps() as f64;
+        let row = height(value / top, self.steps()).saturating_sub(1) / self.steps_per_row();
+        let middle = (row * self.steps_per_row() + self.steps_per_row() / 2) as f64 * step;
+        if (middle - value).abs() + step <= 1.0 { middle } else { value }
+    }
+
     fn steps_per_row(self) -> usize {
         if self.is_braille { 4 } else { 8 }
     }

@@ -288,7 +288,12 @@ impl<'a> Charts<'a> {
         let top = limits.iter().copied().fold(most, f64::max) + 1.0;
 
         chart.draw_background(frame, heading, counts, top, &limits);
-        chart.graph.draw_steps(frame.buffer_mut(), counts, top, style);
+        // A count at its limit must not look as if it were beyond it.
+        let place = |count: f64| {
+            if limits.contains(&count) { chart.graph.on_guide(count, top) } else { count }
+        };
+        let line: Vec<Option<f64>> = counts.iter().map(|count| count.map(place)).collect();
+        chart.graph.draw_steps(frame.buffer_mut(), &line, top, style);
         chart.graph.label_counts(frame.buffer_mut(), counts, top, style);
         self.draw_times(frame, chart, counts);
     }
