@@ -35,7 +35,7 @@ pub fn rows(at: Timestamp, context: &Context, present: Viewpoint<'_>) -> [Line<'
     }
 
     let time = clock_or_day(at, context.now, &context.options.zone);
-    [with_label(&time, describe_moment(at, context), present), with_label("Now", now, present)]
+    [with_label(&time, &describe_moment(at, context), present), with_label("Now", &now, present)]
 }
 
 /// Like [`rows`], for a screen that is frozen at what was the present.
@@ -46,14 +46,14 @@ pub fn frozen_rows(frozen: Viewpoint<'_>, present: Viewpoint<'_>) -> [Line<'stat
     then.take_right();
 
     let time = clock_or_day(frozen.context.now, present.context.now, &frozen.context.options.zone);
-    [with_label(&time, then, present), with_label("Now", describe_present(present), present)]
+    [with_label(&time, &then, present), with_label("Now", &describe_present(present), present)]
 }
 
 fn beside_label(viewpoint: Viewpoint<'_>) -> Viewpoint<'_> {
     Viewpoint { width: viewpoint.width.saturating_sub(LABEL_WIDTH), ..viewpoint }
 }
 
-fn with_label(label: &str, row: Row, viewpoint: Viewpoint<'_>) -> Line<'static> {
+fn with_label(label: &str, row: &Row, viewpoint: Viewpoint<'_>) -> Line<'static> {
     let theme = viewpoint.context.theme();
     let width = usize::from(viewpoint.width);
     let mut line = row.fit(width).into_line(width, theme);
