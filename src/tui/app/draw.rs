@@ -136,7 +136,7 @@ fn draw_page(
     let present = Viewpoint { context: latest, ..viewpoint };
     match view.shown_moment(context) {
         Some(at) => headline::draw_past(frame, top, at, context, present),
-        None if context.is_paused => headline::draw_frozen(frame, top, viewpoint, present),
+        None if context.is_paused => headline::draw_frozen(frame, top, viewpoint),
         None => headline::draw(frame, top, viewpoint),
     }
 }

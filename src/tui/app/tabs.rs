@@ -45,8 +45,9 @@ impl App {
         };
         let detail = self.page().and_then(|page| page.view.title(&context));
         let has_headline = self.page().is_some_and(|page| !page.view.shows_operation(&context));
+        let has_current_headline = has_headline && (!context.is_paused || context.past().is_some());
         let tabs = level.iter().copied().filter(exists).collect();
-        Location { tabs, tab, detail, has_headline }
+        Location { tabs, tab, detail, has_current_headline }
     }
 
     pub(super) fn selected_droplet(&self) -> Option<DropletId> {

@@ -37,7 +37,7 @@ pub struct Location {
     /// What is open in front of the tab.
     pub detail: Option<String>,
     /// Whether a headline below says how the cluster is now.
-    pub has_headline: bool,
+    pub has_current_headline: bool,
 }
 
 /// How the tabs are written, from the widest form to the narrowest.
@@ -168,7 +168,7 @@ fn fit_states(context: &Context, location: &Location, room: usize, is_narrow: bo
     let nothing = Span::default();
     let forms = if status.level == Level::Done {
         [
-            [if location.has_headline { &nothing } else { &long }, &usual],
+            [if location.has_current_headline { &nothing } else { &long }, &usual],
             [&nothing, &usual],
             [&nothing, &tight_usual],
             [&nothing, &bare],

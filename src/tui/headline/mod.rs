@@ -72,9 +72,9 @@ pub fn draw_past(
     frame.render_widget(Paragraph::new(Vec::from(past::rows(at, context, present))), area);
 }
 
-/// Draws the headline of a frozen display, which must not hide what has happened since.
-pub fn draw_frozen(frame: &mut Frame, area: Rect, frozen: Viewpoint<'_>, present: Viewpoint<'_>) {
-    frame.render_widget(Paragraph::new(Vec::from(past::frozen_rows(frozen, present))), area);
+/// Draws the headline of a frozen display, which says its time.
+pub fn draw_frozen(frame: &mut Frame, area: Rect, frozen: Viewpoint<'_>) {
+    frame.render_widget(Paragraph::new(Vec::from(past::frozen_rows(frozen))), area);
 }
 
 /// Returns what the rows name. That does not depend on the width.

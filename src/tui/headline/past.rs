@@ -38,15 +38,18 @@ pub fn rows(at: Timestamp, context: &Context, present: Viewpoint<'_>) -> [Line<'
     [with_label(&time, &describe_moment(at, context), present), with_label("Now", &now, present)]
 }
 
-/// Like [`rows`], for a screen that is frozen at what was the present.
-pub fn frozen_rows(frozen: Viewpoint<'_>, present: Viewpoint<'_>) -> [Line<'static>; 2] {
-    let present = beside_label(present);
-    let mut then = describe_present(beside_label(frozen));
+/// Like [`rows`], for a screen that is frozen at what was the present. Both rows stand still, so that
+/// nothing is written to the terminal.
+pub fn frozen_rows(frozen: Viewpoint<'_>) -> [Line<'static>; 2] {
+    let frozen = beside_label(frozen);
+    let context = frozen.context;
+    let mut then = describe_present(frozen);
     // Its advice may be outdated.
     then.take_right();
 
-    let time = clock_or_day(frozen.context.now, present.context.now, &frozen.context.options.zone);
-    [with_label(&time, &then, present), with_label("Now", &describe_present(present), present)]
+    let time = clock_or_day(context.now, context.now, &context.options.zone);
+    let remark = Row::new(Part::new(Priority::Key, "Only the header shows the present".to_owned()));
+    [with_label(&time, &then, frozen), with_label("Frozen", &remark, frozen)]
 }
 
 fn beside_label(viewpoint: Viewpoint<'_>) -> Viewpoint<'_> {

@@ -182,15 +182,15 @@ fn nothing_is_confirmed_on_a_screen_that_is_too_small_to_read_it() {
 }
 
 #[test]
-fn a_frozen_display_dates_its_headline_and_also_describes_the_present() {
+fn a_frozen_display_dates_its_headline() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys(" ");
     screen.update(|state| state.clusters[0] = Fixture::new(5).build().clusters.remove(0));
 
     let text = screen.text();
     let rows: Vec<&str> = text.lines().skip(1).take(2).collect();
-    assert!(rows[0].contains("3 droplets") && !rows[0].contains("Now"), "{text}");
-    assert!(rows[1].contains("Now") && rows[1].contains("5 droplets"), "{text}");
+    assert!(rows[0].contains("12:00:00  ● Healthy  3 droplets"), "{text}");
+    assert!(rows[1].contains("Only the header shows the present"), "{text}");
 }
 
 #[test]

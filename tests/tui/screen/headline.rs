@@ -153,7 +153,7 @@ fn the_limits_are_visible_at_every_size_even_if_droplets_are_missing() {
 
 #[test]
 fn the_header_only_says_healthy_if_the_headline_cannot() {
-    for (keys, is_said) in [("", false), ("w", false), ("o", true), (" ", false)] {
+    for (keys, is_said) in [("", false), ("w", false), ("o", true), (" ", true)] {
         let mut screen = Screen::with(two_clusters(), fixtures::options(), (120, 36));
         screen.keys(keys);
         assert_eq!(row(&screen, 0).contains("● healthy"), is_said, "{}", screen.text());
