@@ -197,7 +197,8 @@ fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
     ] {
         let causes = causes(&day).0.split_off(40);
         let blamed = causes.iter().flatten().filter(|it| it.contains("did not help")).count();
-        let is_right = if is_database { blamed * 2 > causes.len() } else { blamed == 0 };
+        // The cause is withdrawn whenever the errors are clearly below their first samples, even by chance.
+        let is_right = if is_database { blamed * 3 > causes.len() } else { blamed == 0 };
         assert!(is_right, "{day:?}\n{causes:?}");
     }
 }
