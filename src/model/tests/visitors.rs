@@ -449,10 +449,10 @@ fn after_harmful_clones() -> Story {
 }
 
 #[test]
-fn clones_that_have_brought_errors_get_one_trial_and_no_further_one() {
+fn clones_that_have_brought_errors_get_one_trial_and_no_further_one_for_an_hour() {
     let tried = after_harmful_clones().scales_to(6).with_samples(2, 270.0, 0.5, 100.0);
     let mut story = tried.scales_to(5);
-    for _ in 0..60 {
+    for _ in 0..25 {
         story = story.with_samples(1, 270.0, 0.4, 100.0);
         assert!(story.desired() <= 5, "{}", story.cause());
     }

@@ -177,9 +177,12 @@ pub(super) fn is_taken_back(record: &ScalingRecord) -> bool {
     record.motive() == Motive::AdditionTakenBack
 }
 
+/// Returns true if a trial of this trouble was taken back within the last hour. Its errors may have
+/// risen by chance, so it must not block growth for longer.
 pub(super) fn was_trial_taken_back(trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
-    let mut records = timeline.evidence.past.records.iter();
-    records.any(|record| record.at >= trouble.started_at && is_taken_back(record))
+    let evidence = timeline.evidence;
+    let since = trouble.started_at.max(evidence.observation.at - evidence.policy.paced(HOUR));
+    evidence.past.records.iter().any(|record| record.at >= since && is_taken_back(record))
 }
 
 /// Returns true after a trial was taken back, unless as many requests fail without it. After an hour,
