@@ -339,7 +339,7 @@ fn load_balancer_metrics(world: &World, request: &Request, name: &str) -> Result
     ok(matrix(world.balancer_series(id, series, start, end)))
 }
 
-/// Derives the connections of a load balancer with one node from its requests. Nobody is refused.
+/// Derives the connections of a one-node load balancer from its requests, ignoring its limits.
 fn connection_metrics(
     world: &World,
     id: &str,

@@ -184,7 +184,7 @@ fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
     let full_database = site
         .with(Trouble::always(Kind::Throughput { rate: 170.0, timeout_s: 2 }))
         .with_step(2, 70.0);
-    // So many requests fail that a surge would leave the droplets just as idle.
+    // When most requests fail, idle droplets prove nothing, because a surge also leaves them idle.
     let collapsed_database =
         collapsing(full_database.clone()).with(Trouble::always(Kind::Retries(3)));
 

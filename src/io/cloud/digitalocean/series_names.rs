@@ -22,7 +22,7 @@ pub fn droplet_series_name(
     }
 }
 
-/// The connections of which a load balancer only accepts a limited number.
+/// The kinds of connection for which a load balancer has a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConnectionKind {
     Open,

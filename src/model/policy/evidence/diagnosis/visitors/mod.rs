@@ -169,7 +169,7 @@ impl Visitors {
             {
                 visitors.trial = VisitorTrial::find(trouble, &timeline);
             }
-            // If errors have begun with new clones, and a trial was harmful too, so would the next be.
+            // New clones have raised the errors, and a trial was taken back, so the next one waits.
             if matches!(visitors.trial, Some(VisitorTrial::Due { .. }))
                 && visitors.backfire.is_some()
                 && bottleneck::was_trial_taken_back(trouble, &timeline)
