@@ -184,7 +184,6 @@ fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
     let full_database = site
         .with(Trouble::always(Kind::Throughput { rate: 170.0, timeout_s: 2 }))
         .with_step(2, 70.0);
-    // When most requests fail, idle droplets prove nothing, because a surge also leaves them idle.
     let collapsed_database =
         collapsing(full_database.clone()).with(Trouble::always(Kind::Retries(3)));
 
@@ -192,13 +191,12 @@ fn the_database_is_only_blamed_if_the_added_droplets_had_a_chance() {
         (surge.clone().with(Trouble::always(Kind::Sticky)), false),
         (surge.with(Trouble::since(Kind::Crash, 6)), false),
         (full_workers.with_step(2, 1500.0), false),
-        (collapsed_database, false),
+        (collapsed_database, true),
         (full_database, true),
     ] {
         let causes = causes(&day).0.split_off(40);
         let blamed = causes.iter().flatten().filter(|it| it.contains("did not help")).count();
-        // The cause is withdrawn whenever the errors are clearly below their first samples, even by chance.
-        let is_right = if is_database { blamed * 3 > causes.len() } else { blamed == 0 };
+        let is_right = if is_database { blamed * 2 > causes.len() } else { blamed == 0 };
         assert!(is_right, "{day:?}\n{causes:?}");
     }
 }

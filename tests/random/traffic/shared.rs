@@ -76,10 +76,7 @@ fn a_full_database_gets_few_droplets_and_is_named() {
         } else {
             "did not help: about 400/s succeed with 7 and with"
         };
-        // After a jump, the first errors are the highest, and errors that have fallen name no cause.
-        let has_only_numbers = rise_minutes == 0 && outcome.says("400 requests a second with 7");
-        assert!(outcome.says(words) || has_only_numbers, "{outcome}");
-        assert!(!outcome.says("dropscale up"), "{outcome}");
+        assert!(outcome.says(words) && !outcome.says("dropscale up"), "{outcome}");
     }
 }
 

@@ -124,11 +124,23 @@ impl<'a> Signs<'a> {
         Some(count(newest) / count(self.responses_before(self.started_at)?))
     }
 
-    /// Returns true if clearly fewer requests fail than in the first samples of the trouble.
+    /// Returns true if the errors have fallen since the first samples of the trouble, as they do when clones
+    /// take requests away from a failing droplet. Behind a full database, they only waver with the traffic.
     pub fn have_errors_fallen(&self) -> bool {
-        let all = self.evidence.observation.responses.iter().flatten();
-        let mut first = all.filter(|step| step.at >= self.started_at).take(LASTING_SAMPLES);
-        first.any(|step| step.error_share() > self.error_share * CLEARLY_MORE)
+        let all = self.evidence.observation.responses.as_deref().unwrap_or_default();
+        let during = &all[all.partition_point(|step| step.at < self.started_at)..];
+        let highest =
+            |steps: &[Responses]| steps.iter().map(Responses::error_share).fold(0.0, f64::max);
+        let first_share = highest(&during[..during.len().min(LASTING_SAMPLES)]);
+
+        let growth = self.count_settled() as f64 / self.count_before() as f64;
+        if growth <= 1.0 {
+            // The clones are so new that only the newest sample shows them.
+            return first_share > self.error_share * CLEARLY_MORE;
+        }
+        // One droplet's errors would have fallen by `growth`. Its root lies halfway to no effect.
+        let least_fall = growth.sqrt().max(CLEARLY_MORE);
+        first_share > highest(last(during, LASTING_SAMPLES)) * least_fall
     }
 
     /// Returns how the traffic has risen, if it clearly has.
