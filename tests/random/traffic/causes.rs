@@ -191,3 +191,17 @@ fn at_most_one_cause_in_twenty_is_wrong() {
 fn the_score_of_the_causes() {
     score(chosen_seeds());
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn full_workers_are_no_database_if_sticky_sessions_keep_the_clones_idle() {
+    let (causes, _) = causes(&draw_with_incident(70_111));
+    assert!(causes.iter().flatten().all(|it| !it.contains("database")), "{causes:?}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_hanging_mount_beside_full_workers_is_no_uneven_work() {
+    let (causes, _) = causes(&draw_with_incident(70_211));
+    assert!(causes.iter().flatten().all(|it| it != "The work is uneven"), "{causes:?}");
+}

@@ -186,8 +186,9 @@ fn evidence_of_waiting(signs: &Signs<'_>) -> Option<String> {
     let visitors = &signs.diagnosis.visitors;
     let is_load_usual = visitors.known_good_load.is_some() && !visitors.has_load_risen;
     let is_only_slow = signs.is_slow && !signs.has_errors && percent < BUSY_PERCENT;
-    // Until a clone has been tried, the workers of the application may just be full.
-    let was_clone_tried = signs.count_settled() > signs.count_before();
+    // Until a clone has been tried and got requests, the workers of the application may just be full.
+    let was_clone_tried =
+        signs.count_settled() > signs.count_before() && !signs.are_added_ones_idle();
     // One slower droplet whose workers are full is enough to make the slowest responses slow.
     let are_alike = signs.diagnosis.busiest().is_none_or(|busiest| !busiest.is_notable());
     if is_only_slow && is_load_usual && was_clone_tried && are_alike {

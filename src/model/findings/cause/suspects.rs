@@ -188,6 +188,10 @@ pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<Like
     if !signs.diagnosis.has_overloaded_droplet() || !signs.is_slow || is_idler {
         return None;
     }
+    // A hanging mount raises the load average of a droplet that has no more work than the others.
+    if !signs.droplets.iter().any(|member| signs.is_busy(member.droplet.id)) {
+        return None;
+    }
     // If all droplets are nearly full, one of them is the fullest by chance.
     if signs.diagnosis.busiest().is_some_and(|busiest| !busiest.is_notable()) {
         return None;
