@@ -243,6 +243,60 @@ async fn a_rush_that_begins_during_the_wait_of_a_remedy_gets_its_clones() {
     }
 }
 
+/// Autoscaling has up to three reasons to remove the clone: its health, a low load and a lowered maximum.
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
+    let mut waits = 0;
+    for seed in 0..24 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let remedy = if rng.bool() { Remedy::Attach } else { Remedy::PowerOn };
+        let mut bench = rush(BY_ID).await;
+        if rng.bool() {
+            bench.configure().replace_unhealthy_after = Some(MINUTE * rng.u32(1..4));
+        }
+        bench.set_cpu(2, f64::from(rng.u32(5..90)));
+        let change = bench.take_suspect_away(remedy, false);
+        let suspect = bench.suspect();
+        sleep(MINUTE * 20).await;
+        let _service = bench.control_loop(SERVICE, true);
+        sleep(SECOND * rng.u32(5..120)).await;
+
+        let lowers_maximum = rng.bool();
+        let lowering_delay = SECOND * rng.u32(30..200);
+        let lower_maximum = async {
+            sleep(lowering_delay).await;
+            let mut policy = bench.policy.as_ref().clone();
+            policy.max = 2;
+            let cluster = ClusterSetup {
+                spec: bench.spec.clone(),
+                policy: Arc::new(policy),
+                auto: lowers_maximum,
+            };
+            let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
+            let _stricter =
+                start(bench.cloud(12), Arc::new(Processes), SharedSettings::none(), setup);
+            pending::<()>().await;
+        };
+        let outcome = tokio::select! {
+            outcome = bench.by_command(change) => outcome,
+            () = lower_maximum => unreachable!(),
+        };
+
+        // The remedy is refused if a removal has the lock already.
+        if matches!(outcome, Some(Outcome::Refused(_))) {
+            continue;
+        }
+        waits += 1;
+        assert!(bench.world.with(|world| world.droplet(suspect.0).is_ok()), "seed {seed}");
+        assert!(
+            matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("was not healthy")),
+            "seed {seed}: {outcome:?}"
+        );
+    }
+    assert!(waits >= 20, "{waits}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn autoscaling_never_replaces_the_clone_that_a_remedy_waits_for() {
     for remedy in [Remedy::Attach, Remedy::PowerOn] {
