@@ -289,7 +289,7 @@ fn threshold_preset(metric: Metric) -> Option<Preset> {
 }
 
 /// Reads fractions such as 0.6 as percentages, with a warning. Other tools use fractions, and
-/// nobody means to scale up at 0.6%.
+/// a threshold of 0.6% would be exceeded even by an idle droplet.
 fn convert_shares(
     input: &mut Input<'_>,
     targets: &mut Thresholds,

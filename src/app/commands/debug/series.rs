@@ -51,7 +51,8 @@ pub struct Offer {
 }
 
 impl Offer {
-    /// Finds the clones to offer, unless nobody can confirm, or none is needed or possible.
+    /// Returns an offer to add clones before the series. There is none without a person to ask, or if no
+    /// clone is needed or can be added.
     pub async fn find(
         batches: &[Vec<DropletId>],
         yes: bool,

@@ -461,7 +461,8 @@ pub async fn execute(
     run_planned(operation, plan, Vec::new(), evaluation, controller, session, console).await
 }
 
-/// Runs a planned operation, which only succeeds if the earlier clones in `awaited` do too.
+/// Runs a planned operation. `awaited` holds clones of earlier additions, and the command only succeeds if
+/// they get into service too.
 async fn run_planned(
     operation: Operation,
     plan: &Plan,

@@ -9,7 +9,7 @@ use super::verdict::group_digits;
 use crate::model::cluster::tags::fields::parse_unix_seconds;
 use crate::model::cluster::{Observation, ReleaseRecord, Responses, Tag, TagValue};
 
-/// How many release numbers the history spans: 20 releases, each of which takes at least two.
+/// How many release numbers the history spans. It keeps 20 releases, and each uses up at least two numbers.
 const NUMBERS_IN_HISTORY: u32 = 40;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -31,7 +31,7 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
         return Panel::default();
     };
     let figures = Figures::now(context);
-    let capacity = figures.capacity().filter(|_| ruler.metric.is_none());
+    let capacity = if ruler.metric.is_none() { figures.capacity() } else { None };
 
     let highest =
         [ruler.removal.mark, ruler.addition.mark].into_iter().flatten().fold(ruler.now, f64::max);
