@@ -14,8 +14,8 @@ use crate::control::observe::Samples;
 use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
-    Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, Problem,
-    ScalingRecord, Series, Unit,
+    Advice, Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Motive, Observation,
+    Problem, ScalingRecord, Series, Unit,
 };
 use crate::model::findings::{
     CauseHistory, Finding, LikelyCause, LoadText, Notice, NoticeKind, ProblemList,
@@ -319,6 +319,12 @@ impl ClusterState {
     /// Says why the server errors of a group that is only watched are not known, if they are not.
     pub(crate) fn describe_missing_errors(&self) -> Option<&'static str> {
         describe_missing_errors(self.group.as_ref()?, self.observation.as_ref()?, &self.spec.timing)
+    }
+
+    /// Returns true if the load is below its target, and an addition would only be for its peaks.
+    pub(crate) fn only_lacks_reserve(&self) -> bool {
+        let Some(Evaluation { diagnosis, decision, .. }) = &self.evaluation else { return false };
+        diagnosis.motive(decision, None) == Motive::MoreReserve
     }
 
     /// Returns true if another machine should have added a droplet minutes ago.

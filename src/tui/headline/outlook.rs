@@ -183,7 +183,7 @@ impl Outlook {
             return self;
         }
         Self {
-            title: describe_need(decision),
+            title: describe_need(decision, context),
             style: context.theme().warning,
             is_steady: false,
             ..self
@@ -200,7 +200,7 @@ impl Outlook {
         }
 
         let is_addition = decision.wanted == ScalingAction::Up;
-        let mut title = describe_need(decision);
+        let mut title = describe_need(decision, context);
         if let Autoscaling::Overdue(scaler) = Autoscaling::of(context.cluster) {
             title = format!("{title}, but {} has not acted", scaler.host);
         }
@@ -393,10 +393,10 @@ fn announce_change(decision: &Decision, context: &Context) -> String {
         return announce(decision, at, context);
     }
     if let Autoscaling::Elsewhere(scaler) = Autoscaling::of(context.cluster) {
-        return format!("{}: waiting for {}", describe_need(decision), scaler.host);
+        return format!("{}: waiting for {}", describe_need(decision, context), scaler.host);
     }
     if matches!(context.cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_))) {
-        return describe_need(decision);
+        return describe_need(decision, context);
     }
     activity(decision).to_owned()
 }
@@ -444,13 +444,16 @@ fn when(at: Timestamp, context: &Context) -> String {
     format!("in {}", format_duration(Duration::from_secs(left.as_secs().div_ceil(60) * 60)))
 }
 
-fn describe_need(decision: &Decision) -> String {
+fn describe_need(decision: &Decision, context: &Context) -> String {
     let change = decision.desired.abs_diff(decision.current);
     if decision.target().is_some() {
         return "Needs a replacement".to_owned();
     }
     match (decision.wanted, change) {
         // At a limit, the decision does not tell how many are missing.
+        (ScalingAction::Up, 0) if context.cluster.only_lacks_reserve() => {
+            "Needs more droplets for peaks".to_owned()
+        }
         (ScalingAction::Up, 0) => "Needs more droplets".to_owned(),
         (ScalingAction::Up, 1) => "Needs another droplet".to_owned(),
         (ScalingAction::Up, _) => format!("Needs {change} more droplets"),

@@ -176,7 +176,12 @@ impl Status {
             troubles.push((Rank::Release, Self::new(Level::Warning, trouble).or_short("release")));
         }
         if needs_droplets(context) && (is_stuck(cluster) || problems.count() > 0) {
-            troubles.push((Rank::Hold, Self::new(level, "too few droplets").or_short("too few")));
+            let status = if cluster.only_lacks_reserve() {
+                Self::new(level, "low reserve")
+            } else {
+                Self::new(level, "too few droplets").or_short("too few")
+            };
+            troubles.push((Rank::Hold, status));
         }
 
         let in_rotation = members.iter().filter(|member| member.is_in_rotation());

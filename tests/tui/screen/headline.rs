@@ -310,3 +310,15 @@ fn the_column_of_outbound_traffic_stays_between_two_reads() {
     screen.expect(" OUT ");
     screen.expect("8.5 Mbps");
 }
+
+#[test]
+fn a_load_below_its_target_is_not_called_too_few_droplets() {
+    let peaks = [[(15.0, 150.0), (85.0, 150.0)]; 6].concat();
+    for (cpu_percent, title) in [(58.0, "! Low reserve"), (75.0, "! Too few droplets")] {
+        let samples = [&peaks[..], &[(cpu_percent, 150.0); 2]].concat();
+        let mut screen = Screen::new(Fixture::new(3));
+        screen.update(|state| *state = with_targets(Fixture::new(3).max(3), &samples));
+        assert!(row(&screen, 1).starts_with(title), "{}", screen.text());
+        assert_eq!(row(&screen, 2).contains("for peaks"), cpu_percent < 60.0, "{}", screen.text());
+    }
+}
