@@ -247,3 +247,16 @@ async fn a_failing_droplet_leaves_the_capacity_of_the_others_as_it_was() {
         assert!(loads.iter().all(|load| load.abs_diff(loads[0]) <= 4), "{delay_s}s: {loads:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn errors_from_before_a_take_out_send_nobody_to_the_logs() {
+    let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 12, "wDy")];
+    let screens = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 30).await;
+    let outdated: Vec<&String> =
+        screens.iter().filter(|it| it.contains("measured before your change")).collect();
+    assert!(!outdated.is_empty());
+    for screen in outdated {
+        assert!(!screen.contains("No cause is known"), "{screen}");
+    }
+}

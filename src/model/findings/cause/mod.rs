@@ -124,6 +124,15 @@ impl LikelyCause {
         if is_explained {
             return None;
         }
+        if signs.diagnosis.visitors.awaits_sample_after_change {
+            let summary = "This was measured before a droplet was taken out or removed";
+            return Some(Self::of_cluster(
+                CauseKind::Unknown,
+                summary,
+                String::new(),
+                Advice::default(),
+            ));
+        }
         let step = see_in_logs(if signs.has_errors { "what fails" } else { "what is slow" });
         Some(Self::of_cluster(CauseKind::Unknown, "No cause is known", String::new(), step))
     }
