@@ -11,6 +11,8 @@ use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, Target, Task};
 use crate::util::text::clean;
 
+pub(super) const UNFROZEN: &str = "The display is no longer frozen";
+
 impl App {
     /// Handles input. Returns what the event loop has to do.
     #[doc(hidden)]
@@ -149,7 +151,7 @@ impl App {
     pub(super) fn unpause(&mut self) {
         if self.shared.is_paused {
             self.set_paused(false);
-            self.toast(Level::Info, "The display is no longer frozen");
+            self.toast(Level::Info, UNFROZEN);
         }
     }
 

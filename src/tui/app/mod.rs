@@ -336,6 +336,7 @@ impl App {
     fn set_paused(&mut self, is_paused: bool) {
         if is_paused {
             self.shared.is_paused = true;
+            self.dismiss_toast(input::UNFROZEN);
             return;
         }
 

@@ -48,7 +48,10 @@ pub fn frozen_rows(frozen: Viewpoint<'_>) -> [Line<'static>; 2] {
     then.take_right();
 
     let time = clock_or_day(context.now, context.now, &context.options.zone);
-    let remark = Row::new(Part::new(Priority::Key, "Only the header shows the present".to_owned()));
+    let remark = Row::new(Part::new(
+        Priority::Key,
+        "Only the header and new messages show the present".to_owned(),
+    ));
     [with_label(&time, &then, frozen), with_label("Frozen", &remark, frozen)]
 }
 

@@ -190,7 +190,17 @@ fn a_frozen_display_dates_its_headline() {
     let text = screen.text();
     let rows: Vec<&str> = text.lines().skip(1).take(2).collect();
     assert!(rows[0].contains("12:00:00  ● Healthy  3 droplets"), "{text}");
-    assert!(rows[1].contains("Only the header shows the present"), "{text}");
+    assert!(rows[1].contains("Only the header and new messages show the present"), "{text}");
+}
+
+#[test]
+fn a_display_that_is_frozen_again_does_not_say_the_opposite() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys(" w");
+    screen.keys("i");
+    screen.expect("no longer frozen");
+    screen.keys(" ");
+    screen.expect_absent("no longer frozen");
 }
 
 #[test]

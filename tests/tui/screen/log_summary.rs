@@ -230,3 +230,12 @@ fn a_folded_row_has_the_lines_of_its_rare_paths_only() {
     screen.expect("?18 200");
     screen.expect_absent("GET /cart 200");
 }
+
+#[test]
+fn a_frozen_summary_says_its_time() {
+    let mut screen = page();
+    screen.expect_absent("At 11:59");
+    screen.keys(" ");
+    screen.expect(": web002 fails ");
+    screen.expect("At 11:59");
+}

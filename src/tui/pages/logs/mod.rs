@@ -28,7 +28,7 @@ use crate::model::cluster::{DropletId, LogSource, Member, Observation, elapsed};
 use crate::model::log_summary::{Expected, RowKey, Suspect, Tally};
 use crate::tui::export::Records;
 use crate::tui::feeds::log_feed::LogRequest;
-use crate::tui::format::{date, fit};
+use crate::tui::format::{clock, date, fit};
 use crate::tui::headline::LogFinding;
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::status::figures::Figures;
@@ -471,11 +471,16 @@ impl LogsPage {
 
     /// Draws what the summary says, and returns the rest of the page.
     fn draw_sentences(&self, frame: &mut Frame, page: Rect, context: &Context) -> Rect {
-        let mut sentences = self.panels.sentences(self.is_of_present(), context);
-        if self.lacks_removed_droplets(context)
-            && let Some(first) = sentences.first_mut()
-        {
-            first.spans.insert(0, "On the droplets that remain: ".into());
+        let is_current = self.is_of_present() && self.frozen.is_none();
+        let mut sentences = self.panels.sentences(is_current, context);
+        if let Some(first) = sentences.first_mut() {
+            if let Some(frozen) = &self.frozen {
+                // The headline above goes on describing the present.
+                let time = format!("At {}: ", clock(frozen.until, &context.options.zone));
+                first.spans.insert(0, Span::styled(time, context.theme().warning));
+            } else if self.lacks_removed_droplets(context) {
+                first.spans.insert(0, "On the droplets that remain: ".into());
+            }
         }
         let height = u16::try_from(sentences.len()).unwrap_or(1).min(page.height / 6).max(1);
         let [top, rest] =
