@@ -190,7 +190,7 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
         screen.expect("web-next was rejected  6.7% of all responses were server errors, 0.1%");
         screen.expect("✓ Snapshot  ✗ Canary  ✓ Roll back");
         assert_eq!(screen.text().matches("6.7%").count(), 1);
-        screen.expect("took about 1m in total");
+        screen.expect("took at most 1m in total");
         assert!(width < 200 || screen.text().contains("on host bastion"));
         assert!(width == 80 || screen.text().contains("--retire-base"));
         screen.expect("╭ Droplets");

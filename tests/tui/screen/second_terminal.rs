@@ -145,7 +145,7 @@ async fn the_steps_are_those_of_deploy_and_the_time_left_counts_down() {
     let mut page = Watcher::open(&bench, "R").await;
     let _deploy = release_elsewhere(&bench, "next --retire-base --fresh").await;
 
-    let frames = page.frames_until("Replace  took about ").await;
+    let frames = page.frames_until("Replace  took at most ").await;
     for steps in [
         "✓ Snapshot  ● Canary  ○ Attach  ○ Replace 0 of 2",
         "Putting web-base back behind the load balancer.\n   ✓ Snapshot  ✓ Canary  ● Attach",

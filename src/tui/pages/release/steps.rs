@@ -176,6 +176,9 @@ impl Comparison<'_> {
             return release_clock(&self.context);
         }
         // The record has the minutes rounded up.
-        Some(format!("took about {} in total", format_minutes(self.record.minutes?.max(1).into())))
+        Some(format!(
+            "took at most {} in total",
+            format_minutes(self.record.minutes?.max(1).into())
+        ))
     }
 }
