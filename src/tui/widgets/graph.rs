@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
 use ratatui::style::{Modifier, Style};
+use ratatui::text::Span;
 
 use crate::tui::Options;
 use crate::tui::theme::colors::Shades;
-use ratatui::text::Span;
+use crate::util::sort::Sort;
 
 /// A dotted line across a chart.
 pub const GUIDE: &str = "╌";
@@ -244,36 +245,39 @@ impl Graph {
         }
     }
 
-    /// Writes the count of each step above its line, or else below it, or else into a long one. If
-    /// two counts would touch, the newer one is shown.
+    /// Writes the count of each step beside its line. If two counts would touch, the one that says more is shown.
     pub fn label_counts(self, buffer: &mut Buffer, counts: &[Option<f64>], top: f64, style: Style) {
-        let mut end = counts.len();
-        let mut free_until = self.area.right();
-        for step in counts.chunk_by(|left, right| left == right).rev() {
-            let [first, last] = [end - step.len(), end - 1];
-            end = first;
-            let Some(count) = step[0] else { continue };
+        let mut steps = Step::find_all(counts);
+        steps.reverse();
+        let is_long = |step: &Step| self.x_of(step.last) - self.x_of(step.first) > step.width();
+        // A short step on a slope gets the room that the others leave.
+        steps.stable_sort_by_key(|step| step.shape == Shape::Slope && !is_long(step));
 
-            let label = Span::styled(format!("{count:.0}"), style);
-            let width = u16::try_from(label.width()).unwrap_or(u16::MAX);
-            let middle = self.x_of(first.midpoint(last)).saturating_sub(width / 2);
+        let mut taken: Vec<Rect> = Vec::new();
+        for step in &steps {
+            let width = step.width();
+            let middle = self.x_of(step.first.midpoint(step.last)).saturating_sub(width / 2);
             let x = middle.min(self.area.right().saturating_sub(width));
-            let line_y = self.y_of(count / top);
-            let is_long = self.x_of(last) - self.x_of(first) > width;
+            if taken.iter().any(|other| x <= other.right() && other.x <= x + width) {
+                continue;
+            }
 
-            let is_free = |place: &Rect| {
-                if place.right() > free_until || self.area.intersection(*place) != *place {
-                    return false;
-                }
-                if place.y == line_y {
-                    return is_long;
-                }
-                place.positions().all(|at| buffer[at].symbol() == " ")
+            let line_y = self.y_of(step.count / top);
+            let (above, below) = (line_y.saturating_sub(1), line_y + 1);
+            let rows: &[u16] = match step.shape {
+                _ if is_long(step) => &[above, below, line_y],
+                Shape::Peak => &[above, below],
+                Shape::Dip => &[below, above],
+                // Below its line, the count would seem to be that of a lower neighbour.
+                Shape::Slope => &[above],
             };
-            let rows = [line_y.saturating_sub(1), line_y + 1, line_y];
-            if let Some(place) = rows.map(|y| Rect::new(x, y, width, 1)).into_iter().find(is_free) {
-                buffer.set_span(place.x, place.y, &label, width);
-                free_until = place.x.saturating_sub(1);
+            let is_free = |place: &Rect| {
+                self.area.intersection(*place) == *place
+                    && (place.y == line_y || place.positions().all(|at| buffer[at].symbol() == " "))
+            };
+            if let Some(place) = rows.iter().map(|y| Rect::new(x, *y, width, 1)).find(is_free) {
+                buffer.set_span(place.x, place.y, &Span::styled(step.label(), style), width);
+                taken.push(place);
             }
         }
     }
@@ -344,6 +348,54 @@ pub fn highest(values: &[Option<f64>]) -> f64 {
     values.iter().flatten().copied().fold(0.0, f64::max)
 }
 
+/// A run of equal counts, from the index `first` to `last`.
+struct Step {
+    count: f64,
+    first: usize,
+    last: usize,
+    shape: Shape,
+}
+
+/// How a step lies between its neighbours. A missing neighbour does not count.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shape {
+    Peak,
+    Dip,
+    Slope,
+}
+
+impl Step {
+    fn find_all(counts: &[Option<f64>]) -> Vec<Self> {
+        let mut steps = Vec::new();
+        let mut end = 0;
+        for run in counts.chunk_by(|left, right| left == right) {
+            let first = end;
+            end += run.len();
+            let Some(count) = run[0] else { continue };
+
+            let neighbours = [counts[..first].last(), counts.get(end)];
+            let known = || neighbours.into_iter().flatten().flatten();
+            let shape = if known().all(|other| *other < count) {
+                Shape::Peak
+            } else if known().all(|other| *other > count) {
+                Shape::Dip
+            } else {
+                Shape::Slope
+            };
+            steps.push(Self { count, first, last: end - 1, shape });
+        }
+        steps
+    }
+
+    fn label(&self) -> String {
+        format!("{:.0}", self.count)
+    }
+
+    fn width(&self) -> u16 {
+        u16::try_from(self.label().len()).unwrap_or(u16::MAX)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use ratatui::style::Color;
@@ -356,6 +408,21 @@ mod tests {
         Graph { area, gap_steps: 0, is_braille, fill: Modifier::DIM, shades }
             .draw(&mut buffer, curve);
         buffer
+    }
+
+    #[test]
+    fn a_short_dip_gets_its_count_before_the_short_step_beside_it() {
+        let runs = [(6.0, 20), (9.0, 3), (8.0, 3), (6.0, 20), (3.0, 3), (6.0, 2), (9.0, 9)];
+        let counts = runs.map(|(count, length)| vec![Some(count); length]).concat();
+        let area = Rect::new(0, 0, 30, 5);
+        let mut buffer = Buffer::empty(area);
+        let shades = Shades::of(&crate::tui::Theme::default());
+        let graph = Graph { area, gap_steps: 0, is_braille: true, fill: Modifier::DIM, shades };
+        graph.draw_steps(&mut buffer, &counts, 10.0, Style::new());
+        graph.label_counts(&mut buffer, &counts, 10.0, Style::new());
+
+        let symbols = area.columns().flat_map(Rect::positions).map(|at| buffer[at].symbol());
+        assert_eq!(symbols.filter(|it| it.is_ascii() && *it != " ").collect::<String>(), "698639");
     }
 
     #[test]
