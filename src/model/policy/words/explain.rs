@@ -86,12 +86,14 @@ impl Decision {
     }
 
     fn serving_counts(&self) -> [usize; 2] {
+        // A canary and the droplet that it replaces both serve, but count as one in `current`.
+        let after = self.desired + self.serving.saturating_sub(self.current);
         let is_visible = match self.action {
-            ScalingAction::Up => self.desired > self.serving,
-            ScalingAction::Down => self.desired < self.serving,
+            ScalingAction::Up => after > self.serving,
+            ScalingAction::Down => after < self.serving,
             ScalingAction::NoChange => false,
         };
-        [self.serving, if is_visible { self.desired } else { self.serving }]
+        [self.serving, if is_visible { after } else { self.serving }]
     }
 
     /// Returns the numbers of droplets before and after, including those that do not serve.
