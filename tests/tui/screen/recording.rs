@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::cluster::Responses;
+use dropscale::cluster::{Responses, Sample, Series};
 use dropscale::control::worker::{AppState, Event, EventKind, Witness};
 use dropscale::recording::{FinalLogs, LiveRecorder, Playback, find_incidents, read_live};
 use dropscale::tui::RecordedPast;
@@ -291,4 +291,18 @@ fn the_overview_keeps_an_incident_folded_after_a_later_one() {
     after.remove(index);
     before.truncate(after.len());
     assert_eq!(after, before);
+}
+
+#[test]
+fn the_logs_of_a_moment_say_that_they_lack_a_droplet_which_is_gone() {
+    let mut screen = night_at_the_runaway();
+    screen.update(|state| {
+        let history = Arc::make_mut(&mut state.clusters[0].history);
+        let counts = history.serving.samples().iter().map(|it| Sample { value: 3.0, ..*it });
+        history.serving = Series::new(counts);
+    });
+    screen.keys("ichhhT");
+    screen.app.add_logs(super::log_summary::failing_droplet(&screen.state));
+    screen.draw();
+    screen.expect("On the droplets that remain: ");
 }

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::cluster::{Metric, Observation, RecordedReason, Sample, ScalingRecord, Series};
+use dropscale::cluster::{
+    DropletStatus, Metric, Observation, RecordedReason, Responses, Sample, ScalingRecord, Series,
+};
+use dropscale::findings::findings;
 use dropscale::policy::{Decision, Forecast, ForecastMode, decide};
 use dropscale::tui::fixtures::{self, Fixture};
 use jiff::SignedDuration;
@@ -159,4 +162,57 @@ fn a_forecast_that_is_not_in_use_says_why() {
     screen.expect("no sample shows what a request costs");
     screen.update_observation(|seen| seen.requests = Arc::default());
     screen.expect("no requests were reported");
+}
+
+#[test]
+fn the_list_of_problems_has_the_error_rate_of_the_headline() {
+    let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
+    screen.update_observation(|seen| {
+        let step = |(minutes_ago, server_errors)| Responses {
+            at: seen.at - SignedDuration::from_mins(minutes_ago),
+            all: 1000.0,
+            server_errors,
+            ..Responses::default()
+        };
+        seen.responses = Some([(4, 400.0), (2, 400.0), (0, 100.0)].map(step).into());
+    });
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        let seen = cluster.observation.as_ref().unwrap();
+        cluster.findings = Arc::new(findings(seen, &cluster.spec, &cluster.policy));
+    });
+    screen.expect("10% of requests fail");
+    screen.expect("10.0% of all responses are server errors");
+}
+
+#[test]
+fn the_maximum_says_that_it_counts_droplets_which_do_not_serve() {
+    let mut screen = with_target(&[(3.0, 50.0); 10], |_| {});
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        Arc::make_mut(&mut cluster.policy).max = 4;
+        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        seen.members[3].droplet.status = DropletStatus::Off;
+        cluster.decision = Some(Arc::new(decide(seen, &cluster.spec, &cluster.policy)));
+    });
+    screen.expect("╭ 3 droplets");
+    screen.expect("the maximum is reached, counting 1 not serving");
+}
+
+#[test]
+fn a_note_never_covers_the_title_of_its_panel() {
+    let mut screen = with_target(&[(4.0, 50.0); 10], |_| {});
+    for width in 60..130 {
+        screen.resize(width, 60);
+        screen.expect("╭ What asks for how many ");
+    }
+}
+
+#[test]
+fn a_removal_beside_a_canary_counts_the_droplets_that_leave() {
+    let screen = with_target(&[(4.0, 20.0); 10], |decision| {
+        (decision.serving, decision.current, decision.desired) = (5, 4, 2);
+    });
+    let text = screen.state.clusters[0].decision.as_ref().unwrap().to_string();
+    assert!(text.starts_with("5 → 3"), "{text}");
 }

@@ -43,6 +43,9 @@ const MIN_HEIGHT_WITH_TALL_CHART: u16 = 28;
 /// On a tall page, the chart takes all but this many rows.
 const MAX_PANEL_ROWS: u16 = 26;
 
+/// The columns of the corners, and of the spaces around a panel's title.
+const AROUND_TITLE: usize = 4;
+
 const BORDER_ROWS: u16 = 2;
 const MIN_CHANGES: u16 = 3;
 
@@ -170,7 +173,12 @@ impl WhyPage {
         let total = total_height(&panels);
         let mut page = Buffer::empty(Rect::new(0, 0, area.width, total));
         for Panel { title, note: text, place, lines } in panels {
-            let block = panel(theme, title.bold()).title(note(Span::styled(text, theme.label)));
+            let (title, note) = (title.bold(), note(Span::styled(text, theme.label)));
+            let has_room = title.width() + note.width() + AROUND_TITLE <= place.width.into();
+            let mut block = panel(theme, title);
+            if has_room {
+                block = block.title(note);
+            }
             Paragraph::new(lines).block(block).render(place, &mut page);
         }
 
