@@ -261,13 +261,13 @@ pub(super) fn describe_probe(limit: &Limit) -> String {
     format!("a test of whether droplets are still full at {full} requests a second")
 }
 
-/// Says why a limit adds or keeps droplets, on one line.
+/// Says why a limit adds or keeps droplets, on one line. The peak can be far above the present traffic.
 pub(super) fn compare_with_limit(limit: &Limit, current: usize) -> String {
     let full = format_load(limit.learned.load);
     match limit.load(current) {
         Some(load) => {
             format!(
-                "each droplet has {} requests a second, and seems full at {full}",
+                "peaks put {} requests/s on each droplet, which seems full at {full}",
                 format_load(load)
             )
         }
