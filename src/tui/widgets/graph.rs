@@ -250,15 +250,20 @@ impl Graph {
         let mut steps = Step::find_all(counts);
         steps.reverse();
         let is_long = |step: &Step| self.x_of(step.last) - self.x_of(step.first) > step.width();
-        // A short step on a slope gets the room that the others leave.
-        steps.stable_sort_by_key(|step| step.shape == Shape::Slope && !is_long(step));
+        // Peaks and dips get their room first, and short steps on a slope last.
+        steps.stable_sort_by_key(|step| match step.shape {
+            Shape::Peak | Shape::Dip => 0,
+            Shape::Slope if is_long(step) => 1,
+            Shape::Slope => 2,
+        });
 
         let mut taken: Vec<Rect> = Vec::new();
         for step in &steps {
             let width = step.width();
             let middle = self.x_of(step.first.midpoint(step.last)).saturating_sub(width / 2);
             let x = middle.min(self.area.right().saturating_sub(width));
-            if taken.iter().any(|other| x <= other.right() && other.x <= x + width) {
+            // Two counts with a single column between them would read as one number.
+            if taken.iter().any(|other| x <= other.right() + 1 && other.x <= x + width + 1) {
                 continue;
             }
 
@@ -422,7 +427,7 @@ mod tests {
         graph.label_counts(&mut buffer, &counts, 10.0, Style::new());
 
         let symbols = area.columns().flat_map(Rect::positions).map(|at| buffer[at].symbol());
-        assert_eq!(symbols.filter(|it| it.is_ascii() && *it != " ").collect::<String>(), "698639");
+        assert_eq!(symbols.filter(|it| it.is_ascii() && *it != " ").collect::<String>(), "69639");
     }
 
     #[test]
