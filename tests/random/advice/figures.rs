@@ -48,6 +48,7 @@ static PATTERNS: LazyLock<Vec<Regex>> =
 static PAST: LazyLock<Regex> = LazyLock::new(|| pattern("^ ([0-9]{2}:[0-9]{2}:[0-9]{2})  "));
 static ROOM: LazyLock<Regex> = LazyLock::new(|| pattern("room for about ([0-9]+)% more"));
 static COUNTS: LazyLock<Regex> = LazyLock::new(|| pattern("─ (?:now )?([0-9]+ serving[^─╮\n]*)"));
+static MESSAGE: LazyLock<Regex> = LazyLock::new(|| pattern("^ +[✓·!✗] "));
 static NUMBER: LazyLock<Regex> = LazyLock::new(|| pattern("[0-9]+"));
 static ROW: LazyLock<Regex> = LazyLock::new(|| pattern("^│? web(?:[0-9]{3}|-base) +([●○!✗]) "));
 static PANEL: LazyLock<Regex> = LazyLock::new(|| pattern("╭ web(?:[0-9]{3}|-base) (●)?─*[ ─]"));
@@ -118,7 +119,9 @@ fn compare_with_rows(screen: &str, serving: Option<f64>) -> Option<String> {
         return Some(format!("{healthy} droplets are healthy, but fewer serve"));
     }
 
-    let is_complete = !droplets.is_empty() && !screen.contains('┃');
+    // A message at the foot of the page can cover the last row.
+    let has_message = screen.lines().rev().nth(1).is_some_and(|row| MESSAGE.is_match(row));
+    let is_complete = !droplets.is_empty() && !screen.contains('┃') && !has_message;
     let counts = COUNTS.captures(screen)?;
     let sum: usize =
         NUMBER.find_iter(&counts[1]).map(|it| it.as_str().parse::<usize>().unwrap()).sum();
