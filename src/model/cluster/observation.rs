@@ -379,7 +379,6 @@ impl Observation {
                 && is_in_removable_stage(member, is_requested)
                 && !member.droplet.is_protected(spec)
                 && !kept_for_release.contains(&member.droplet.id)
-                && self.hold_on(&member.droplet, spec).is_none()
         })
     }
 

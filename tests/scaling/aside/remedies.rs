@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, RebootMethod};
 use dropscale::cluster::{Lock, Metric, Nonce};
-use dropscale::control::scaling::{Change, Outcome};
+use dropscale::control::scaling::{Change, Outcome, Selection};
 use dropscale::control::worker::{ClusterSetup, Command, EventKind, Handle, Setup, start};
 use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks, Processes, SharedSettings};
 use dropscale::journal::{self, Author, JournalWriter};
@@ -243,7 +243,7 @@ async fn a_rush_that_begins_during_the_wait_of_a_remedy_gets_its_clones() {
     }
 }
 
-/// Autoscaling has up to three reasons to remove the clone: its health, a low load and a lowered maximum.
+/// A clone could leave for its health, a low load, a lowered maximum or a `down` without a name.
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
@@ -257,10 +257,13 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
         }
         bench.set_cpu(2, f64::from(rng.u32(5..90)));
         let change = bench.take_suspect_away(remedy, false);
-        let suspect = bench.suspect();
         sleep(MINUTE * 20).await;
-        let _service = bench.control_loop(SERVICE, true);
+        // A later clone may be undone before it has served, if the maximum falls.
+        let mut clones: Vec<u64> =
+            bench.world.with(|world| world.droplets().map(|it| it.id).collect());
+        let service = bench.control_loop(SERVICE, true);
         sleep(SECOND * rng.u32(5..120)).await;
+        clones.retain(|id| bench.world.with(|world| world.droplet(*id).is_ok()));
 
         let lowers_maximum = rng.bool();
         let lowering_delay = SECOND * rng.u32(30..200);
@@ -276,6 +279,8 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
             let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
             let _stricter =
                 start(bench.cloud(12), Arc::new(Processes), SharedSettings::none(), setup);
+            let removal = bench.by_command(Change::Down(Selection::Count(1))).await;
+            assert!(!removal.is_some_and(|it| it.is_done()), "seed {seed}");
             pending::<()>().await;
         };
         let outcome = tokio::select! {
@@ -288,7 +293,10 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
             continue;
         }
         waits += 1;
-        assert!(bench.world.with(|world| world.droplet(suspect.0).is_ok()), "seed {seed}");
+        for id in clones {
+            let exists = bench.world.with(|world| world.droplet(id).is_ok());
+            assert!(exists, "seed {seed}, droplet {id}: {:#?}", state(&service).events);
+        }
         assert!(
             matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("was not healthy")),
             "seed {seed}: {outcome:?}"

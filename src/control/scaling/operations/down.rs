@@ -146,6 +146,11 @@ fn removal_warnings(clones: &[&Member], context: &PlanContext<'_>) -> Warnings {
 /// Returns this clone, or the one that scaling down would choose.
 fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'a Member, Refusal> {
     let PlanContext { observation, spec, policy, options } = *context;
+    let is_named_by_person = target.is_some() && options.force;
+    if !is_named_by_person && let Some(refusal) = Refusal::of_held_clone(observation, spec) {
+        return Err(refusal);
+    }
+
     let clone = match target {
         Some(id) => find_removable(id, context)?,
         None => observation
@@ -277,7 +282,7 @@ impl Departure<'_> {
 impl Run {
     pub async fn down(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
-        self.check_series_hold(&observation, planned.existing())?;
+        self.check_series_hold(&observation)?;
         self.write_cooldown_tag().await?;
         // If this fails, only `history` is incomplete.
         let record = self.record_tag(&observation, planned.count_after);
@@ -307,21 +312,12 @@ impl Run {
         Ok(results)
     }
 
-    /// Refuses to scale down for a decision that was made before a command started its hold.
-    fn check_series_hold(
-        &self,
-        observation: &Observation,
-        clones: &[PlannedDroplet],
-    ) -> Result<(), OperationError> {
-        let Some(decision) = &self.operation.decision else { return Ok(()) };
-        let hold = if decision.reason.can_be_low_load() {
-            observation.series_hold(&self.spec)
-        } else {
-            let mut members = clones.iter().filter_map(|clone| observation.member(clone.droplet));
-            members.find_map(|member| observation.hold_on(&member.droplet, &self.spec))
-        };
-
-        if let Some(hold) = hold {
+    /// Refuses to scale down for a decision that was made before a series started.
+    fn check_series_hold(&self, observation: &Observation) -> Result<(), OperationError> {
+        if let Some(decision) = &self.operation.decision
+            && decision.reason.can_be_low_load()
+            && let Some(hold) = observation.series_hold(&self.spec)
+        {
             let why = Outdated::HeldBySeries(hold.describe(observation.at));
             return Err(OperationError::Outdated(why));
         }

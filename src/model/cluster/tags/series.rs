@@ -7,7 +7,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::fields::{host_label, parse_unix_seconds};
-use crate::model::cluster::{ClusterSpec, Droplet, Nonce, Observation, Tag, TagValue, elapsed};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, Nonce, Observation, Role, Tag, TagValue, elapsed,
+};
 
 /// Keeps autoscaling from scaling down while a series of reboots or commands, or a replacement,
 /// runs. `attach` and `power-on` also write one while they wait without the lock.
@@ -16,7 +18,7 @@ pub(crate) struct SeriesHold {
     pub until: Timestamp,
     /// Keeps the tags of two series apart.
     pub nonce: Nonce,
-    host: String,
+    pub host: String,
 }
 
 impl SeriesHold {
@@ -77,9 +79,12 @@ impl Observation {
         self.members.iter().flat_map(|it| SeriesHold::of_droplet(&it.droplet, spec)).collect()
     }
 
-    /// Returns the hold of a command that works on this droplet. Such a clone is only removed by name.
-    pub(crate) fn hold_on(&self, droplet: &Droplet, spec: &ClusterSpec) -> Option<SeriesHold> {
-        SeriesHold::of_droplet(droplet, spec).find(|hold| hold.applies(self.at))
+    /// Returns the hold of a command that works on a clone. Until it ends, clones are only removed by name:
+    /// the held one must stay, and no other one may leave in its place.
+    pub(crate) fn hold_on_clone(&self, spec: &ClusterSpec) -> Option<SeriesHold> {
+        let clones = self.members.iter().filter(|member| member.role == Role::Clone);
+        let holds = clones.flat_map(|clone| SeriesHold::of_droplet(&clone.droplet, spec));
+        holds.filter(|hold| hold.applies(self.at)).max()
     }
 
     /// Returns the hold that applies now: of several, the one that ends last.

@@ -634,6 +634,9 @@ pub(crate) fn refusals_down(
         found.push(Refusal::MassFailure(failure));
     }
     found.extend(Refusal::of_drains(observation, spec));
+    if observation.lock().is_none() {
+        found.extend(Refusal::of_held_clone(observation, spec));
+    }
 
     if *reason == Reason::Calm && clone.is_some_and(Member::serves) {
         let metrics = metrics_where(rules, |rule| rule.projected.is_some_and(|mean| mean.too_busy));
