@@ -125,13 +125,11 @@ impl LikelyCause {
             return None;
         }
         if signs.diagnosis.visitors.awaits_sample_after_change {
+            // The wrong droplet may have left, and no further notification would follow.
             let summary = "This was measured before a droplet was taken out or removed";
-            return Some(Self::of_cluster(
-                CauseKind::Unknown,
-                summary,
-                String::new(),
-                Advice::default(),
-            ));
+            let step =
+                Advice::new("if it goes on, find the cause with ").name(Remedy::SummarizeLogs);
+            return Some(Self::of_cluster(CauseKind::Unknown, summary, String::new(), step));
         }
         let step = see_in_logs(if signs.has_errors { "what fails" } else { "what is slow" });
         Some(Self::of_cluster(CauseKind::Unknown, "No cause is known", String::new(), step))
