@@ -205,3 +205,15 @@ fn a_hanging_mount_beside_full_workers_is_no_uneven_work() {
     let (causes, _) = causes(&draw_with_incident(70_211));
     assert!(causes.iter().flatten().all(|it| it != "The work is uneven"), "{causes:?}");
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn errors_that_fall_before_any_clone_joins_do_not_clear_a_full_database() {
+    let day = Day { min: 3, max: 12, ..Day::new(3, 50.0, 60) }
+        .with(Trouble::since(Kind::Throughput { rate: 105.0, timeout_s: 2 }, 2))
+        .with(Trouble::between(Kind::UsualErrors(0.2), 2, 4));
+    let (mut causes, outcome) = causes(&day);
+    let late = causes.split_off(40);
+    let blamed = late.iter().flatten().filter(|it| it.contains("did not help")).count();
+    assert!(blamed * 2 > late.len(), "{late:?}\n{outcome}");
+}

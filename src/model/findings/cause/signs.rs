@@ -8,7 +8,9 @@ use crate::model::cluster::{
 use crate::model::policy::evidence::diagnosis::{
     Evidence, HARMLESS_ERROR_SHARE, LoadDiagnosis, is_far_slower,
 };
-use crate::model::policy::evidence::levels::{BUSY_PERCENT, IDLE_PERCENT, OVERLOADED_PERCENT};
+use crate::model::policy::evidence::levels::{
+    BUSY_PERCENT, IDLE_PERCENT, NOTABLE_EXCESS_PERCENT, OVERLOADED_PERCENT,
+};
 use crate::model::policy::{CLEARLY_MORE, LASTING_SAMPLES};
 
 /// How many samples from before the trouble are used to estimate a droplet's usual value.
@@ -124,23 +126,32 @@ impl<'a> Signs<'a> {
         Some(count(newest) / count(self.responses_before(self.started_at)?))
     }
 
-    /// Returns true if the errors have fallen since the first samples of the trouble, as they do when clones
-    /// take requests away from a failing droplet. Behind a full database, they only waver with the traffic.
+    /// Returns true if the errors have fallen since the first clone joined, as they do when clones take
+    /// requests away from a failing droplet. Behind a full database, they only waver with the traffic.
     pub fn have_errors_fallen(&self) -> bool {
-        let all = self.evidence.observation.responses.as_deref().unwrap_or_default();
+        let observation = self.evidence.observation;
+        let added = self.droplets.iter().filter(|it| it.droplet.created_at >= self.started_at);
+        let Some(booted_at) = added.map(|clone| observation.booted_at(clone)).min() else {
+            return false;
+        };
+
+        let all = observation.responses.as_deref().unwrap_or_default();
         let during = &all[all.partition_point(|step| step.at < self.started_at)..];
-        let highest =
-            |steps: &[Responses]| steps.iter().map(Responses::error_share).fold(0.0, f64::max);
-        let first_share = highest(&during[..during.len().min(LASTING_SAMPLES)]);
+        let highest = |steps: &[Responses]| {
+            last(steps, LASTING_SAMPLES).iter().map(Responses::error_share).fold(0.0, f64::max)
+        };
+        // After hours, the samples from before the clone are no longer read, and the oldest one has to do.
+        let count = during.partition_point(|step| step.at <= booted_at).max(1).min(during.len());
+        let share_before = highest(&during[..count]);
 
         let growth = self.count_settled() as f64 / self.count_before() as f64;
         if growth <= 1.0 {
             // The clones are so new that only the newest sample shows them.
-            return first_share > self.error_share * CLEARLY_MORE;
+            return share_before > self.error_share * CLEARLY_MORE;
         }
         // One droplet's errors would have fallen by `growth`. Its root lies halfway to no effect.
         let least_fall = growth.sqrt().max(CLEARLY_MORE);
-        first_share > highest(last(during, LASTING_SAMPLES)) * least_fall
+        share_before > highest(during) * least_fall
     }
 
     /// Returns how the traffic has risen, if it clearly has.
@@ -232,6 +243,14 @@ impl<'a> Signs<'a> {
     pub fn is_busy(&self, id: DropletId) -> bool {
         let percent = self.evidence.observation.member(id).and_then(|it| self.now(it, Metric::Cpu));
         percent.is_some_and(|percent| percent >= BUSY_PERCENT)
+    }
+
+    /// Returns true if several droplets report their CPU usage, and none of them stands out.
+    pub fn is_cpu_even(&self) -> bool {
+        let percents: Vec<f64> =
+            self.running().filter_map(|it| self.now(it, Metric::Cpu)).collect();
+        let lowest = percents.iter().copied().fold(f64::INFINITY, f64::min);
+        percents.len() >= 2 && percents.iter().all(|it| it - lowest < NOTABLE_EXCESS_PERCENT)
     }
 
     /// Returns true if a droplet has started to fail its health check during the trouble.

@@ -189,7 +189,7 @@ pub(super) fn uneven_work(signs: &Signs<'_>, decision: &Decision) -> Option<Like
         return None;
     }
     // A hanging mount raises the load average of a droplet that has no more work than the others.
-    if !signs.droplets.iter().any(|member| signs.is_busy(member.droplet.id)) {
+    if signs.is_cpu_even() {
         return None;
     }
     // If all droplets are nearly full, one of them is the fullest by chance.
