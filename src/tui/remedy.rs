@@ -79,7 +79,7 @@ impl<'a> Context<'a> {
         if awaited == Some(id) || RunningOperation::find(self).is_some_and(has_droplet) {
             return true;
         }
-        if self.may_be_worked_on_elsewhere(id) {
+        if self.cluster.being_replaced == Some(id) || self.may_be_worked_on_elsewhere(id) {
             return true;
         }
 

@@ -171,6 +171,7 @@ impl ClusterState {
             evaluation: None,
             group_assessment: None,
             group_notices: Arc::default(),
+            being_replaced: None,
             metrics_outage: None,
             waiting: None,
             unconfirmed: None,

@@ -5,7 +5,9 @@ use ratatui::text::Line;
 use super::Viewpoint;
 use super::row::{Part, Priority, Row, key_hint};
 use crate::config::keymap::{KeyAction, KeyOperation};
+use crate::control::scaling::Change;
 use crate::model::cluster::{Advice, DropletId, Remedy};
+use crate::model::policy::Refusal;
 use crate::tui::overlays::ResizeDialog;
 use crate::tui::remedy::RemedyKey;
 use crate::tui::tab::Tab;
@@ -57,7 +59,35 @@ impl Viewpoint<'_> {
         if *remedy == Remedy::AddDroplet && ResizeDialog::starts_at_maximum(self.context) {
             return self.key_of_remedy(&Remedy::RaiseMaximum, row);
         }
+        if let Remedy::Detach(id) = *remedy
+            && self.is_needed_for_minimum(id)
+        {
+            return self.key_before_take_out(row);
+        }
         self.offer(&[self.context.key_for(remedy)?], row)
+    }
+
+    /// Returns true if the dialog that takes this droplet out would refuse because of the minimum.
+    fn is_needed_for_minimum(&self, id: DropletId) -> bool {
+        let Some(situation) = self.context.cluster.situation() else { return false };
+        matches!(situation.plan_in_turn(&Change::Detach(id)), Err(Refusal::AtMinimum { .. }))
+    }
+
+    /// Returns the key that makes up for a droplet which should be taken out.
+    fn key_before_take_out(&self, row: &Row) -> Option<Part> {
+        // A confirmed addition may be waiting for its turn already.
+        if self.context.cluster.queued.is_some() {
+            return None;
+        }
+        if ResizeDialog::starts_at_maximum(self.context) {
+            return self.key_of_remedy(&Remedy::RaiseMaximum, row);
+        }
+
+        let RemedyKey { action, key, .. } = self.context.key_for(&Remedy::AddDroplet)?;
+        let theme = self.context.theme();
+        let reason = key_hint(&key, "adds a droplet, so that one can be taken out", theme);
+        let part = Part::of_key(&key, "adds a droplet first", theme);
+        Some(part.or_longer(Priority::Medium, reason).advising(action, None))
     }
 
     /// Returns the part for keys that all act on the same droplet, or on none.

@@ -164,3 +164,9 @@ fn a_key_that_misses_its_droplet_or_opens_nothing_is_a_fault() {
         assert!(diary.faults.concat().contains(fault), "{fault}: {:?}", diary.faults);
     }
 }
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn no_key_is_advised_that_the_minimum_or_a_running_replacement_would_refuse() {
+    assert_eq!([3235, 3355, 3361].map(try_seed), [None, None, None]);
+}

@@ -229,6 +229,9 @@ impl<'a> Person<'a> {
         if ["shows", "logs"].contains(&hint.verb.as_str()) {
             self.press(KeyCode::Char(hint.key)).await;
             self.look_after(TIME_TO_READ).await;
+            if self.diary.screen.contains("╭ Withdraw") {
+                self.press(KeyCode::Esc).await;
+            }
             self.ignored.push((hint, Instant::now() + MINUTE * 10));
             return;
         }

@@ -239,3 +239,16 @@ fn a_frozen_summary_says_its_time() {
     screen.expect(": web002 fails ");
     screen.expect("At 11:59");
 }
+
+#[test]
+fn at_the_minimum_the_headline_advises_another_droplet_before_the_take_out() {
+    for (max, advice) in [(8, "u adds a droplet"), (4, "L raises the limit")] {
+        let mut screen = page();
+        screen.update(|state| {
+            let policy = Arc::make_mut(&mut state.clusters[0].policy);
+            (policy.min, policy.max) = (4, max);
+        });
+        screen.expect(advice);
+        screen.expect_absent("D takes it out");
+    }
+}

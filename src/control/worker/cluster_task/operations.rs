@@ -232,6 +232,7 @@ impl ClusterTask<'_> {
         };
         self.state.set_queued(waiting);
         self.state.waiting = self.inbox.changes.get().cloned();
+        self.state.being_replaced = self.inbox.replacement.as_ref().map(|it| it.droplet.id);
         self.needs_publish = true;
     }
 

@@ -17,7 +17,7 @@ use crate::model::findings::Level;
 
 /// A replacement that was confirmed here, and has not ended.
 pub(in crate::control::worker) struct RunningReplacement {
-    droplet: Droplet,
+    pub(super) droplet: Droplet,
     /// The reason that the events give for the replacement's operations.
     reason: String,
     /// The driver's progress and messages. The channel closes when the driver has ended.
@@ -61,6 +61,7 @@ impl ClusterTask<'_> {
         tokio::spawn(self.run_replacement(replacement, sender));
         self.inbox.replacement =
             Some(RunningReplacement { droplet, reason, news, announced: None });
+        self.publish_queue();
     }
 
     fn find_replaceable(&self, id: DropletId) -> Result<Droplet, String> {
@@ -140,6 +141,7 @@ impl ClusterTask<'_> {
             }
             None => {
                 self.inbox.replacement = None;
+                self.publish_queue();
                 self.refresh_soon();
             }
         }
