@@ -265,7 +265,7 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
         sleep(SECOND * rng.u32(5..120)).await;
         clones.retain(|id| bench.world.with(|world| world.droplet(*id).is_ok()));
 
-        let lowers_maximum = rng.bool();
+        let is_stricter_on = rng.bool();
         let lowering_delay = SECOND * rng.u32(30..200);
         let lower_maximum = async {
             sleep(lowering_delay).await;
@@ -274,7 +274,7 @@ async fn on_random_days_no_clone_is_removed_while_a_remedy_waits_for_it() {
             let cluster = ClusterSetup {
                 spec: bench.spec.clone(),
                 policy: Arc::new(policy),
-                auto: lowers_maximum,
+                auto: is_stricter_on,
             };
             let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
             let _stricter =
