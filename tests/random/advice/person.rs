@@ -216,8 +216,12 @@ impl<'a> Person<'a> {
         let is_declined = |hint: &Hint| {
             hint.key == 'S' || (hint.verb == "puts" && self.put_back.contains(&hint.droplet))
         };
+        // "D shows or withdraws it" only offers to change one's mind.
+        let is_advice = |hint: &Hint| {
+            !self.diary.screen.contains(&format!("{} {} or withdraws", hint.key, hint.verb))
+        };
         let mut hints = headline::hints(&self.diary.screen).into_iter();
-        hints.find(|hint| !is_ignored(hint) && !is_declined(hint))
+        hints.find(|hint| is_advice(hint) && !is_ignored(hint) && !is_declined(hint))
     }
 
     async fn follow(&mut self, hint: Hint) {
@@ -229,9 +233,6 @@ impl<'a> Person<'a> {
         if ["shows", "logs"].contains(&hint.verb.as_str()) {
             self.press(KeyCode::Char(hint.key)).await;
             self.look_after(TIME_TO_READ).await;
-            if self.diary.screen.contains("╭ Withdraw") {
-                self.press(KeyCode::Esc).await;
-            }
             self.ignored.push((hint, Instant::now() + MINUTE * 10));
             return;
         }
