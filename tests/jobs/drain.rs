@@ -383,6 +383,27 @@ async fn no_job_and_no_clone_is_lost_wherever_a_removal_is_killed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_hold_on_a_worker_that_finishes_its_jobs_delays_no_other_removal() {
+    let bench = workers(2, BACKLOG);
+    bench.down().await;
+    let seen = bench.look().await;
+    let hold = format!(
+        "dropscale-series:web:{}:{}:vm",
+        seen.at.as_second() + 60,
+        dropscale::cluster::Nonce::new(7)
+    );
+    let despite_cooldown = PlanOptions { force: true, ..PlanOptions::default() };
+    for is_finishing in [true, false] {
+        let mut seen = seen.clone();
+        let held = seen.members.iter_mut().skip(1).find(|it| it.is_draining() == is_finishing);
+        held.unwrap().droplet.tags.push(hold.clone());
+        let removal = Change::Down(Selection::Count(1));
+        let plan = removal.plan(&seen, &bench.spec, &bench.policy, despite_cooldown);
+        assert_eq!(plan.is_ok(), is_finishing, "{plan:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_price() {
     let bench = workers(2, BACKLOG);
     bench.down().await;

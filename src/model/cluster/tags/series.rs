@@ -82,7 +82,8 @@ impl Observation {
     /// Returns the hold of a command that works on a clone. Until it ends, clones are only removed by name:
     /// the held one must stay, and no other one may leave in its place.
     pub(crate) fn hold_on_clone(&self, spec: &ClusterSpec) -> Option<SeriesHold> {
-        let clones = self.members.iter().filter(|member| member.role == Role::Clone);
+        // A replaced queue worker keeps its hold while it finishes its jobs, which can take hours.
+        let clones = self.members.iter().filter(|it| it.role == Role::Clone && !it.is_draining());
         let holds = clones.flat_map(|clone| SeriesHold::of_droplet(&clone.droplet, spec));
         holds.filter(|hold| hold.applies(self.at)).max()
     }
