@@ -84,6 +84,11 @@ impl<'a> Context<'a> {
         }
 
         // While its successor is added, only a hold shows that a clone is being replaced.
+        self.is_held(id)
+    }
+
+    /// Returns true if `attach`, `power-on` or `replace` has left its hold on a clone.
+    pub(super) fn is_held(&self, id: DropletId) -> bool {
         let Some(clone) = self.member(id).filter(|it| it.role == Role::Clone) else { return false };
         SeriesHold::of_droplet(&clone.droplet, &self.cluster.spec).any(|it| it.applies(self.now))
     }

@@ -368,3 +368,16 @@ fn the_headline_leaves_a_base_droplet_out_and_lets_trouble_go_first() {
     observe(&mut screen, |seen| fail_check(&mut seen.members[1]));
     assert_eq!(screen.app.advised_keys(), [("C".to_owned(), Some(clone(1)))]);
 }
+
+#[test]
+fn the_dialog_of_a_removal_says_that_another_command_works_on_its_clone() {
+    let mut screen = after(fail_check);
+    observe(&mut screen, |seen| {
+        let hold =
+            format!("dropscale-series:web:{}:{}:vm", seen.at.as_second() + 60, Nonce::new(7));
+        seen.members[2].droplet.tags.push(hold);
+        seen.members[2].failing_since = Some(seen.at);
+    });
+    screen.keys("d");
+    screen.expect("command is working on web002");
+}

@@ -380,6 +380,11 @@ impl<'a> Text<'a> {
                 texts.extend(opposite_advice(self.context, plan.change.kind()));
             }
             texts.extend(self.tight_load());
+            for clone in plan.existing() {
+                if self.context.is_held(clone.droplet) {
+                    texts.push(format!("another command is working on {}", clone.name));
+                }
+            }
             texts.extend(plan.warnings.texts());
             if let Some(limits) = self.proposal.plan_of_limits() {
                 texts.extend(limits.warnings.texts());
