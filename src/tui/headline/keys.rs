@@ -56,10 +56,13 @@ impl Viewpoint<'_> {
         }
 
         // At the maximum, the dialog for another droplet would only refuse.
-        if *remedy == Remedy::AddDroplet && ResizeDialog::starts_at_maximum(self.context) {
+        if *remedy == Remedy::AddDroplet
+            && let Some(Refusal::AtMaximum { .. }) = ResizeDialog::refusal_of_addition(self.context)
+        {
             return self.key_of_remedy(&Remedy::RaiseMaximum, row);
         }
         if let Remedy::Detach(id) = *remedy
+            && !self.context.is_worked_on(id)
             && self.is_needed_for_minimum(id)
         {
             return self.key_before_take_out(row);
@@ -79,8 +82,12 @@ impl Viewpoint<'_> {
         if self.context.cluster.queued.is_some() {
             return None;
         }
-        if ResizeDialog::starts_at_maximum(self.context) {
-            return self.key_of_remedy(&Remedy::RaiseMaximum, row);
+        match ResizeDialog::refusal_of_addition(self.context) {
+            Some(Refusal::AtMaximum { .. }) => {
+                return self.key_of_remedy(&Remedy::RaiseMaximum, row);
+            }
+            Some(_) => return None,
+            None => {}
         }
 
         let RemedyKey { action, key, .. } = self.context.key_for(&Remedy::AddDroplet)?;

@@ -102,10 +102,9 @@ impl ResizeDialog {
         Self::new(Wanted::Fewer(1), chosen)
     }
 
-    /// Returns true if the dialog would refuse another droplet because of the maximum.
-    pub fn starts_at_maximum(context: &Context) -> bool {
-        let Some(start) = Start::of(context.cluster) else { return false };
-        matches!(start.expected.plan_addition(1), Err(Refusal::AtMaximum { .. }))
+    /// Returns why the dialog would refuse another droplet, if it would.
+    pub fn refusal_of_addition(context: &Context) -> Option<Refusal> {
+        Start::of(context.cluster)?.expected.plan_addition(1).err()
     }
 
     pub fn serving(count: usize) -> Self {
