@@ -395,8 +395,8 @@ async fn the_hold_on_a_worker_that_finishes_its_jobs_delays_no_other_removal() {
     let despite_cooldown = PlanOptions { force: true, ..PlanOptions::default() };
     for is_finishing in [true, false] {
         let mut seen = seen.clone();
-        let held = seen.members.iter_mut().skip(1).find(|it| it.is_draining() == is_finishing);
-        held.unwrap().droplet.tags.push(hold.clone());
+        let clone = seen.members.iter_mut().skip(1).find(|it| it.is_draining() == is_finishing);
+        clone.unwrap().droplet.tags.push(hold.clone());
         let removal = Change::Down(Selection::Count(1));
         let plan = removal.plan(&seen, &bench.spec, &bench.policy, despite_cooldown);
         assert_eq!(plan.is_ok(), is_finishing, "{plan:?}");
