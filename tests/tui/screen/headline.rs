@@ -322,3 +322,13 @@ fn a_load_below_its_target_is_not_called_too_few_droplets() {
         assert_eq!(row(&screen, 2).contains("for peaks"), cpu_percent < 60.0, "{}", screen.text());
     }
 }
+
+#[test]
+fn a_need_that_the_load_alone_does_not_explain_names_the_peaks() {
+    let peaks = [[(15.0, 150.0), (85.0, 150.0)]; 6].concat();
+    let samples = [&peaks[..], &[(62.0, 150.0); 2]].concat();
+    let mut screen = Screen::new(Fixture::new(8));
+    screen.update(|state| *state = with_targets(Fixture::new(8).max(8), &samples));
+    screen.keys("w");
+    screen.expect("CPU 62%, target 60%, needs 10 with room for peaks");
+}

@@ -142,10 +142,20 @@ impl Need {
         let names_target = !is_confusing && !contradicts;
 
         let load = self.describe_load(decision, trend, names_target);
-        match remark {
-            Some(remark) => first_fitting([format!("{load}, {remark}"), load]),
-            None => first_fitting([load]),
+        let Some(remark) = remark else { return first_fitting([load]) };
+
+        let remarked = format!("{load}, {remark}");
+        if self.needs_more_for_peaks(decision) {
+            let with_peaks = format!("{load}, needs {} with room for peaks", self.droplets);
+            return first_fitting([with_peaks, remarked, load]);
         }
+        first_fitting([remarked, load])
+    }
+
+    /// Returns true if an addition falls short of a need that the newest sample does not explain.
+    fn needs_more_for_peaks(&self, decision: &Decision) -> bool {
+        let falls_short = decision.wanted == ScalingAction::Up && self.droplets > decision.desired;
+        falls_short && self.forecast.is_none() && self.droplets > self.plain_count()
     }
 
     fn describe_load(
