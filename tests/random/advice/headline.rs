@@ -136,7 +136,7 @@ fn conflicting_advice_is_found() {
 
     let problem = "│ ✗ web003 is off: press P (select web003) │";
     assert!(has_conflict("✗ web003 is off", "Powering web003 on  ● booting", problem));
-    let no_help = "Keeping 5 droplets: one more did not help";
+    let no_help = "Keeping 5 droplets: more did not help";
     assert!(has_conflict("✗ 9% fail    L raises the limit", no_help, ""));
     assert!(has_conflict("✗ 9% fail", no_help, "│ To add one, press u │"));
 }

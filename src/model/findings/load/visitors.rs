@@ -212,7 +212,7 @@ impl LoadText<'_> {
             Some(VisitorTrial::Running) => " to see whether the newest one helps",
             _ if visitors.plateau.is_some() && !is_told => ": more did not help",
             Some(VisitorTrial::Halted { why: Halt::DidNotHelp, .. }) if !is_told => {
-                ": one more did not help"
+                ": more did not help"
             }
             _ if harm.hold_ends_at.is_none() => return None,
             _ if harm.symptom == TroubleSign::Errors => " or more while requests fail",
