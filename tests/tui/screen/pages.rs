@@ -98,7 +98,7 @@ fn the_release_page_compares_both_versions() {
     });
     for text in [
         "Trying web-v2",
-        "1 clone     20% of traffic",
+        "1 droplet   20% of traffic",
         "● Canary  ○ Replace 0 of 3",
         "╭ Server errors",
         "╭ Response p95",

@@ -179,7 +179,7 @@ impl<'a> Comparison<'a> {
         let percent = 100.0 * version_count as f64 / serving_count as f64;
 
         let name = format!("{:<VERSION_WIDTH$} ", fit_name(&version.name, VERSION_WIDTH));
-        let traffic = format!("{:<10} {percent:>3.0}% of traffic", plural(clones.len(), "clone"));
+        let traffic = format!("{:<11}{percent:>3.0}% of traffic", plural(version_count, "droplet"));
         let mut line = Line::from(vec![Span::styled(name, style), traffic.into()]);
 
         for (metric, label) in
