@@ -389,6 +389,13 @@ pub fn describe_limits(context: &Context) -> Option<String> {
         return None;
     }
     let range = format!("{} to {}", cluster.policy.min, cluster.policy.max);
+    if let Some(observation) = &cluster.observation
+        && observation.release.as_ref().is_some_and(|release| release.has_extra)
+        && observation.releasing.is_some()
+        && observation.count() > cluster.policy.max
+    {
+        return Some(format!("{range}, +1 for the release"));
+    }
     match cluster.observation.as_ref().and_then(|seen| seen.temporary_limits()) {
         Some(limits) => Some(format!("{range} until {}", format_end(limits.until, context))),
         None => Some(format!("{range} allowed")),
