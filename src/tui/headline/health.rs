@@ -116,6 +116,8 @@ pub fn describe_calm(viewpoint: Viewpoint<'_>, is_load_quoted: bool) -> Row {
     }
     if let Some(room) = figures.describe_room() {
         row.continue_with(Priority::High, format!(", with {room}"));
+    } else if figures.is_beyond_capacity() {
+        row.continue_with(Priority::High, ", with traffic above the estimated capacity");
     }
     row
 }

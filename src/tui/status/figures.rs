@@ -117,10 +117,15 @@ impl<'a> Figures<'a> {
         let factor = capacity.total() / capacity.traffic.rate;
         let live_percent = Value::live_mean(self.context, Metric::Cpu).and_then(|cpu| cpu.get());
         let is_overtaken = live_percent.is_some_and(|percent| percent * factor > 100.0 * TOLERANCE);
-        if is_overtaken || capacity.fit(capacity.traffic.rate, capacity.serving) == Fit::Overloaded
-        {
+        if is_overtaken || self.is_beyond_capacity() {
             return None;
         }
         Some(capacity.describe_spare_room())
+    }
+
+    /// Returns true if the requests exceed the estimate. The CPU and the errors show that later.
+    pub fn is_beyond_capacity(self) -> bool {
+        let Some(capacity) = self.capacity() else { return false };
+        capacity.fit(capacity.traffic.rate, capacity.serving) == Fit::Overloaded
     }
 }
