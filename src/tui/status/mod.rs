@@ -216,16 +216,8 @@ impl Status {
 
     /// Describes how a droplet is.
     pub fn of_droplet(member: &Member, cluster: &ClusterState) -> Self {
-        let id = member.droplet.id;
-        // The start of a release only writes tags to the base droplet.
-        if let Some(operation) = cluster.running()
-            && operation.kind.id() != Kind::Deploy
-            && let Some(clone) = operation.clones.iter().find(|clone| clone.droplet == Some(id))
-            && let Some(phase) = clone.current()
-        {
-            let is_removed = operation.kind.direction == ScalingAction::Down
-                || clone.phases.iter().any(|step| step.phase == Phase::Delete);
-            return Self::new(Level::Info, present_participle(phase.phase, is_removed));
+        if let Some(activity) = Activity::of(member, cluster) {
+            return Self::new(Level::Info, present_participle(activity.phase, activity.is_removed));
         }
 
         if cluster.observation.as_ref().is_some_and(|seen| seen.is_set_aside(member)) {
@@ -286,6 +278,34 @@ fn has_unknown_errors(context: &Context) -> bool {
         }
         _ => is_unknown(context.cluster),
     }
+}
+
+/// What the running operation does to a droplet. The operation knows it before a refresh shows it.
+struct Activity {
+    phase: Phase,
+    is_removed: bool,
+}
+
+impl Activity {
+    fn of(member: &Member, cluster: &ClusterState) -> Option<Self> {
+        let operation = cluster.running()?;
+        // The start of a release only writes tags to the base droplet.
+        if operation.kind.id() == Kind::Deploy {
+            return None;
+        }
+
+        let id = member.droplet.id;
+        let clone = operation.clones.iter().find(|clone| clone.droplet == Some(id))?;
+        let is_removed = operation.kind.direction == ScalingAction::Down
+            || clone.phases.iter().any(|step| step.phase == Phase::Delete);
+        Some(Self { phase: clone.current()?.phase, is_removed })
+    }
+}
+
+/// Returns true if the running operation is draining a droplet.
+pub(super) fn is_being_drained(member: &Member, cluster: &ClusterState) -> bool {
+    let Some(activity) = Activity::of(member, cluster) else { return false };
+    matches!(activity.phase, Phase::Mark | Phase::Detach | Phase::Drain)
 }
 
 /// What a droplet is doing during a phase.

@@ -48,6 +48,7 @@ static PATTERNS: LazyLock<Vec<Regex>> =
 static PAST: LazyLock<Regex> = LazyLock::new(|| pattern("^ ([0-9]{2}:[0-9]{2}:[0-9]{2})  "));
 static ROOM: LazyLock<Regex> = LazyLock::new(|| pattern("room for about ([0-9]+)% more"));
 static COUNTS: LazyLock<Regex> = LazyLock::new(|| pattern("─ (?:now )?([0-9]+ serving[^─╮\n]*)"));
+static DRAINING: LazyLock<Regex> = LazyLock::new(|| pattern(r" \(([0-9]+) draining\)"));
 static MESSAGE: LazyLock<Regex> = LazyLock::new(|| pattern("^ +[✓·!✗] "));
 static NUMBER: LazyLock<Regex> = LazyLock::new(|| pattern("[0-9]+"));
 static ROW: LazyLock<Regex> = LazyLock::new(|| pattern("^│? web(?:[0-9]{3}|-base) +([●○!✗]) "));
@@ -107,6 +108,15 @@ pub fn find_disagreement(screen: &str) -> Option<String> {
             return Some(format!("the room leads to {with_room}/s, and not to {capacity}/s"));
         }
     }
+
+    let first = headline::rows(screen)[0];
+    if let (Some(rate), Some(capacity)) = (find("requests", false), find("capacity", false))
+        && rate > capacity * 1.05
+        && first.contains("Healthy")
+        && !first.contains("capacity")
+    {
+        return Some(format!("the headline does not say that {rate}/s exceed {capacity}/s"));
+    }
     compare_with_rows(screen, find("serving", false))
 }
 
@@ -123,10 +133,17 @@ fn compare_with_rows(screen: &str, serving: Option<f64>) -> Option<String> {
     let has_message = screen.lines().rev().nth(1).is_some_and(|row| MESSAGE.is_match(row));
     let is_complete = !droplets.is_empty() && !screen.contains('┃') && !has_message;
     let counts = COUNTS.captures(screen)?;
+    let stages = DRAINING.replace(&counts[1], "");
     let sum: usize =
-        NUMBER.find_iter(&counts[1]).map(|it| it.as_str().parse::<usize>().unwrap()).sum();
+        NUMBER.find_iter(&stages).map(|it| it.as_str().parse::<usize>().unwrap()).sum();
     if is_complete && sum != droplets.len() {
         return Some(format!("{sum} droplets are counted above {} rows", droplets.len()));
+    }
+
+    let counted_draining = DRAINING.captures(&counts[1]).map_or(0, |it| it[1].parse().unwrap());
+    let draining = screen.matches("○ draining").count();
+    if is_complete && serving? > (droplets.len() + counted_draining - draining) as f64 {
+        return Some(format!("{draining} droplets are draining, but too many are said to serve"));
     }
     None
 }
@@ -165,6 +182,7 @@ fn figures_that_disagree_are_found() {
         ("about 80% more", "about 135% more"),
         (", 1 taken out", ""),
         ("! detached", "● healthy"),
+        ("● healthy", "○ draining"),
     ] {
         assert!(find_disagreement(&screen.replace(right, wrong)).is_some(), "{wrong}");
     }

@@ -23,6 +23,7 @@ use super::{
     Period, RowSelection, Value, end_with, heading, highlight_row, indented, note, panel, value,
 };
 use crate::config::column::Column;
+use crate::control::worker::ClusterState;
 use crate::io::live::{Anomaly, Gauge, ProgramUsage};
 use crate::io::ssh::check_running;
 use crate::model::cluster::{
@@ -33,7 +34,7 @@ use crate::model::findings::FindingKind;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
 use crate::tui::status::figures::Figures;
-use crate::tui::status::{Status, stale_for};
+use crate::tui::status::{Status, is_being_drained, stale_for};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 use crate::util::amount::dollars;
@@ -281,7 +282,7 @@ impl<'a> DropletTable<'a> {
             return serving.map(|count| format!("{count} serving")).unwrap_or_default();
         }
         let prefix = if context.settings.cursor.is_some() { "now " } else { "" };
-        format!("{prefix}{}", count_by_stage(observation))
+        format!("{prefix}{}", count_by_stage(observation, context.cluster))
     }
 
     fn explain_emptiness(&self) -> &'static str {
@@ -530,14 +531,20 @@ struct DropletChart {
 }
 
 /// Returns `6 serving, 2 starting, 1 not serving`.
-fn count_by_stage(observation: &Observation) -> String {
+fn count_by_stage(observation: &Observation, cluster: &ClusterState) -> String {
     let idle = || observation.members.iter().filter(|member| !member.serves());
     let starting = idle().filter(|member| member.is_pending()).count();
     let leaving = idle().filter(|member| !member.is_pending() && member.is_draining()).count();
     let taken_out = idle().filter(|member| member.stage() == Stage::Out(Absence::TakenOut)).count();
     let others = idle().count().saturating_sub(starting + leaving + taken_out);
 
-    let mut parts = vec![format!("{} serving", observation.serving().count())];
+    // The row of a droplet says "draining" before a refresh shows that it has stopped serving.
+    let serving = observation.serving().count();
+    let draining = observation.serving().filter(|it| is_being_drained(it, cluster)).count();
+    let mut parts = vec![match draining {
+        0 => format!("{serving} serving"),
+        _ => format!("{serving} serving ({draining} draining)"),
+    }];
     for (count, word) in [
         (starting, "starting"),
         (leaving, "leaving"),
