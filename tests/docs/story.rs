@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use regex::Regex;
 
 use super::project;
+use crate::random::advice::figures::find_disagreement;
 use crate::tui::screen::Screen;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -138,6 +139,47 @@ async fn each_key_of_the_demo_tells_a_short_story() {
         (FIRST_KEY_S + 100, "??"),
     ];
     check_story("tour", &remedy, FIRST_KEY_S + 105).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn no_key_of_the_demo_makes_two_figures_disagree() {
+    let mut faults = Vec::new();
+    for keys in ["+++", "--", "K", "B", "X", "W", "%", "!", "vi", "Vi"] {
+        let screens = play(DEFAULT_SEED, &[(3, keys)], 90).await;
+        faults.extend(first_disagreement(&screens));
+    }
+    let screens = play(DEFAULT_SEED, &[(35, "ddd"), (37, "y")], 60).await;
+    assert!(screens.iter().any(|screen| screen.contains("○ draining")));
+    faults.extend(first_disagreement(&screens));
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn before_a_surge_shows_in_the_errors_the_headline_says_that_it_exceeds_the_capacity() {
+    // The metrics have a step of three seconds.
+    let mut screens = Vec::new();
+    for at_s in 3..6 {
+        screens.extend(play(DEFAULT_SEED, &[(at_s, "+++")], 15).await);
+    }
+    assert_eq!(first_disagreement(&screens), None);
+    assert!(screens.iter().any(|it| it.contains("with traffic above the estimated capacity")));
+}
+
+fn first_disagreement(screens: &[String]) -> Option<String> {
+    screens.iter().find_map(|screen| Some(format!("{}:\n{screen}", find_disagreement(screen)?)))
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn the_chart_explains_a_droplet_beyond_the_maximum() {
+    let screens = play(DEFAULT_SEED, &[(3, "vi")], 90).await;
+    let beyond: Vec<_> = screens.iter().filter(|it| it.contains("droplets $60/mo")).collect();
+    assert!(!beyond.is_empty());
+    for screen in beyond {
+        assert!(screen.contains("2 to 9, +1 for the release"), "{screen}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 //! seeds vary. All of them check the README's `promises`, besides their own subject.
 
 pub mod actors;
-mod advice;
+pub mod advice;
 mod broken_promises;
 mod faults;
 mod incidents;

@@ -11,7 +11,7 @@
 //! 5. A quantity that appears twice has one value, the counts match the rows, and no moment in which
 //!    requests failed is called healthy.
 
-mod figures;
+pub mod figures;
 mod headline;
 mod onlooker;
 mod person;
