@@ -389,17 +389,16 @@ pub fn describe_limits(context: &Context) -> Option<String> {
         return None;
     }
     let range = format!("{} to {}", cluster.policy.min, cluster.policy.max);
-    if let Some(observation) = &cluster.observation
-        && observation.release.as_ref().is_some_and(|release| release.has_extra)
-        && observation.releasing.is_some()
-        && observation.count() > cluster.policy.max
-    {
-        return Some(format!("{range}, +1 for the release"));
-    }
-    match cluster.observation.as_ref().and_then(|seen| seen.temporary_limits()) {
-        Some(limits) => Some(format!("{range} until {}", format_end(limits.until, context))),
-        None => Some(format!("{range} allowed")),
-    }
+    let Some(observation) = &cluster.observation else { return Some(format!("{range} allowed")) };
+
+    let uses_extra =
+        observation.extra_places() == 1 && observation.count() == cluster.policy.max + 1;
+    let extra = if uses_extra { ", +1 for the release" } else { "" };
+    Some(match observation.temporary_limits() {
+        Some(limits) => format!("{range} until {}{extra}", format_end(limits.until, context)),
+        None if uses_extra => format!("{range}{extra}"),
+        None => format!("{range} allowed"),
+    })
 }
 
 fn number(value: Option<f64>, metric: Metric) -> Span<'static> {
