@@ -332,3 +332,17 @@ fn a_need_that_the_load_alone_does_not_explain_names_the_peaks() {
     screen.keys("w");
     screen.expect("CPU 62%, target 60%, needs 10 with room for peaks");
 }
+
+#[test]
+fn the_order_of_the_table_is_named_whole_or_not_at_all() {
+    let state = Fixture::new(6).scaling_up().findings().build();
+    let mut orders = 0;
+    for width in 60..=100 {
+        let text = Screen::with(state.clone(), fixtures::options(), (width, 36)).text();
+        let title = text.lines().find(|row| row.contains("Each droplet")).unwrap();
+        let has_order = title.contains("Each droplet problems first, then oldest ");
+        assert!(has_order || title.contains("Each droplet ─"), "{title}");
+        orders += usize::from(has_order);
+    }
+    assert!((1..41).contains(&orders), "{orders}");
+}

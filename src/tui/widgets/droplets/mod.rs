@@ -128,9 +128,9 @@ impl<'a> DropletTable<'a> {
         let area = if has_border(frame) { area } else { indented(area) };
         let has_spare_row = usize::from(area.height) > self.members.len() + 1;
         let block = if has_border(frame) {
-            panel(theme, self.title()).title(self.counts())
+            panel(theme, self.title(area.width)).title(self.counts())
         } else if self.is_filtered() || has_spare_row {
-            heading(theme, self.title()).title(self.counts())
+            heading(theme, self.title(area.width)).title(self.counts())
         } else {
             Block::new()
         };
@@ -241,7 +241,11 @@ impl<'a> DropletTable<'a> {
         }
     }
 
-    fn title(&self) -> Line<'static> {
+    /// Returns the title, with the order of the rows if the counts leave room for it.
+    fn title(&self, width: u16) -> Line<'static> {
+        /// The corners and the spaces around the title.
+        const MARGIN: usize = 4;
+
         if self.is_filtered() {
             return format!("Droplets matching {:?}", self.context.filter.trim()).bold().into();
         }
@@ -249,7 +253,10 @@ impl<'a> DropletTable<'a> {
         let mut title = Line::from("Each droplet".bold());
         if self.has_default_order() && self.members.len() > 1 {
             let order = order::describe_default(&self.members, self.context, &self.outliers);
-            title.push_span(Span::styled(format!(" {order}"), self.context.theme().label));
+            let order = Span::styled(format!(" {order}"), self.context.theme().label);
+            if title.width() + order.width() + self.counts().width() + MARGIN <= width.into() {
+                title.push_span(order);
+            }
         }
         title
     }
