@@ -164,7 +164,9 @@ impl<'a> Comparison<'a> {
             self.version_row(&self.old, theme.text)?,
             self.version_row(&self.new, theme.capacity)?,
         ];
-        Some(EvidencePanel { title: "Versions".to_owned(), note: String::new(), lines })
+        // Like the verdict, the means leave out the base droplet.
+        let note = "means of the clones".to_owned();
+        Some(EvidencePanel { title: "Versions".to_owned(), note, lines })
     }
 
     fn version_row(&self, version: &VersionState, style: Style) -> Option<Line<'static>> {
