@@ -503,19 +503,12 @@ fn snapshot_lines(context: &Context) -> Vec<Line<'static>> {
 
 /// Draws what a release would be compared with, and what could be released.
 fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
-    let lines = snapshot_lines(context);
-    let mut rows = chart_rows(area);
-    if area.height > 2 * MAX_ROWS_BELOW_CHARTS {
-        let list_rows = rows_of(&lines).saturating_add(BORDER_ROWS).max(MIN_CHART);
-        rows = rows.max(area.height.saturating_sub(list_rows));
-    }
-
     let [charts, list] =
-        Layout::vertical([Constraint::Length(rows), Constraint::Fill(1)]).areas(area);
+        Layout::vertical([Constraint::Length(chart_rows(area)), Constraint::Fill(1)]).areas(area);
     let has_charts = draw_responses(frame, charts, context, Charts::new(context), None);
     let list = if has_charts { list } else { charts.union(list) };
     frame.render_widget(
-        Paragraph::new(lines).block(panel(context.theme(), "Snapshots".bold())),
+        Paragraph::new(snapshot_lines(context)).block(panel(context.theme(), "Snapshots".bold())),
         list,
     );
 }
