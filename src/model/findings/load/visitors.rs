@@ -208,12 +208,11 @@ impl LoadText<'_> {
             return Some(": more of them made it worse");
         }
         let is_told = self.cause == Some(CauseKind::Bottleneck);
+        let has_not_helped = visitors.plateau.is_some()
+            || matches!(visitors.trial, Some(VisitorTrial::Halted { why: Halt::DidNotHelp, .. }));
         Some(match visitors.trial {
             Some(VisitorTrial::Running) => " to see whether the newest one helps",
-            _ if visitors.plateau.is_some() && !is_told => ": more did not help",
-            Some(VisitorTrial::Halted { why: Halt::DidNotHelp, .. }) if !is_told => {
-                ": more did not help"
-            }
+            _ if has_not_helped && !is_told => ": more did not help",
             _ if harm.hold_ends_at.is_none() => return None,
             _ if harm.symptom == TroubleSign::Errors => " or more while requests fail",
             _ => " or more while responses are slow",
