@@ -383,7 +383,7 @@ async fn no_job_and_no_clone_is_lost_wherever_a_removal_is_killed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_hold_on_a_worker_that_finishes_its_jobs_delays_no_other_removal() {
+async fn the_hold_on_a_worker_that_finishes_its_jobs_allows_a_removal_by_hand() {
     let bench = workers(2, BACKLOG);
     bench.down().await;
     let seen = bench.look().await;

@@ -164,7 +164,7 @@ impl<'a> Comparison<'a> {
             self.version_row(&self.old, theme.text)?,
             self.version_row(&self.new, theme.capacity)?,
         ];
-        // Like the verdict, the means leave out the base droplet.
+        // The counts include the base droplet, but the means do not.
         let note = "means of the clones".to_owned();
         Some(EvidencePanel { title: "Versions".to_owned(), note, lines })
     }
