@@ -1,5 +1,6 @@
-//! Says how to make a change without a cluster. dropscale only reads then, and `init` is no answer for
-//! a droplet that is off or for an Autoscale Pool.
+//! Advises how to make a change when no cluster is configured, in which case dropscale can only
+//! read. The usual advice, `init`, does not help with a droplet that is off or with an Autoscale
+//! Pool.
 
 use std::time::Duration;
 

@@ -137,7 +137,7 @@ fn no_response(error: &reqwest::Error) -> SendError {
     } else if error.source().is_some() {
         cause(error)
     } else {
-        // The error's own text contains the URL.
+        // The error's own text is not used, because it contains the URL, which is a secret.
         "the request failed".to_owned()
     };
     SendError::Temporary(explain_connection(error, &cause))

@@ -64,7 +64,7 @@ struct State {
     requests: Requests,
 }
 
-/// One line about something that takes a while.
+/// A line on the screen that shows ongoing work, and how long that work has taken.
 #[derive(Debug, Clone)]
 struct Wait {
     text: String,
