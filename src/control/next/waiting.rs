@@ -75,8 +75,8 @@ impl Situation<'_> {
         is_awaited.then_some(Next::Wait(Delay::Person(person)))
     }
 
-    /// Returns true if another operation's lock is in the way. A rollback that is already running
-    /// needs none to start.
+    /// Returns true if another operation's lock is in the way of this goal. It is not in the way of
+    /// a rollback that is already running, because there is nothing left to start.
     pub fn is_locked_for(self, goal: &Goal) -> bool {
         let answer = next(goal, self, &Attempts::default());
         self.observation.lock().is_some() && matches!(answer, Next::Do(_) | Next::Wait(_))

@@ -108,7 +108,7 @@ struct RecentAnomaly {
 /// How many samples are kept at the moment.
 #[derive(Clone, Copy)]
 enum Density {
-    /// One in each calm interval.
+    /// One sample is kept in each calm interval.
     Calm,
     /// Every second, including those that were skipped a moment ago.
     BecomingDense,

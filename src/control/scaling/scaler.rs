@@ -193,8 +193,8 @@ impl ClusterScaler {
 
         run.end_hold().await;
 
-        // Others who cannot see a new droplet yet would create another one. Then the lock stays
-        // until it expires.
+        // Keep the lock until it expires if a new droplet is not visible yet. Otherwise another
+        // machine would miss that droplet, and create a second one.
         let is_visible = run.are_new_droplets_visible().await;
         if is_visible && let Some(lease) = run.lease.get() {
             lease.release().await;

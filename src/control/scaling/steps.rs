@@ -11,7 +11,7 @@ use crate::model::policy::ScalingAction;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DropletStep {
     pub state: StepState,
-    /// Such as `booting` while it runs, and `booted` otherwise.
+    /// The step's label, such as `booting` while the step runs, and `booted` otherwise.
     pub word: &'static str,
 }
 

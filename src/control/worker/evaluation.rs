@@ -113,7 +113,8 @@ impl Evaluation {
 
     /// Returns true if a control loop should read further metrics of the droplets to find the cause.
     pub(crate) fn needs_suspects(&self) -> bool {
-        // Skip them in an overload, because retrying failed reads would delay the scale-up.
+        // Skip these metrics in an overload, because retrying failed reads would delay the
+        // scale-up.
         let is_overloaded =
             self.cause().is_some_and(|it| it.kind == CauseKind::Overload && !it.is_kept);
         !is_overloaded && self.assessment.needs_suspects()

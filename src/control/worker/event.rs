@@ -416,7 +416,7 @@ impl ClusterState {
         let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
 
         for record in self.log.iter().filter(|record| !self.was_operating(record.at)) {
-            // These ids never collide with those of other events.
+            // An id from the time in milliseconds is far above the counted ids of ordinary events.
             let id = record.at.as_millisecond().unsigned_abs() + 1;
             let kind = EventKind::Scaled(record.clone());
             all.push(Cow::Owned(Event { id, at: record.at, kind, count: 1 }));
@@ -513,7 +513,7 @@ fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
         }
 
         let at = pair[1].at;
-        // These ids never collide with those of recorded events, which start at 0.
+        // An id from the time in milliseconds is far above the counted ids of ordinary events.
         let id = at.as_millisecond().unsigned_abs();
         Some(Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 })
     })

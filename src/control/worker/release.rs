@@ -15,7 +15,7 @@ use crate::model::cluster::{Metric, Observation};
 use crate::model::policy::Refusal;
 use crate::model::release::{Deployment, ReleaseStart, Rollout, UnneededSnapshot, differences};
 
-/// With how many old droplets the load of a new one is compared.
+/// How many old droplets the load of a new droplet is compared with.
 const COMPARED_DROPLETS: usize = 4;
 
 /// Why a caller did not get the version that it asked for.

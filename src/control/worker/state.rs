@@ -116,7 +116,7 @@ pub struct ClusterState {
     pub(crate) evaluation: Option<Evaluation>,
     /// The assessment of a watched group, which has no evaluation.
     pub(crate) group_assessment: Option<Arc<Assessment>>,
-    /// The problems of a watched group that are no findings.
+    /// The problems of a watched group that `findings` does not contain.
     pub(crate) group_notices: Arc<Vec<Notice>>,
     /// Why metrics that decisions depend on are missing.
     pub(crate) metrics_outage: Option<Problem>,

@@ -203,7 +203,7 @@ impl Lateness {
 fn check_new_droplet(durations: &Durations) -> Assumption {
     let readable = durations.get(&Step::DropletReadable).copied();
     let listed = durations.get(&Step::DropletListed).copied();
-    // These measurements may be a tenth too long.
+    // A rehearsal polls less often as it waits, so its durations may be a tenth too long.
     let limit = ASSUMED_LAG + ASSUMED_LAG / 10;
 
     let cases = readable.into_iter().chain(listed).map(|time| time <= limit);

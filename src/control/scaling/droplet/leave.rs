@@ -77,7 +77,8 @@ pub struct FormerPlace {
     pub balancer: Option<LoadBalancer>,
     /// True if the clone had already left the load balancer.
     pub had_left: bool,
-    /// True if the clone had the load balancer's tag. If it is off, it is still not listed.
+    /// True if the clone had the load balancer's tag. The load balancer does not list a clone that
+    /// is off, even if it has the tag.
     pub had_balancer_tag: bool,
     /// True if the clone was serving until now.
     served: bool,

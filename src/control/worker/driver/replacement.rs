@@ -119,7 +119,7 @@ impl Replacement {
                 return format!("{old} was not removed, but is no longer protected").into();
             }
             (None, false) => return format!("{old} was not removed").into(),
-            // Advice to remove it would undo what somebody else has just decided.
+            // Give no advice to remove the old clone, because somebody has just put it back.
             (Some(new), false) if self.fate == Fate::PutBack => {
                 return format!("{} was added, and {old} stays", new.name).into();
             }

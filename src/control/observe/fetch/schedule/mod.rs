@@ -306,7 +306,7 @@ impl FetchSchedule {
         jobs.stable_sort_by_key(|job| job.fetched_at);
         jobs.truncate(MAX_DISKS.saturating_sub(recently_read));
 
-        // This makes the disks the least overdue of all jobs.
+        // Mark the disk jobs as just fetched, so that they are the least overdue of all jobs.
         for job in &mut jobs {
             job.fetched_at = Some(due.now);
         }
