@@ -142,7 +142,7 @@ fn hint_of(table: &TraceTable, column: usize) -> ColumnHint {
     if ends_with_any(&title, DETAILS) && !is_empty {
         ColumnHint::Detail
     } else if is_amount(&title) || mentions_any(&title, GAUGES) {
-        // Its cells may be missing, percentages, or numbers that cannot be read.
+        // The title names a measurement, even if the cells are empty, percentages or unreadable.
         ColumnHint::Gauge
     } else {
         ColumnHint::Name
