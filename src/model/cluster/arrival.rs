@@ -64,7 +64,7 @@ impl Droplet {
 }
 
 impl Member {
-    /// Returns true if its addition is neither complete nor being undone.
+    /// Returns true if the droplet's addition is neither complete nor being undone.
     pub(crate) fn is_being_added(&self) -> bool {
         matches!(self.stage(), Stage::Creating | Stage::Joining)
     }

@@ -38,7 +38,7 @@ pub use billing::bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use billing::cost::{Cost, Price};
 pub use finishing::StuckDrain;
 pub use format::{format_duration, format_time_left, seconds_left, short_list};
-// These were released under this path.
+// `dollars` and `plural` are re-exported because the library has released them under this path.
 pub use crate::util::amount::{dollars, plural};
 pub(crate) use format::{round_estimate, start_sentence};
 pub use intake::Intake;

@@ -126,7 +126,8 @@ impl Observation {
     /// so that it is refreshed less often than `usual`: as if each request took seven seconds, but
     /// at least every 45 seconds.
     pub fn refresh_interval(&self, usual: Duration) -> Duration {
-        // One request each for the number of clones and for the load balancer.
+        // Besides the list, a refresh takes one request to count the clones, and one to read the
+        // load balancer.
         let requests = self.members.len().div_ceil(Self::DROPLETS_PER_REQUEST) as u64 + 2;
         if requests > 3 { usual.max(Duration::from_secs((requests * 7).min(45))) } else { usual }
     }

@@ -52,7 +52,7 @@ pub(super) fn remove_copies(droplets: &mut [DropletLog]) {
     for (droplet, sizes) in droplets.iter_mut().zip(&sizes) {
         let mut removed = BTreeSet::new();
         for &(first, second) in &pairs {
-            // Of three copies, one has to stay.
+            // Skip a pair that has already lost a log, or three copies could all be removed.
             let are_both_left = !removed.contains(&first) && !removed.contains(&second);
             let size = |log| sizes.get(&log).copied().unwrap_or_default();
             if are_both_left {

@@ -159,7 +159,8 @@ impl Policy {
     pub(crate) fn watched(group: &Group, timing: &Timing) -> Self {
         let (min, max) = group.pool().and_then(|pool| pool.limits).unwrap_or_default();
         let targets = group.pool().map(|pool| pool.targets.clone()).unwrap_or_default();
-        // Its metrics are read less often while requests are scarce.
+        // A watched group's metrics are read less often while API requests are scarce, so they may
+        // be older before they count as stale.
         Self {
             min,
             max,

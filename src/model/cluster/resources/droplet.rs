@@ -142,7 +142,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// Its name, human-readable.
+    /// Returns the role's name for messages, such as `base`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Base => "base",

@@ -77,7 +77,8 @@ impl WaitingPerson {
         tags.iter().filter_map(parse).collect()
     }
 
-    /// Returns the most urgent person who waits now, by these tags of the base droplet.
+    /// Returns the waiting person with the most urgent change. `tags` are those of the base
+    /// droplet.
     pub fn find(spec: &ClusterSpec, tags: &[String], now: Timestamp) -> Option<Self> {
         let waiting = Self::parse_all(spec, tags).into_iter().filter(|person| person.applies(now));
         waiting.max_by_key(|person| person.urgency)

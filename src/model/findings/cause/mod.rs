@@ -125,7 +125,8 @@ impl LikelyCause {
             return None;
         }
         if signs.diagnosis.visitors.awaits_sample_after_change {
-            // The wrong droplet may have left, and no further notification would follow.
+            // Still give a next step: the droplet that left may not have been the cause, and no
+            // further notification would follow.
             let summary = "This was measured before a droplet was taken out or removed";
             let step =
                 Advice::new("if it goes on, find the cause with ").name(Remedy::SummarizeLogs);

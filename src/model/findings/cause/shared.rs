@@ -220,8 +220,8 @@ fn evidence_of_bottleneck(signs: &Signs<'_>) -> Option<String> {
             plateau.fewer_droplets, plateau.droplets
         ));
     }
-    // Retries can make the load look too high for droplets that have hardly anything to do. But in a
-    // surge that times most requests out, they are as idle.
+    // Retries inflate the load, so nearly idle droplets also count as enough. That does not hold if
+    // most requests fail, because a surge of timeouts leaves droplets just as idle.
     let has_successes = signs.error_share < TOO_MANY_FAIL_TO_BE_BUSY;
     let are_enough =
         signs.are_settled_ones_enough() || (is_each_nearly_idle(signs) && has_successes);
@@ -284,7 +284,8 @@ pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
     if coming > 0 {
         let are = if coming == 1 { "is on its" } else { "are on their" };
         let mut step = Advice::new(format!("{} {are} way", plural(coming, "droplet")));
-        // No further notification follows if they turn out to be too few.
+        // Mention the maximum now, because no further notification follows if the new droplets turn
+        // out to be too few.
         if matches!(room, (0, Refusal::AtMaximum { .. })) {
             step = step
                 .then(". If that is not enough, raise the maximum with ")

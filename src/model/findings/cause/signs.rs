@@ -149,7 +149,8 @@ impl<'a> Signs<'a> {
             // The clones are so new that only the newest sample shows them.
             return share_before > self.error_share * CLEARLY_MORE;
         }
-        // One droplet's errors would have fallen by `growth`. Its root lies halfway to no effect.
+        // If one droplet caused the errors, the clones would have divided their share by `growth`.
+        // The square root of `growth` is required, which lies halfway between that and no effect.
         let least_fall = growth.sqrt().max(CLEARLY_MORE);
         share_before > highest(during) * least_fall
     }

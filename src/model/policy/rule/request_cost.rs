@@ -88,7 +88,8 @@ enum Relation {
     Follows {
         slope: f64,
     },
-    /// Neither has changed at all, as in a backtest of flat traffic. Other work would vary.
+    /// Neither the work nor the requests have changed at all, as in a backtest of flat traffic.
+    /// Work that had another cause would vary.
     Constant,
     Unrelated,
 }

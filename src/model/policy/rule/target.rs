@@ -242,7 +242,7 @@ fn change_within(reaction_time: Duration, load: &Load, loads: &[Load]) -> Option
 /// The loads of a metric, oldest first, and how to turn them into droplets.
 struct PastLoad {
     loads: Vec<Load>,
-    /// How much each load differs from the one before the reaction time, if that is known.
+    /// How much each load differs from the load one reaction time earlier, if that is known.
     changes: Vec<Option<f64>>,
     target: f64,
     change_window: Duration,

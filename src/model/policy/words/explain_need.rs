@@ -74,7 +74,7 @@ impl Need {
 
     fn format_value(&self, decision: &Decision) -> String {
         match self.expected(decision) {
-            // In the reason for a change, it is the value without that change.
+            // If droplets are added or removed, the expected value is the one without that change.
             Some(value) if decision.action != ScalingAction::NoChange => {
                 format!("would be {}", self.metric.format(value))
             }
@@ -323,7 +323,7 @@ impl Need {
         }
 
         let limit = self.metric.format(calm_below);
-        // Both numbers can be rounded to the same one.
+        // The value and its limit can look the same after rounding.
         if self.metric.format(self.value) == limit {
             return first_fitting([format!("{measured} is too close to its limit to scale down")]);
         }

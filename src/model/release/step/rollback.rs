@@ -62,8 +62,8 @@ impl Rollout<'_> {
             && matches!(self.step(), NextStep::Do(StepAction::Add { .. }))
     }
 
-    /// Returns true if a successor stays paired until its predecessor's addition is undone. Otherwise
-    /// that addition would get a second one.
+    /// Returns true if the successor's predecessor is a bad addition that is not undone yet. The
+    /// two stay paired until then, or the bad addition would get a second successor.
     pub(super) fn awaits_bad_addition(&self, successor: &Member) -> bool {
         let predecessor = successor.replaces.and_then(|id| self.observation.member(id));
         predecessor.is_some_and(|clone| self.is_bad_addition(clone))

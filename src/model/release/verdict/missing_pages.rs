@@ -14,7 +14,8 @@ const LASTING_SAMPLES: usize = 5;
 /// A stricter [`MATCH`], for client errors that a scanner could also explain.
 const CLOSE_MATCH: f64 = 0.04;
 
-/// A batch tells a version from a scanner if it multiplies the canary's share by this.
+/// The factor by which unusual client errors must grow from the canary to a batch to be blamed on
+/// the version. The errors of a scanner would not grow with the number of new droplets.
 const TELLING_GROWTH: f64 = 2.0;
 
 /// The smallest rise in the share of client errors that the result of a release mentions.

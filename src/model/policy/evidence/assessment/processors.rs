@@ -29,7 +29,8 @@ const LINGERING_STEPS: u32 = 3;
 /// Requests have become more work if the last samples exceed the line by this factor.
 const HEAVIER: f64 = 1.1;
 
-/// If the requests rise by this factor within a step, its mean load depends on when they did so.
+/// The factor by which requests must rise to count as a jump. A step with a jump is left out of the
+/// estimate, because its mean load depends on when in the step the jump came.
 const JUMP: f64 = 1.3;
 
 /// The smallest difference in CPU usage that counts. Identical droplets differ by less.

@@ -26,7 +26,7 @@ const LEAST_RATE: f64 = 1.0;
 /// A fall is reported once this many samples in a row are low or absent.
 const LOW_STEPS: u32 = 3;
 
-/// Traffic that returns has at least this multiple of what was left.
+/// The factor by which traffic must exceed its rate during an outage to count as having returned.
 const RETURN_FACTOR: f64 = 2.0;
 
 #[derive(Debug, Clone, Copy)]

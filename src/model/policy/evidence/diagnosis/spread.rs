@@ -22,7 +22,8 @@ const SETTLING_TIME: Duration = Duration::from_secs(8 * 60);
 /// How long a droplet has to be busy before a backup or an update is an unlikely cause.
 const LASTING_TIME: Duration = Duration::from_secs(15 * 60);
 
-/// For this long after a droplet has needed relief, a backup on it removes no clones.
+/// How long it is remembered that clones were added for one busy droplet. Meanwhile, a full droplet
+/// counts as having extra work, so a backup on it removes no clones.
 const RELIEF_MEMORY: Duration = Duration::from_secs(6 * 3600);
 
 /// A difference counts once it shows in this many samples.

@@ -15,7 +15,8 @@ pub(crate) const DEVIATIONS: f64 = 4.0;
 /// However much the share of server errors has varied, a larger rise is not usual.
 pub(super) const MOST_USUAL_RISE: f64 = 0.1;
 
-/// These factors turn the two measures of variation into standard deviations.
+/// The factors that turn two measures of variation into standard deviations: the median distance
+/// from the median, and the 75th percentile of the jumps between neighbouring values.
 const SPREAD_TO_DEVIATION: f64 = 1.48;
 const JUMP_TO_DEVIATION: f64 = 0.62;
 

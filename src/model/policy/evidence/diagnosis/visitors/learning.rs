@@ -61,7 +61,7 @@ pub(super) fn disproves_earlier_loads(trouble: &Trouble, timeline: &Timeline<'_>
         && good_load.is_some_and(|good| ending.demanded_load <= good * NOISE)
 }
 
-/// The end of trouble that came with more droplets. Loads are per droplet.
+/// The loads around a period of trouble that ended when droplets were added. Loads are per droplet.
 struct Ending {
     /// The requests per second of the first good samples. Unlike the samples of the trouble, they
     /// have no retries or bots, and no visitors are missing.
