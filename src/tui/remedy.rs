@@ -58,7 +58,7 @@ impl<'a> Context<'a> {
             KeyAction::Ssh | KeyAction::Operate(KeyOperation::Detach | KeyOperation::PowerOn) => {
                 true
             }
-            // During a removal, this key takes that back.
+            // During a removal, this key cancels the removal instead.
             KeyAction::Operate(KeyOperation::Attach) => {
                 let is_removal = |it: RunningOperation| it.state.kind.id().is_scale_down();
                 OwnRemoval::find(self).is_none()

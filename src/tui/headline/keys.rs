@@ -142,7 +142,7 @@ impl Viewpoint<'_> {
         }
     }
 
-    /// `object` is the word for the droplet.
+    /// Says what a key does. `object` is the word that stands for the droplet in that text.
     fn describe_effect(
         &self,
         action: KeyAction,

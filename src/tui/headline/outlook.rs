@@ -286,7 +286,8 @@ fn describe_marks(decision: &Decision, context: &Context) -> Option<Row> {
     };
 
     let mut start = Part::new(Priority::Always, format!("Autoscaling {adds} {short}"));
-    // This says why the mark is far below the room in the first row.
+    // Autoscaling adds a droplet long before the capacity that the first row shows is used up. The
+    // words about a reserve explain that gap.
     let is_before_full =
         metric.is_none() && context.capacity().is_some_and(|it| add_at < it.total());
     start = if is_before_full {

@@ -22,10 +22,12 @@ use crate::util::amount::plural;
 /// The columns of a time, and the gap after it.
 const LABEL_WIDTH: u16 = 10;
 
-/// Most sites always have fewer errors than this.
+/// The error percentage from which a past moment is reported even below `warn_errors`. Most sites
+/// always have a few errors.
 const NOTABLE_ERROR_PERCENT: f64 = 1.0;
 
-/// `context` is that of the page, and `present` has the latest state.
+/// Returns the headline's two rows above a page that shows the moment `at`. `context` is that of
+/// the page, and `present` has the latest state.
 pub fn rows(at: Timestamp, context: &Context, present: Viewpoint<'_>) -> [Line<'static>; 2] {
     let present = beside_label(present);
     let mut now = describe_present(present);
@@ -44,7 +46,7 @@ pub fn frozen_rows(frozen: Viewpoint<'_>) -> [Line<'static>; 2] {
     let frozen = beside_label(frozen);
     let context = frozen.context;
     let mut then = describe_present(frozen);
-    // Its advice may be outdated.
+    // Drop the right end of the row, because the advice there may be outdated by now.
     then.take_right();
 
     let time = clock_or_day(context.now, context.now, &context.options.zone);

@@ -36,7 +36,7 @@ enum Side {
 
 #[derive(Clone, Default)]
 pub struct Part {
-    /// The shortest first.
+    /// The wordings of the part with their priorities, the shortest first.
     forms: Vec<(Priority, Line<'static>)>,
     /// The keys that it advises.
     keys: Vec<NamedKey>,

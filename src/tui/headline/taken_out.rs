@@ -59,8 +59,9 @@ fn describe_only_clone(clone: &Finding, context: &Context) -> String {
     }
 }
 
-/// Returns since when the only clone that is out has been out at least. The tags don't name their
-/// droplet and expire after some hours. From then on, only the process that took it out knows.
+/// Returns when the only clone that is out was taken out, at the latest. The tags of take-outs
+/// don't name their droplet, so the newest one counts. They expire after some hours, and then only
+/// the process that took the clone out knows the time.
 fn taken_out_at(clone: &Finding, context: &Context) -> Option<Timestamp> {
     let cluster = context.cluster;
     let take_outs = cluster.observation.as_ref()?.take_outs(&cluster.spec);

@@ -224,7 +224,8 @@ impl Keyboard {
             return self.handle_text_key(app, press);
         }
         if press.action == Some(KeyAction::QuitNow) {
-            // This key also cancels a line in a shell, so it releases nothing.
+            // The key that quits at once also cancels a line in a shell, so it must not start a
+            // change that is being held back.
             return app.handle_input(event);
         }
 

@@ -255,7 +255,8 @@ fn draw_own_notes(frame: &mut Frame, page: Rect, context: &Context) -> Rect {
         return draw_notes(frame, page, context, ROWS_IF_WATCHED, &notes);
     }
 
-    // Otherwise the chart of the droplets shows the limits.
+    // The chart of the droplets shows the limits, so only a page without charts needs a line for
+    // them.
     if page.height < MIN_HEIGHT_WITH_CHARTS
         && let Some(limits) = describe_limits(context)
     {

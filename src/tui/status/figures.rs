@@ -13,7 +13,7 @@ use crate::tui::widgets::{Value, value, value_at};
 #[derive(Clone, Copy)]
 pub struct Figures<'a> {
     context: &'a Context<'a>,
-    /// `None` is the present.
+    /// The past moment that the figures describe, or `None` for the present.
     pub moment: Option<Timestamp>,
 }
 
@@ -84,7 +84,8 @@ impl<'a> Figures<'a> {
             return Value::measured(metric, total);
         }
 
-        // The ruler and the room start from the rate in the estimate.
+        // Use the request rate of the capacity estimate, so that the total agrees with the ruler
+        // and with the room for more traffic.
         let mean = Value::new(context, metric, None);
         if metric == Metric::Requests
             && let Some(capacity) = context.cluster.assessment().and_then(|it| it.capacity)
@@ -101,7 +102,7 @@ impl<'a> Figures<'a> {
         value_at(series, self.moment?)
     }
 
-    /// Returns the estimate if its total can be shown. There is none of the past.
+    /// Returns the capacity estimate if its total can be shown. A past moment has no estimate.
     pub fn capacity(self) -> Option<CapacityEstimate> {
         let capacity = self.context.capacity()?;
         if self.moment.is_none() && capacity.is_worth_showing() { Some(capacity) } else { None }

@@ -182,7 +182,8 @@ impl Tty {
             match poll(&mut fds, None) {
                 Ok(_) if fds[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) => return,
                 Err(Errno::INTR) => {}
-                // This system does not report it. The next write will fail.
+                // This system cannot report a hang-up here, so it only shows when the next write
+                // fails.
                 _ => std::thread::park(),
             }
         }

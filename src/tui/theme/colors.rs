@@ -122,7 +122,7 @@ pub const REDUCED: Palettes = Palettes {
     },
 };
 
-/// Neither colours nor dimmed text.
+/// The high-contrast theme, which uses neither colours nor dimmed text.
 pub const HIGH_CONTRAST: Theme = Theme {
     text: PLAIN,
     label: PLAIN,

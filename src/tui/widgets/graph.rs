@@ -100,8 +100,8 @@ impl Graph {
         self.area.bottom().saturating_sub(u16::try_from(rows).unwrap_or(0))
     }
 
-    /// Returns the value that is drawn in the middle of this one's row, where a guide runs. A value
-    /// stays as it is if it could pass the next whole number that way.
+    /// Moves a value to the middle of its row, where a guide is drawn. Returns the value unchanged
+    /// if the move could carry it past the next whole number.
     pub fn on_guide(self, value: f64, top: f64) -> f64 {
         if !self.is_braille || self.area.is_empty() {
             return value;

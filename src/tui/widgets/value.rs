@@ -137,7 +137,7 @@ pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> St
     }
 }
 
-/// Returns the style of a cell at some height, in the column of a value.
+/// Returns the style of one cell of an area chart: the cell at `height` in the column of `value`.
 pub fn area_style(context: &Context, metric: Metric, value: f64, height: f64) -> Style {
     /// The smallest error percentage that is not rounded to 0.0% on the screen.
     const LEAST_ERROR_PERCENT: f64 = 0.05;

@@ -109,7 +109,7 @@ impl<'a> Proposal<'a> {
         (self.start.count + self.added()).saturating_sub(self.removed())
     }
 
-    /// Returns the droplets that the number counts before the change.
+    /// Returns the droplets that count towards the cluster's size before the change.
     pub fn counted(&self) -> impl Iterator<Item = &Member> {
         let observation = &self.start.expected.observation;
         let members = observation.members.iter();

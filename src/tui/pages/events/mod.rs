@@ -57,7 +57,8 @@ impl CachedRows {
     fn new(context: &Context) -> Self {
         let mut events = all_events(context);
         if context.is_loading_past() {
-            // The recording is about to replace these with the operations behind them.
+            // Hide changes of the count, because the recording is about to replace them with the
+            // operations that caused them.
             events.retain(|event| !is_count_change(event));
         }
 

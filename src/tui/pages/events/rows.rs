@@ -88,7 +88,7 @@ impl EventRow {
         if matches!(kind.id().whole(), Kind::Up | Kind::Down) {
             Wording { marked_by: start, text: context.sentence(reason), extra: result }
         } else if kind.id() == Kind::Recover {
-            // Its reason names unfinished work, which would contradict the result.
+            // A recovery's reason names unfinished work, which would contradict its result.
             Wording { marked_by: end, text: context.sentence(result), extra: "" }
         } else {
             Wording { marked_by: end, text: context.sentence(result), extra: reason }

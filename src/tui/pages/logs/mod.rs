@@ -461,7 +461,8 @@ impl LogsPage {
         lines
     }
 
-    /// Returns true if more droplets served at the shown moment than are left of them.
+    /// Returns true if some droplets that served at the shown moment have been removed since, so
+    /// that their logs are missing.
     fn lacks_removed_droplets(&self, context: &Context) -> bool {
         let (Some(at), None) = (self.scope.moment, self.scope.droplet) else { return false };
         let Some(observation) = &context.cluster.observation else { return false };
