@@ -18,6 +18,13 @@ impl fmt::Display for ScalingAction {
     }
 }
 
+/// Whether a value lies beyond its threshold.
+#[derive(Clone, Copy)]
+enum Crossing {
+    Crossed,
+    NotCrossed,
+}
+
 impl Rule {
     /// Says why a metric cannot be judged. `None` if the cause is droplets without data.
     pub(crate) fn explain_unknown(&self) -> Option<&'static str> {
@@ -31,24 +38,25 @@ impl Rule {
     /// Says that the scale-up threshold is crossed: `CPU 78% is above 70%`.
     pub fn explain_busy(&self, format: impl Fn(Metric, f64) -> String) -> String {
         let side = if self.metric.busy() == Busy::High { "above" } else { "below" };
-        self.compare(self.up, side, format)
+        self.compare(self.up, Crossing::Crossed, side, format)
     }
 
     /// Says that the scale-down threshold is not crossed: `CPU 43% is not below 40%`.
     pub fn explain_not_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
-        let side = if self.metric.busy() == Busy::High { "not below" } else { "not above" };
-        self.compare(self.down, side, format)
+        let side = if self.metric.busy() == Busy::High { "below" } else { "above" };
+        self.compare(self.down, Crossing::NotCrossed, side, format)
     }
 
     /// Says that the scale-down threshold is crossed: `CPU 21% is below 40%`.
     pub(super) fn explain_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
         let side = if self.metric.busy() == Busy::High { "below" } else { "above" };
-        self.compare(self.down, side, format)
+        self.compare(self.down, Crossing::Crossed, side, format)
     }
 
     fn compare(
         &self,
         threshold: Option<f64>,
+        crossing: Crossing,
         side: &str,
         format: impl Fn(Metric, f64) -> String,
     ) -> String {
@@ -59,9 +67,13 @@ impl Rule {
         let value = describe(self.value);
         let threshold = describe(threshold);
 
-        // The two can look the same after rounding.
-        let just = if value == threshold && !side.starts_with("not") { "just " } else { "" };
-        format!("{} {value} is {just}{side} {threshold}", self.metric.title())
+        let qualifier = match crossing {
+            Crossing::NotCrossed => "not ",
+            // The value and the threshold can look the same after rounding.
+            Crossing::Crossed if value == threshold => "just ",
+            Crossing::Crossed => "",
+        };
+        format!("{} {value} is {qualifier}{side} {threshold}", self.metric.title())
     }
 }
 
