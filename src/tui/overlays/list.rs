@@ -57,6 +57,8 @@ pub struct ListEntry {
     pub label: String,
     /// Secondary text beside the label, such as the entry's key.
     pub detail: String,
+    /// The name by which the palette ranks the entry. Without one, it uses the detail.
+    pub name: Option<&'static str>,
     /// Returns whether the entry is checked. Choosing an entry without a check closes the list.
     pub is_on: Option<Check>,
     pub risk: Risk,
@@ -74,6 +76,7 @@ impl ListEntry {
         Self {
             label: label.into(),
             detail: detail.into(),
+            name: None,
             is_on: None,
             risk: Risk::Harmless,
             choose: Box::new(choose),
@@ -85,9 +88,9 @@ impl ListEntry {
         text.split_whitespace().all(|word| searched.contains(word))
     }
 
-    /// Ranks an entry of the palette, whose detail starts with the name of its action.
+    /// Ranks an entry of the palette by how well the typed text matches its name.
     fn rank(&self, text: &str) -> Option<Match> {
-        let name = self.detail.split("  ").next().unwrap_or_default();
+        let name = self.name.unwrap_or(&self.detail);
         if text.is_empty() {
             return Some(Match::Words);
         }

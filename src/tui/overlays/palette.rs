@@ -36,7 +36,7 @@ pub fn palette(context: &Context) -> List {
         let detail = format!("{}  {}", binding.name, keymap.format_keys(binding));
         let label = describe_binding(binding, context);
         let entry = ListEntry::new(label, detail, move || vec![Effect::Press(action)]);
-        entries.push(ListEntry { risk: risk_of(binding), ..entry });
+        entries.push(ListEntry { name: Some(binding.name), risk: risk_of(binding), ..entry });
     }
     for (name, range) in Settings::RANGES {
         let label = format!("Show the last {name}");
