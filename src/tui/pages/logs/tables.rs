@@ -44,14 +44,15 @@ struct TableLine {
 /// A column of numbers.
 struct Column {
     title: &'static str,
+    /// The room that is kept for a number, so that the bars stand still as the numbers change.
+    least_width: usize,
     cells: Vec<Span<'static>>,
 }
 
 impl Column {
-    /// Returns the width with its leading space. A minimum keeps the bars still as numbers change.
+    /// Returns the width with its leading space.
     fn width(&self) -> usize {
-        let widest = if self.title == "p95" { "250 ms" } else { "100%" };
-        let least = widest.len().max(self.title.len());
+        let least = self.least_width.max(self.title.len());
         self.cells.iter().map(Span::width).max().unwrap_or(0).max(least) + 1
     }
 }
@@ -152,6 +153,7 @@ impl TableView<'_> {
         let all_rows = request_rows(self.summary, self.table);
         let column = |title, cell: &dyn Fn(&Row) -> Span<'static>| Column {
             title,
+            least_width: "100%".len(),
             cells: rows.iter().map(cell).collect(),
         };
 
@@ -168,10 +170,11 @@ impl TableView<'_> {
         let has_room = !has_unanswered || width >= MIN_WIDTH_WITH_ALL_COLUMNS;
         if has_room && all_rows.iter().any(|row| row.p95_ms.is_some()) {
             let slow_ms = Row::slow_threshold_ms(all_rows);
-            columns.push(column("p95", &|row| {
+            let times = column("p95", &|row| {
                 let style = if row.is_slower_than(slow_ms) { theme.warning } else { theme.label };
                 Span::styled(row.format_p95().unwrap_or_default(), style)
-            }));
+            });
+            columns.push(Column { least_width: "250 ms".len(), ..times });
         }
         columns
     }
