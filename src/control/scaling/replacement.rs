@@ -8,7 +8,9 @@ use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member,
     Observation, PROTECT_TAG, Remedy, Role,
 };
-use crate::model::policy::{LoadEstimate, NotRemovable, Policy, Refusal, RemainingLoad};
+use crate::model::policy::{
+    LoadEstimate, NotRemovable, Policy, Refusal, RemainingLoad, Warning, WarningKind,
+};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ReplacementPlan {
@@ -211,7 +213,8 @@ impl ReplacementPlan {
         plan.add_hold();
         plan.count_after = second.count_after;
         if let ReplacementOrder::RemoveFirst(no_room) = &self.order {
-            plan.warnings.0.insert(0, format!("no clone can be added first: {no_room}").into());
+            let claim = format!("no clone can be added first: {no_room}");
+            plan.warnings.0.insert(0, Warning::new(WarningKind::NoRoomFirst, claim));
         }
         plan
     }

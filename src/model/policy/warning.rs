@@ -22,7 +22,10 @@ pub(crate) enum WarningKind {
     SetAside,
     Paused,
     EarlierFailure,
-    /// A warning without figures, which is identified by the text of its claim.
+    /// A limit makes a replacement remove the old clone before it adds the new one.
+    NoRoomFirst,
+    /// A warning that is identified by its whole claim. Use it only if the claim has no figures
+    /// that change, or if its change never waits.
     Fixed,
 }
 

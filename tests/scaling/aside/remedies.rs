@@ -8,7 +8,9 @@ use std::time::Duration;
 use dropscale::cloud::{Clock, RebootMethod};
 use dropscale::cluster::{Lock, Metric, Nonce};
 use dropscale::control::scaling::{Change, Outcome, Selection};
-use dropscale::control::worker::{ClusterSetup, Command, EventKind, Handle, Setup, start};
+use dropscale::control::worker::{
+    ClusterSetup, Command, ConfirmedReplacement, EventKind, Handle, Setup, start,
+};
 use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks, Processes, SharedSettings};
 use dropscale::journal::{self, Author, JournalWriter};
 use dropscale::scaling::{Deployment, PlanOptions};
@@ -27,6 +29,7 @@ use crate::release::faults::watch;
 use crate::sample::{pairs, sample, small_or_full};
 use crate::scaling::bench::Bench;
 use crate::scaling::faults::faults;
+use crate::scaling::reboot::room::busy_cluster;
 
 const WAYS: [Way; 3] = [Way::Command, Way::KeyElsewhere, Way::KeyInSameProcess];
 const NEW: &str = "new";
@@ -542,7 +545,7 @@ async fn a_rollback_does_not_step_aside_for_another_one() {
 #[tokio::test(start_paused = true)]
 async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a_harder_time() {
     let cases = [(45.0, 80.0, true), (45.0, 48.0, false), (80.0, 45.0, false)];
-    for (percent, later_percent, asks_again) in sample(1, cases) {
+    for (percent, later_percent, asks_again) in sample(3, cases) {
         let bench = rush(BY_ID).await;
         bench.set_cpu(3, percent);
         sleep(MINUTE * 10).await;
@@ -561,6 +564,36 @@ async fn a_waiting_take_out_is_asked_about_again_only_if_the_others_would_have_a
         let events = state(&laptop).events;
         let has_asked = events.iter().any(|it| it.kind.text().contains("confirmed again"));
         assert_eq!((has_asked, bench.is_suspect_out()), (asks_again, !asks_again), "{events:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_replacement_is_asked_about_again_only_if_it_has_lost_the_room_to_add_first() {
+    for had_room in [false, true] {
+        let mut bench = busy_cluster(3, 10.0, "").await;
+        bench.configure().targets = [(Metric::Cpu, 50.0)].into();
+        bench.configure().max = if had_room { 4 } else { 3 };
+        // While this clone is off, the warning about the maximum mentions it.
+        bench.by_hand("web002", World::power_off);
+        bench.tag_base(&Lock::new(bench.clock.now(), Nonce::new(7)).tag("web"));
+        let laptop = bench.control_loop(PERSON, false);
+        sleep(SECOND * 20).await;
+        let old = bench.suspect();
+        let confirmed =
+            ConfirmedReplacement { may_remove_first: !had_room, ..ConfirmedReplacement::of(old) };
+        laptop.commands.send(Command::Replace { cluster: 0, confirmed }).await.unwrap();
+        sleep(SECOND).await;
+
+        bench.by_hand("web002", World::power_on).unwrap();
+        if had_room {
+            bench.make_clone("web009", &[]);
+        }
+        sleep(MINUTE * 10).await;
+
+        let events = state(&laptop).events;
+        let has_asked = events.iter().any(|it| it.kind.text().contains("confirmed again"));
+        let is_left = bench.world.with(|world| world.droplets().any(|it| it.id == old.0));
+        assert_eq!((has_asked, is_left), (had_room, had_room), "{events:#?}");
     }
 }
 
