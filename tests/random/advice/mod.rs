@@ -27,7 +27,6 @@ use self::story::Story;
 use super::seeds::{chosen_seeds, on_all_cores, try_seeds};
 use super::traffic::day::Day;
 use super::traffic::run::{Outcome, run_with};
-use crate::sample::small_or_full;
 
 fn play_with_person(story: &Story) -> (Outcome, Diary) {
     let mut diary = Diary::default();
@@ -66,8 +65,9 @@ fn try_seed(seed: u64) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn whoever_follows_the_headline_leaves_nothing_behind() {
-    try_seeds(small_or_full(0..1, 1..14).collect(), try_seed, "many_seeds_of_advice");
+    try_seeds((0..14).collect(), try_seed, "many_seeds_of_advice");
 }
 
 #[test]

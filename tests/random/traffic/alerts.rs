@@ -14,7 +14,6 @@ use super::random::{between, draw};
 use super::run::{MINUTE, Outcome, run_with};
 use crate::assumptions::reports::Reports;
 use crate::random::seeds::{chosen_seeds, on_all_cores, try_seeds};
-use crate::sample::small_or_full;
 
 const WARN_SHARE: f64 = 0.05;
 const SURELY_HIGH: f64 = WARN_SHARE * 1.5;
@@ -297,8 +296,9 @@ fn try_seed(seed: u64) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn the_alerts_keep_their_laws_on_random_days() {
-    try_seeds(small_or_full(0..1, 1..24).collect(), try_seed, "many_seeds_of_alerts");
+    try_seeds((0..24).collect(), try_seed, "many_seeds_of_alerts");
 }
 
 #[test]
