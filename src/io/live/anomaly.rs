@@ -14,8 +14,8 @@ use crate::util::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.
 const RUNAWAY_CORES: f64 = 0.3;
-/// Pairs of excess usage and duration, of which a runaway program must also reach one. The second
-/// pair, with less usage for longer, finds a stuck application process.
+/// A runaway program must also meet one of these rules for its usage and how long that has lasted.
+/// The second rule accepts a lower usage for a longer time, to find a stuck application process.
 const RUNAWAY_RULES: [RunawayRule; 2] = [
     RunawayRule { times_usual: 2.0, min_seconds: 6 },
     RunawayRule { times_usual: 1.4, min_seconds: 20 },
