@@ -292,6 +292,18 @@ async fn a_failing_droplet_leaves_the_capacity_of_the_others_as_it_was() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
+async fn a_broken_droplet_before_the_rush_teaches_no_limit() {
+    let mut faults = Vec::new();
+    for at_s in 1..=9 {
+        let screens = play(DEFAULT_SEED, &[(at_s, "B")], 45).await;
+        let learned = screens.into_iter().find(|screen| screen.contains("seems full"));
+        faults.extend(learned.map(|screen| format!("{at_s}s:\n{screen}")));
+    }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn errors_from_before_a_take_out_send_nobody_to_the_logs() {
     let keys = [(FIRST_KEY_S, "F"), (FIRST_KEY_S + 12, "wDy")];
     let screens = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 30).await;

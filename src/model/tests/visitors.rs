@@ -271,6 +271,28 @@ fn an_overload_that_the_processors_explain_teaches_nothing() {
     assert_eq!(story.limit(), None);
 }
 
+/// Six droplets, of which some have just failed, get slow at a `load` for each of the others.
+fn after_slow_rush(failed: usize, load: f64) -> Story {
+    let mut story = Story::new(6).fine(30, 180.0);
+    for index in 1..=failed {
+        story = story.with_failing(index);
+    }
+    let rate = load * (6 - failed) as f64;
+    let story = story.with_samples(3, rate, 0.0, 2000.0);
+    story.scaled_to(12, Motive::TrialForVisitors).fine(8, rate)
+}
+
+#[test]
+fn slow_responses_only_teach_a_limit_if_the_processors_were_not_overloaded() {
+    for failed in 0..=2 {
+        // In a story, the load of a droplet is also its CPU usage.
+        for load in 55..=99 {
+            let limit = after_slow_rush(failed, f64::from(load)).limit();
+            assert_eq!(limit.is_some(), load < 90, "{failed} failed at {load}%: {limit:?}");
+        }
+    }
+}
+
 #[test]
 fn the_end_of_a_backup_is_no_sign_of_a_stall() {
     let mut story = Story { base_job_percent: 80.0, ..Story::new(3) }.fine(30, 60.0);

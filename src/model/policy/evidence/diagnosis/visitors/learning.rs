@@ -133,12 +133,19 @@ impl Ending {
         })
     }
 
-    /// Returns true if the processors would have been full, so that nothing else has to be. They do
+    /// Returns true if the processors were too busy, so that nothing else has to be full. They do
     /// not explain trouble that went on when they were half idle.
-    fn has_filled_processors(&self, timeline: &Timeline<'_>) -> bool {
+    fn is_explained_by_processors(&self, trouble: &Trouble, timeline: &Timeline<'_>) -> bool {
         let Some(percent) = cpu_per_request(timeline) else { return false };
-        percent * self.demanded_load >= FULL_PERCENT
-            && percent * self.last_bad_load >= FULL_PERCENT / 2.0
+        if percent * self.last_bad_load < FULL_PERCENT / 2.0 {
+            return false;
+        }
+        if percent * self.demanded_load >= FULL_PERCENT {
+            return true;
+        }
+        // Responses get slow before the processors are full. The measured usage is needed for that,
+        // because the demanded load also counts droplets that have failed since the start.
+        is_only_slow(trouble, timeline) && timeline.is_cpu_overloaded_in(timeline.steps_of(trouble))
     }
 
     /// Returns true if the droplets got slow, failed their check, or served as much as before.
@@ -264,7 +271,10 @@ impl ObservedLimit {
         // The load before a removal is the newer proof. The application may have changed since the other.
         let fine = removed_at_load.or(exceeded_load).unwrap_or(0.0).max(ending.load_after);
         let served = served_load(trouble, fine, timeline);
-        if served.is_none() && trouble.removal.is_none() && ending.has_filled_processors(timeline) {
+        if served.is_none()
+            && trouble.removal.is_none()
+            && ending.is_explained_by_processors(trouble, timeline)
+        {
             return None;
         }
         let mut assumed = ending.demanded_load.clamp(fine, fine * ASSUMED_ROOM);

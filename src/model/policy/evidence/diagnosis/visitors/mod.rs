@@ -40,7 +40,8 @@ pub(crate) use trouble::{HARMLESS_ERROR_SHARE, fails_more_than_on_good_days, is_
 use trouble::{MAX_GAP_STEPS, Trouble};
 
 use super::Evidence;
-use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed};
+use crate::model::cluster::{Health, LearnedLimit, Member, Metric, Problem, elapsed, quantile};
+use crate::model::policy::evidence::levels::OVERLOADED_PERCENT;
 use crate::model::policy::rule::target::round_up;
 
 /// How long trouble holds back removals, and the time before it that tells what is usual.
@@ -329,6 +330,16 @@ impl<'a> Timeline<'a> {
 
     fn steps_of(&self, trouble: &Trouble) -> &[TrafficStep] {
         &self.steps[trouble.first..=trouble.last]
+    }
+
+    /// Returns true if the droplets' measured CPU usage was overloaded in most of these steps.
+    fn is_cpu_overloaded_in(&self, steps: &[TrafficStep]) -> bool {
+        let history = &self.evidence.observation.history;
+        let usages = steps.iter().filter_map(|step| {
+            let index = history.binary_search_by_key(&step.at, |sample| sample.at).ok()?;
+            Some(history[index].values.get(&Metric::Cpu)?.value)
+        });
+        quantile(usages, 50).is_some_and(|percent| percent >= OVERLOADED_PERCENT)
     }
 
     /// Returns how many bad samples an addition waits for, at least.
