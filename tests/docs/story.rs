@@ -167,6 +167,19 @@ async fn before_a_surge_shows_in_the_errors_the_headline_says_that_it_exceeds_th
     assert!(screens.iter().any(|it| it.contains("with traffic above the estimated capacity")));
 }
 
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn droplets_that_a_surge_outgrows_are_not_called_useless() {
+    // The second of the first key, the seconds between the keys, and the start within a step.
+    for (at_s, gap_s, offset_ms) in [(1, 0, 0), (6, 0, 1500), (4, 1, 1000), (7, 1, 2000)] {
+        let now = fixtures::now() + Duration::from_millis(offset_ms);
+        let keys = [0, 1, 2].map(|index| (at_s + index * gap_s, "+"));
+        for screen in play_from(now, DEFAULT_SEED, &keys, 45).await {
+            assert!(!screen.contains("did not help"), "{at_s}s:\n{screen}");
+        }
+    }
+}
+
 fn first_disagreement(screens: &[String]) -> Option<String> {
     screens.iter().find_map(|screen| Some(format!("{}:\n{screen}", find_disagreement(screen)?)))
 }

@@ -438,6 +438,25 @@ fn only_a_clone_that_was_added_for_this_trouble_did_not_help() {
 }
 
 #[test]
+fn droplets_are_only_called_useless_if_the_cpu_was_not_overloaded_with_them() {
+    for error_share in [0.0, 0.4] {
+        for percent in 40..=100 {
+            let mut story = Story::new(6).fine(30, 330.0).overloaded(4, 330.0, error_share);
+            let load = 330.0 * (1.0 - error_share) / 7.0;
+            story.cpu_per_request = (f64::from(percent) + 0.5) / load;
+            let story = story.scaled_to(7, Motive::TrialForVisitors);
+            let story = story.overloaded(6, 330.0, error_share);
+
+            let case = format!("{error_share} at {percent}%");
+            assert_eq!(story.says("did not help"), percent < 90, "{case}");
+            assert_eq!(story.says("the CPU was still overloaded"), percent >= 90, "{case}");
+            // Lasting errors get their alert, even if the application only keeps the CPU spinning.
+            assert_eq!(story.diagnosis().has_failed_trial(), error_share > 0.0, "{case}");
+        }
+    }
+}
+
+#[test]
 fn an_addition_for_visitors_quotes_no_metric_that_is_within_its_target() {
     let story = known_good().overloaded(1, 186.0, 36.0 / 186.0);
     assert_eq!(story.decision().why(), "more is needed than the targets ask for");

@@ -118,6 +118,12 @@ impl<'a> Addition<'a> {
         self.after.len() == JUDGED_STEPS && self.after.iter().all(has_helped)
     }
 
+    /// Returns true if the CPU was overloaded even with the new droplets. They may then have been too
+    /// few, so a lack of effect does not show that more would be useless.
+    pub fn has_left_cpu_overloaded(&self, timeline: &Timeline<'_>) -> bool {
+        timeline.is_cpu_overloaded_in(self.after)
+    }
+
     /// Returns true if a later step shows the same trouble as without these droplets: as many
     /// requests succeed, or all do and are as slow.
     pub fn has_changed_nothing(&self, later: &TrafficStep) -> bool {

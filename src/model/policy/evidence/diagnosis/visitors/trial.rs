@@ -40,6 +40,8 @@ pub enum VisitorTrial {
 pub enum Halt {
     /// The last clone that was added for this trouble did not end it.
     DidNotHelp,
+    /// The last clones did not end the trouble either, but the CPU was overloaded even with them.
+    CpuStillOverloaded,
     /// No clone was added for this trouble, because one was useless shortly before.
     TriedEarlier,
     /// The cluster has grown as far as it may without more successful requests.
@@ -109,7 +111,11 @@ impl VisitorTrial {
         if may_try(trouble, newest, timeline) {
             return Self::Due { droplets: present + 1 };
         }
-        let why = if additions.is_empty() { Halt::TriedEarlier } else { Halt::DidNotHelp };
+        let why = match additions.last() {
+            None => Halt::TriedEarlier,
+            Some(last) if last.has_left_cpu_overloaded(timeline) => Halt::CpuStillOverloaded,
+            Some(_) => Halt::DidNotHelp,
+        };
         Self::Halted { why, has_any_helped: additions.iter().any(Addition::has_eased_trouble) }
     }
 }
