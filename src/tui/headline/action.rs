@@ -31,10 +31,8 @@ pub struct Action {
 impl Action {
     pub fn describe(viewpoint: Viewpoint<'_>, lead: Option<&Lead>) -> Self {
         let mut action = Self::of_cluster(viewpoint, lead);
-        if let Some([short, long]) = waiting_change(viewpoint.context) {
-            action
-                .row
-                .add_right(Part::new(Priority::Always, short).or_longer(Priority::Medium, long));
+        if let Some(waiting) = describe_waiting(viewpoint.context) {
+            action.row.add_right(waiting);
             action.is_calm = false;
             action.has_reason = false;
         }
@@ -94,6 +92,22 @@ impl Action {
             None => Self::calm(Row::new(Part::new(Priority::Always, describe_wait(context)))),
         }
     }
+}
+
+/// Names the running operation and the waiting change in a row that is about something else.
+pub(super) fn add_briefly(row: &mut Row, context: &Context) {
+    if let Some(running) = RunningOperation::find(context) {
+        let [short, long] = running.describe().map(|words| title(words, context.theme().capacity));
+        row.add(Part::new(Priority::Key, short).or_longer(Priority::Low, long));
+    }
+    if let Some(waiting) = describe_waiting(context) {
+        row.add_right(waiting);
+    }
+}
+
+fn describe_waiting(context: &Context) -> Option<Part> {
+    let [short, long] = waiting_change(context)?;
+    Some(Part::new(Priority::Always, short).or_longer(Priority::Medium, long))
 }
 
 fn describe_retry(context: &Context) -> Option<Row> {

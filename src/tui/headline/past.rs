@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use ratatui::text::Line;
 
-use super::action::Action;
+use super::action::{self, Action};
 use super::news::News;
 use super::row::{Part, Priority, Row, title};
 use super::{Viewpoint, health};
@@ -132,11 +132,14 @@ fn find_trouble<'a>(at: Timestamp, context: &Context<'a>) -> Option<&'a str> {
     if step.level >= Level::Warning { Some(&step.text) } else { None }
 }
 
-/// Puts the two usual rows into one: the trouble, or else the health with what is going on.
+/// Puts the two usual rows into one: the trouble or the health, and then what is going on.
 fn describe_present(viewpoint: Viewpoint<'_>) -> Row {
     let context = viewpoint.context;
     let mut row = match health::describe_trouble(viewpoint, &mut News::beside_harm(viewpoint)) {
-        Some(lead) => lead.row,
+        Some(mut lead) => {
+            action::add_briefly(&mut lead.row, context);
+            lead.row
+        }
         None => describe_calm_present(viewpoint),
     };
 

@@ -211,6 +211,29 @@ fn every_tab_shows_the_steps_and_what_is_waiting() {
 }
 
 #[test]
+fn above_the_past_an_outage_hides_neither_the_operation_nor_what_is_waiting() {
+    let mut screen = small(Fixture::new(3).scaling_up());
+    screen.update_observation(|seen| {
+        let failing =
+            Responses { at: seen.at, all: 1000.0, server_errors: 417.0, ..Responses::default() };
+        seen.responses = Some(vec![failing]);
+    });
+    screen.keys("chhh");
+    let expect_now = |screen: &Screen, words: &str| {
+        let now = row(screen, 2);
+        assert!(now.starts_with("Now  ✗ 42% of requests fail") && now.contains(words), "{now}");
+    };
+    expect_now(&screen, "Adding web003");
+
+    let_wait(&mut screen, removal_of(1));
+    for width in 80..=200 {
+        screen.resize(width, 24);
+        expect_now(&screen, "Next: delete web001");
+    }
+    expect_now(&screen, "Adding web003");
+}
+
+#[test]
 fn scaling_by_hand_says_from_how_many_droplets_to_how_many() {
     let mut screen = small(Fixture::new(3).scaling_up());
     screen.update(|state| {
