@@ -6,7 +6,7 @@ use super::Viewpoint;
 use super::health::{Lead, describe_news};
 use super::news::News;
 use super::outlook::{self, Outlook};
-use super::row::{Part, Priority, Row, title};
+use super::row::{Part, Priority, Row, key_hint, title};
 use crate::control::worker::ConnectionState;
 use crate::model::release::{NextStep, ReleaseProgress, Waiting};
 use crate::tui::format::clock;
@@ -31,7 +31,7 @@ pub struct Action {
 impl Action {
     pub fn describe(viewpoint: Viewpoint<'_>, lead: Option<&Lead>) -> Self {
         let mut action = Self::of_cluster(viewpoint, lead);
-        if let Some(waiting) = describe_waiting(viewpoint.context) {
+        if let Some(waiting) = describe_waiting(viewpoint.context, Priority::Always) {
             action.row.add_right(waiting);
             action.is_calm = false;
             action.has_reason = false;
@@ -67,10 +67,7 @@ impl Action {
         let cluster = context.cluster;
         let theme = context.theme();
 
-        // Only an operation of this process is known to go on without a connection.
-        if !cluster.is_operating()
-            && let Some(row) = describe_retry(context)
-        {
+        if let Some(row) = describe_retry(context) {
             return Self::calm(row);
         }
         if let Some(running) = RunningOperation::find(context) {
@@ -94,23 +91,39 @@ impl Action {
     }
 }
 
-/// Names the running operation and the waiting change in a row that is about something else.
+/// Names the waiting change and the running operation in a row about trouble. They only get the room
+/// that the trouble and its key leave.
 pub(super) fn add_briefly(row: &mut Row, context: &Context) {
-    if let Some(running) = RunningOperation::find(context) {
-        let [short, long] = running.describe().map(|words| title(words, context.theme().capacity));
-        row.add(Part::new(Priority::Key, short).or_longer(Priority::Low, long));
-    }
-    if let Some(waiting) = describe_waiting(context) {
+    if let Some(waiting) = describe_waiting(context, Priority::Key) {
         row.add_right(waiting);
     }
+
+    if describe_retry(context).is_some() {
+        return;
+    }
+    let Some(running) = RunningOperation::find(context) else { return };
+    let theme = context.theme();
+    let [short, _] = running.describe().map(|words| title(words, theme.capacity));
+    let mut part = Part::new(Priority::Key, short.clone());
+    // The key is part of the operation's words, because alone it would seem to refer to the trouble.
+    if let Some((key, effect)) = put_back_hint(context) {
+        let mut with_key = Line::from(vec![short, "  ".into()]);
+        with_key.extend(key_hint(&key, &effect, theme));
+        part = part.or_longer(Priority::High, with_key);
+    }
+    row.add(part);
 }
 
-fn describe_waiting(context: &Context) -> Option<Part> {
+fn describe_waiting(context: &Context, priority: Priority) -> Option<Part> {
     let [short, long] = waiting_change(context)?;
-    Some(Part::new(Priority::Always, short).or_longer(Priority::Medium, long))
+    Some(Part::new(priority, short).or_longer(Priority::Medium, long))
 }
 
 fn describe_retry(context: &Context) -> Option<Row> {
+    // Only an operation of this process is known to go on without a connection.
+    if context.cluster.is_operating() {
+        return None;
+    }
     let ConnectionState::Failing { retry_at, .. } = &context.cluster.connection else {
         return None;
     };

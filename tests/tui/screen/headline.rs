@@ -210,27 +210,29 @@ fn every_tab_shows_the_steps_and_what_is_waiting() {
     }
 }
 
-#[test]
-fn above_the_past_an_outage_hides_neither_the_operation_nor_what_is_waiting() {
-    let mut screen = small(Fixture::new(3).scaling_up());
+pub fn show_past_during_outage(screen: &mut Screen) {
     screen.update_observation(|seen| {
         let failing =
             Responses { at: seen.at, all: 1000.0, server_errors: 417.0, ..Responses::default() };
         seen.responses = Some(vec![failing]);
     });
     screen.keys("chhh");
-    let expect_now = |screen: &Screen, words: &str| {
-        let now = row(screen, 2);
-        assert!(now.starts_with("Now  ✗ 42% of requests fail") && now.contains(words), "{now}");
-    };
-    expect_now(&screen, "Adding web003");
+}
+
+#[test]
+fn above_the_past_an_outage_hides_neither_the_operation_nor_what_is_waiting() {
+    let mut screen = small(Fixture::new(3).scaling_up());
+    show_past_during_outage(&mut screen);
+    assert!(row(&screen, 2).contains("Adding web003"), "{}", screen.text());
 
     let_wait(&mut screen, removal_of(1));
     for width in 80..=200 {
         screen.resize(width, 24);
-        expect_now(&screen, "Next: delete web001");
+        let now = row(&screen, 2);
+        assert!(now.starts_with("Now  ✗ 42% of requests fail") && !now.contains('…'), "{now}");
+        assert!(now.contains("  T ") && now.contains("Next: delete web001"), "{now}");
+        assert!(width < 100 || now.contains("Adding web003"), "{now}");
     }
-    expect_now(&screen, "Adding web003");
 }
 
 #[test]

@@ -140,3 +140,11 @@ fn a_clone_that_autoscaling_drains_has_to_be_protected() {
     screen.expect("web003 is about to be deleted");
     screen.expect("dropscale:protect");
 }
+
+#[test]
+fn above_the_past_an_outage_does_not_hide_the_key() {
+    let mut screen = draining_after("dy");
+    screen.resize(120, 24);
+    super::headline::show_past_during_outage(&mut screen);
+    screen.expect("Now  ✗ 42% of requests fail  Removing web003  A puts it back");
+}
