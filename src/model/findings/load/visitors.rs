@@ -114,10 +114,9 @@ impl LoadText<'_> {
             VisitorTrial::Halted { why: Halt::DidNotHelp, .. } => {
                 ("and another droplet did not help", NEXT_TRIAL)
             }
-            VisitorTrial::Halted { why: Halt::CpuStillOverloaded, .. } => (
-                "and the CPU was still overloaded with more droplets",
-                "They may have been too few.",
-            ),
+            VisitorTrial::Halted { why: Halt::CpuStillOverloaded, .. } => {
+                ("and the CPU was still overloaded with more droplets", NEXT_TRIAL)
+            }
             VisitorTrial::Halted { why: Halt::TriedEarlier, .. } => {
                 ("but a clone was useless for an earlier problem", NEXT_TRIAL)
             }
