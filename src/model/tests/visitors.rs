@@ -271,7 +271,8 @@ fn an_overload_that_the_processors_explain_teaches_nothing() {
     assert_eq!(story.limit(), None);
 }
 
-/// Six droplets, of which some have just failed, get slow at a `load` for each of the others.
+/// A cluster of six droplets after a rush with slow responses, which an addition has ended. During the
+/// rush, `failed` droplets were out of service, and each of the others got `load` requests a second.
 fn after_slow_rush(failed: usize, load: f64) -> Story {
     let mut story = Story::new(6).fine(30, 180.0);
     for index in 1..=failed {
