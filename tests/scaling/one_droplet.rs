@@ -211,15 +211,35 @@ async fn a_clone_without_the_clusters_tag_stays_if_its_answers_are_needed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_health_checks_a_take_out_soon_says_so_and_writes_nothing() {
+async fn without_the_health_checks_a_take_out_says_so_and_writes_nothing() {
     let bench = Bench::new(FAST);
     let health = RequestKind::BalancerMetric(LoadBalancerSeries::HealthChecks);
     let fault = LastingFault::Error(health, ApiError::new(500, "Unexpected server-side error"));
     bench.world.with(|world| world.start_lasting_fault(fault));
 
-    let started_at = Instant::now();
     let operation = bench.run(Change::Detach(id(&bench, "web001"))).await;
     assert!(text(&operation).starts_with("cannot read the health checks"), "{operation:?}");
-    assert!(started_at.elapsed() < bench.spec.timing.attach / 2, "{:?}", started_at.elapsed());
     assert_eq!(bench.mutations(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_take_out_and_a_removal_wait_out_a_short_outage_of_the_health_checks() {
+    for is_removal in [false, true] {
+        let bench = Bench::new(FAST);
+        let health = RequestKind::BalancerMetric(LoadBalancerSeries::HealthChecks);
+        let fault = LastingFault::Error(health, ApiError::new(500, "Unexpected server-side error"));
+        bench.world.with(|world| world.start_lasting_fault(fault));
+
+        let change = if is_removal {
+            Change::Down(Selection::Count(1))
+        } else {
+            Change::Detach(id(&bench, "web001"))
+        };
+        let recovery = async {
+            sleep(Duration::from_secs(90)).await;
+            bench.world.with(World::end_lasting_faults);
+        };
+        let (operation, ()) = tokio::join!(bench.run(change), recovery);
+        assert!(matches!(operation.outcome, Some(Outcome::Done(_))), "{operation:?}");
+    }
 }

@@ -22,10 +22,6 @@ const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// left for others.
 const INTERVAL_PER_CLONE: Duration = Duration::from_millis(500);
 
-/// A removal or take-out waits this many times `step_poll` for the health checks before it has the lock.
-/// Nothing is half done by then, and a person or an addition may be waiting.
-const HEALTH_POLLS: u32 = 6;
-
 /// The work on one droplet of an operation.
 pub struct DropletWork<'a> {
     pub run: &'a Run,
@@ -279,6 +275,7 @@ impl DropletWork<'_> {
             return Ok(Arc::clone(&last.observation));
         }
 
+        let deadline = called_at + self.run.spec.timing.attach;
         let mut retry = RetryPause::new(&self.run.spec.timing);
         loop {
             self.check_lock().await?;
@@ -291,7 +288,6 @@ impl DropletWork<'_> {
                     return Ok(observation);
                 }
                 Err(error) => {
-                    let deadline = called_at + self.patience_with(&error);
                     if !error.cause().is_transient() || Instant::now() >= deadline {
                         return Err(error.into());
                     }
@@ -300,16 +296,6 @@ impl DropletWork<'_> {
                 }
             }
         }
-    }
-
-    /// Returns for how long a read of the cluster is repeated after this error.
-    fn patience_with(&self, error: &ReadError) -> Duration {
-        let timing = &self.run.spec.timing;
-        let is_removal = matches!(self.run.operation.change, Change::Down(_) | Change::Detach(_));
-        if is_removal && self.run.base().is_none() && matches!(error, ReadError::HealthChecks(_)) {
-            return timing.attach.min(timing.step_poll * HEALTH_POLLS);
-        }
-        timing.attach
     }
 
     /// Reads the cluster once, with as much detail as the operation needs.
