@@ -1,5 +1,5 @@
 //! Runs operations that a person has asked for. What was interrupted is finished first, unless it is
-//! stuck and takes up no room that is needed, or is an addition in the way of an urgent change.
+//! stuck and takes up no room that is needed, or is an automatic addition in the way of an urgent change.
 
 use jiff::Timestamp;
 
@@ -8,7 +8,7 @@ use super::{Attempts, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationState, Outcome, RollingTask, Selection,
 };
-use crate::model::cluster::{DropletId, Member};
+use crate::model::cluster::DropletId;
 
 /// After this many operations, a clone that is to be discarded is left to a person.
 const MAX_DISCARD_OPERATIONS: usize = 5;
@@ -44,11 +44,8 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
 
     let replaces_recovery = matches!(&operation.change, Change::Down(Selection::Droplets(ids))
         if situation.observation.replaces_recovery(ids));
-    // An addition takes minutes, whether it has stepped aside or was interrupted.
-    let goes_first = operation.change.is_urgent()
-        && situation.observation.next_to_recover().into_iter().all(Member::is_being_added);
     let recovers_first = attempts.operations.is_empty()
-        && !goes_first
+        && !situation.goes_before_addition(&operation.change)
         && !replaces_recovery
         && !is_way_out
         && !goes_beside

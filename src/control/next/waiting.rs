@@ -48,6 +48,8 @@ impl Situation<'_> {
         self.retry().plan(change, wish)
     }
 
+    /// Returns true if a change goes before the clones that are being added, whether their operation
+    /// is running, has stepped aside or was interrupted.
     pub fn goes_before_addition(self, change: &Change) -> bool {
         change.is_urgent() && self.observation.is_autoscaling_adding(self.spec)
     }

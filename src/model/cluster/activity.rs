@@ -116,10 +116,12 @@ impl Observation {
             TagValue::ScalingRecord(record) => Some(record.motive()),
             _ => None,
         });
+        // Whoever has asked for such a clone counts on it, and nobody else is going to finish it.
+        let is_left_behind = self.has_unfinished_operation(clone) && !self.is_attended();
         match motive {
             Some(Motive::HealthTrial) => Addition::HealthTrial,
             Some(motive) if motive != Motive::Manual => Addition::Automatic,
-            _ if self.handover(clone).is_open() => Addition::Automatic,
+            _ if self.handover(clone).is_open() && !is_left_behind => Addition::Automatic,
             _ => Addition::Requested,
         }
     }

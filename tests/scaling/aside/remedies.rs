@@ -97,6 +97,21 @@ async fn only_an_urgent_change_goes_before_an_interrupted_addition() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_up_is_finished_before_a_take_out() {
+    // The slow creation outlasts the operation, which hands its clone over.
+    for (creation, runs_for) in [("2m", MINUTE), ("7m", MINUTE * 6)] {
+        let bench = busy_cluster(3, 80.0, &format!("boot.time = '{creation}'")).await;
+        let mut controller = bench.controller_of(PERSON);
+        timeout(runs_for, Box::pin(controller.add_clones(1))).await.unwrap_err();
+        sleep(MINUTE * 6).await;
+
+        assert_done(bench.detach_by_command().await.as_ref());
+        let clone = bench.clones().pop().unwrap();
+        assert!(clone.attached && clone.tags == ["web"], "{creation}: {clone:?}");
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Remedy {
     Attach,
