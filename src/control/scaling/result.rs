@@ -54,6 +54,9 @@ pub(crate) enum Outdated {
     /// A series has started, which this text describes.
     #[error("{0}")]
     HeldBySeries(String),
+    /// A wait has ended early, because a person needs the lock.
+    #[error("a person's change goes first")]
+    SteppedAside,
 }
 
 impl OperationError {
@@ -76,6 +79,10 @@ impl OperationError {
 
     pub(super) fn is_refusal(&self) -> bool {
         matches!(self, Self::Refused(_) | Self::Outdated(_))
+    }
+
+    pub(super) fn is_stepping_aside(&self) -> bool {
+        *self == Self::Outdated(Outdated::SteppedAside)
     }
 
     /// Appends a sentence about what remains. This turns a refusal into a failure.

@@ -160,6 +160,8 @@ impl ClusterScaler {
             operation,
             nonce,
             health_checks: AsyncMutex::default(),
+            droplet_list: AsyncMutex::default(),
+            deleted: Mutex::default(),
             turn: AsyncMutex::default(),
             lease: OnceLock::new(),
             marker: OnceLock::new(),

@@ -8,7 +8,7 @@ use super::health::{HealthResults, wait_for_health};
 use super::leave::{DetachedClones, FormerPlace, Removal};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, LoadBalancerId, Member, Membership,
@@ -46,7 +46,9 @@ pub async fn resume(
         && balancer.sends_to(droplet)
     {
         work.enter(Phase::Health);
-        return wait_for_health(work, balancer, droplet, observation, HealthResults::Any).await;
+        let results = HealthResults::Any;
+        return wait_for_health(work, balancer, droplet, observation, results, Meanwhile::Unlock)
+            .await;
     }
 
     if let Some(member) = observation.member(droplet.id)
@@ -256,7 +258,8 @@ pub(super) async fn is_listed_within(
     timeout: Duration,
 ) -> Result<bool, OperationError> {
     let request = || work.run.cloud.load_balancer(&balancer.id);
-    Ok(work.wait_until(timeout, request, |current| current.has(id)).await?.is_some())
+    let listing = work.wait_until(timeout, request, |current| current.has(id));
+    Ok(work.wait_on(id, Meanwhile::KeepLock, listing).await?.is_some())
 }
 
 pub(super) fn not_listed(balancer: &LoadBalancer, waited: Duration) -> OperationError {

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::first_login::{NotReady, pause_or_give_up, supervise, wait_until_ready};
+use super::first_login::{NotReady, pause_or_give_up, wait_until_ready};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::io::hook::{CloneCall, Contact, HookError};
 use crate::model::cluster::{Droplet, FailureClass, format_duration};
 
@@ -38,7 +38,7 @@ pub async fn wait_for_check(
             Err(why) => Err(unchecked(droplet, &why)),
         }
     };
-    supervise(work, droplet, Box::pin(wait)).await
+    work.wait_on(droplet.id, Meanwhile::KeepLock, Box::pin(wait)).await
 }
 
 fn unchecked(droplet: &Droplet, why: &NotReady) -> OperationError {
@@ -57,7 +57,8 @@ pub async fn run_check(
     if_unrunnable: IfUnrunnable,
 ) -> Result<(), OperationError> {
     let Some(program) = work.run.spec.clone.check.first() else { return Ok(()) };
-    supervise(work, droplet, Box::pin(repeat(work, droplet, program, if_unrunnable))).await
+    let runs = Box::pin(repeat(work, droplet, program, if_unrunnable));
+    work.wait_on(droplet.id, Meanwhile::KeepLock, runs).await
 }
 
 async fn repeat(

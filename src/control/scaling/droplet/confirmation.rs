@@ -14,7 +14,7 @@ use super::health::{HealthReading, HealthResults, HealthWait, wait_for_health};
 use super::{balancer, join};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, lock};
+use crate::control::scaling::run::{DropletWork, Meanwhile, lock};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Membership, Motive, Observation, OperationTag,
@@ -63,20 +63,21 @@ pub async fn join(
 
     work.enter(Phase::Health);
     let has_deadline = droplet.unconfirmed_until().is_some();
-    if is_patient && (has_deadline || !spec.timing.is_health_shortened()) {
-        return patience.wait_for_health(observation).await;
-    }
+    let joined = if is_patient && (has_deadline || !spec.timing.is_health_shortened()) {
+        patience.wait_for_health(observation).await
+    } else {
+        let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
+        let meanwhile =
+            if is_patient || is_of_release { Meanwhile::HandOver } else { Meanwhile::KeepLock };
+        let wait = wait_for_health(work, balancer, droplet, observation, results, meanwhile);
+        wait.await.map(Joined::Serving)
+    };
 
-    let results = if is_of_release { HealthResults::Any } else { HealthResults::AnyOrNone };
-    let wait = wait_for_health(work, balancer, droplet, observation, results);
-    if !is_patient && !is_of_release {
-        return wait.await.map(Joined::Serving);
-    }
-    match work.unless_stepping_aside(wait).await {
-        Some(remark) => remark.map(Joined::Serving),
+    match joined {
         // A release's clone gets no deadline tag, so it is resumed at once if no rollback starts.
-        None if is_of_release => Ok(Joined::Unconfirmed),
-        None => patience.hand_over().await,
+        Err(stop) if stop.is_stepping_aside() && is_of_release => Ok(Joined::Unconfirmed),
+        Err(stop) if stop.is_stepping_aside() => patience.hand_over().await,
+        joined => joined,
     }
 }
 
@@ -142,12 +143,8 @@ impl<'a> Patience<'a> {
         others.any(|clone| !clone.attached && observation.is_expected(clone))
     }
 
-    /// Returns `None` if the operation steps aside during this wait.
-    async fn unless_stepping_aside<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
-        if self.may_hand_over() {
-            return self.work.unless_stepping_aside(wait).await;
-        }
-        Some(Box::pin(wait).await)
+    fn meanwhile(&self) -> Meanwhile {
+        if self.may_hand_over() { Meanwhile::HandOver } else { Meanwhile::KeepLock }
     }
 
     /// Returns false if a later operation has to go on waiting.
@@ -188,8 +185,7 @@ impl<'a> Patience<'a> {
         let longest = timing.health_known().min(self.time_left());
         let is_allowance_over =
             |reading: &HealthReading| reading.is_open() && started_at.elapsed() >= timing.health;
-        let first_wait = self.unless_stepping_aside(wait.poll(longest, is_allowance_over)).await;
-        let Some(mut reading) = first_wait.transpose()? else { return self.hand_over().await };
+        let mut reading = wait.poll(longest, self.meanwhile(), is_allowance_over).await?;
 
         // In an overload, new clones fail too. Waiting for them would delay the next addition.
         if reading.is_open() && !work.run.options.is_confirmed && join::is_mass_failure(work).await
@@ -197,11 +193,8 @@ impl<'a> Patience<'a> {
             return Ok(Joined::Kept);
         }
         if matches!(reading, HealthReading::Undecided) && started_at.elapsed() < longest {
-            let rest = wait.poll(longest.saturating_sub(started_at.elapsed()), |_| false);
-            let Some(later) = self.unless_stepping_aside(rest).await else {
-                return self.hand_over().await;
-            };
-            reading = later?;
+            let rest = longest.saturating_sub(started_at.elapsed());
+            reading = wait.poll(rest, self.meanwhile(), |_| false).await?;
         }
 
         // A clone that fails like most other droplets is kept anyway.
@@ -216,7 +209,7 @@ impl<'a> Patience<'a> {
 
         if !self.time_left().is_zero() {
             work.note("the load balancer has not confirmed it yet");
-            reading = wait.poll(self.time_left(), |_| false).await?;
+            reading = wait.poll(self.time_left(), Meanwhile::KeepLock, |_| false).await?;
         }
         wait.conclude(reading, timing.longest_joining()).await.map(Joined::Serving)
     }

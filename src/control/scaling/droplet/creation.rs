@@ -4,7 +4,7 @@
 
 use super::TaggedClone;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Leftover};
+use crate::control::scaling::run::{DropletWork, Leftover, Meanwhile};
 use crate::io::cloud::{ActionStatus, CloudError, CloudErrorKind, DynCloud, NewDroplet};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed,
@@ -94,11 +94,16 @@ pub async fn boot(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
 ) -> Result<Option<Droplet>, OperationError> {
-    let Some(created) = work.unless_stepping_aside(wait_until_created(work, clone)).await else {
-        return Ok(None);
+    let creation = wait_until_created(work, clone);
+    let created = match work.wait_on(clone.id, Meanwhile::HandOver, creation).await {
+        Err(stop) if stop.is_stepping_aside() => return Ok(None),
+        created => created?,
     };
-    let state = match created? {
-        BootState::Reached(droplet) if !is_ready(&droplet) => wait_until_ready(work, clone).await?,
+    let state = match created {
+        BootState::Reached(droplet) if !is_ready(&droplet) => {
+            work.set_leftover(Some(Leftover::Visible));
+            work.wait_on(clone.id, Meanwhile::KeepLock, wait_until_ready(work, clone)).await?
+        }
         BootState::TimedOut => {
             if !has_creation_failed(work, clone.id).await {
                 // DigitalOcean is only slow, and is still creating the droplet.
@@ -164,9 +169,8 @@ async fn wait_until_ready(
     let request = || work.run.cloud.droplet(clone.id);
     let accept_ready = |response: Result<Droplet, CloudError>| match response {
         Ok(droplet) if is_ready(&droplet) => Ok(Some(BootState::Reached(Box::new(droplet)))),
-        Ok(_) => Ok(None),
-        Err(error) if error.is_not_found() => Ok(Some(BootState::Disappeared)),
-        Err(error) => Err(error),
+        Err(error) if !error.is_not_found() => Err(error),
+        Ok(_) | Err(_) => Ok(None),
     };
     let state = work.poll(work.run.spec.timing.boot, request, accept_ready).await?;
     Ok(state.unwrap_or(BootState::TimedOut))

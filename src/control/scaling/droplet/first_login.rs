@@ -3,21 +3,15 @@
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::DropletWork;
-use crate::io::cloud::DynCloud;
 use crate::io::hook::{CloneCall, Contact, HookError};
-use crate::model::cluster::{Droplet, FailureClass, format_duration};
+use crate::model::cluster::{Droplet, format_duration};
 
 /// The shortest wait for cloud-init. It applies even if the time limit has passed while the
 /// connection was down.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(10);
-
-/// How often to check that the droplet still exists, in multiples of `timing.step_poll`.
-const POLLS_APART: u32 = 3;
 
 /// Why a droplet is not ready for a hook.
 #[derive(Debug, thiserror::Error)]
@@ -89,34 +83,4 @@ pub async fn pause_or_give_up(
     work.note(format!("{error}; trying again"));
     sleep(Contact::PAUSE).await;
     Ok(())
-}
-
-/// Waits for hooks on a droplet. Abandons them if the droplet is deleted, or if the lock is lost,
-/// because another machine may then take over at any moment.
-pub async fn supervise<T>(
-    work: &DropletWork<'_>,
-    droplet: &Droplet,
-    hooks: BoxFuture<'_, Result<T, OperationError>>,
-) -> Result<T, OperationError> {
-    tokio::select! {
-        biased;
-        result = hooks => result,
-        stop = Box::pin(wait_for_loss(work, droplet)) => Err(stop),
-    }
-}
-
-/// Returns as soon as the droplet or the lock is gone.
-async fn wait_for_loss(work: &DropletWork<'_>, droplet: &Droplet) -> OperationError {
-    let interval = work.run.spec.timing.step_poll * POLLS_APART;
-    loop {
-        if let Err(lock_lost) = work.wait(interval.max(work.min_interval())).await {
-            return lock_lost;
-        }
-
-        // While the API fails, the hooks go on.
-        if work.run.cloud.droplet(droplet.id).await.is_err_and(|error| error.is_not_found()) {
-            let text = format!("{} was deleted while dropscale waited for it", droplet.name);
-            return OperationError::failed(FailureClass::Changed, text);
-        }
-    }
 }

@@ -8,7 +8,7 @@ use super::leave::{FormerPlace, Removal};
 use super::{TaggedClone, balancer, jobs, outside};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, HOW_TO_FINISH, OperationError};
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
 use crate::model::policy::Refusal;
 
@@ -93,7 +93,8 @@ impl Form {
             Self::Balancer => {
                 let balancer =
                     observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
-                wait_for_health(work, balancer, droplet, observation, results).await
+                wait_for_health(work, balancer, droplet, observation, results, Meanwhile::KeepLock)
+                    .await
             }
             Self::Jobs if work.run.spec.clone.check.is_empty() => {
                 Ok(Some("without `clone.check`, its health is unknown".to_owned()))

@@ -10,7 +10,7 @@ use super::check::{IfUnrunnable, run_check};
 use crate::control::observe::Grade;
 use crate::control::observe::health::{HealthChecks, OUTAGE_PATIENCE};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, batch};
+use crate::control::scaling::run::{DropletWork, Meanwhile, batch};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
     Droplet, FailureClass, LoadBalancer, Member, Observation, format_duration,
@@ -63,16 +63,17 @@ pub async fn wait_for_health(
     droplet: &Droplet,
     observation: &Observation,
     results: HealthResults,
+    meanwhile: Meanwhile,
 ) -> Result<Option<String>, OperationError> {
     let timing = &work.run.spec.timing;
     let since = work.run.cloud.clock().now();
     let wait = HealthWait { work, balancer, droplet, observation, results, since };
 
-    let mut reading = wait.poll(timing.health_known(), |_| false).await?;
+    let mut reading = wait.poll(timing.health_known(), meanwhile, |_| false).await?;
     if reading.is_open() {
         work.note("waiting for later results of the load balancer");
         let rest = timing.longest_confirmation().saturating_sub(timing.health_known());
-        reading = wait.poll(rest, |reading| !reading.is_open()).await?;
+        reading = wait.poll(rest, meanwhile, |reading| !reading.is_open()).await?;
     }
     if work.run.aside.has_given_up_lock() && !matches!(reading, HealthReading::Passed) {
         require_still_in_rotation(work, droplet).await?;
@@ -108,6 +109,7 @@ impl HealthWait<'_> {
     pub async fn poll(
         &self,
         time: Duration,
+        meanwhile: Meanwhile,
         is_enough: impl Fn(&HealthReading) -> bool,
     ) -> Result<HealthReading, OperationError> {
         let timing = &self.work.run.spec.timing;
@@ -141,7 +143,8 @@ impl HealthWait<'_> {
 
         // A later operation would not know which results count, so this one outlasts an outage.
         let timeout = if self.needs_new_results() { time + OUTAGE_PATIENCE } else { time };
-        let reading = Box::pin(self.work.poll_every(interval, timeout, request, accept)).await?;
+        let polls = Box::pin(self.work.poll_every(interval, timeout, request, accept));
+        let reading = self.work.wait_on(self.droplet.id, meanwhile, polls).await?;
         Ok(reading.unwrap_or(HealthReading::Absent))
     }
 

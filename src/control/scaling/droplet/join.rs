@@ -8,7 +8,7 @@ use super::leave::{FINISHING, KEPT, REMOVED};
 use super::{Form, TaggedClone, balancer, check, creation, deletion, final_logs, prepare};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
-    Done, DropletResult, HOW_TO_FINISH, OperationError, ResultText,
+    Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
 };
 use crate::control::scaling::run::{BackoffScope, DropletWork, Leftover};
 use crate::io::cloud::{DynCloud, NewDroplet};
@@ -81,6 +81,11 @@ pub async fn bring_into_service(
     let is_addition = true;
     work.record_failure(&stop, is_addition);
 
+    // The pending tag stays, so that a recovery would find the clone if it did reappear.
+    if work.is_deleted(clone.id) {
+        work.set_leftover(None);
+        return Err(stop);
+    }
     if stop.has_class(FailureClass::Health) && is_mass_failure(work).await {
         return keep_during_mass_failure(work, clone, &stop).await;
     }
@@ -164,7 +169,7 @@ async fn boot_and_join(
 }
 
 fn remark_on_handover(work: &DropletWork<'_>) -> Option<String> {
-    work.run.aside.has_begun().then(|| "a person's change goes first".to_owned())
+    work.run.aside.has_begun().then(|| Outdated::SteppedAside.to_string())
 }
 
 /// Moves a clone to a project. A failure only causes a remark, and only if `clone.project` is set.

@@ -5,7 +5,7 @@ use super::balancer;
 use super::health::{HealthResults, wait_for_health};
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::model::cluster::{
     ClusterSpec, DETACHED_TAG, DropletId, Health, LoadBalancer, Member, Observation, PROTECT_TAG,
     RETIRED_TAG, ROLLING_TAG, Role,
@@ -87,19 +87,7 @@ async fn unprotect(work: &DropletWork<'_>, id: DropletId) -> Result<(), Operatio
     Ok(())
 }
 
-/// Puts a droplet behind the load balancer, removes the tags that kept it outside, and waits until
-/// it is healthy.
-pub async fn put_back(
-    work: &DropletWork<'_>,
-    observation: &Observation,
-    member: &Member,
-    results: HealthResults,
-) -> DropletResult {
-    attach(work, observation, member).await?;
-    wait_until_back(work, observation, member, results).await
-}
-
-/// The first half of [`put_back`]: attaches the droplet, and removes the tags that kept it out.
+/// Puts a droplet behind the load balancer, and removes the tags that kept it outside.
 pub async fn attach(
     work: &DropletWork<'_>,
     observation: &Observation,
@@ -127,18 +115,19 @@ pub async fn attach(
     Ok(())
 }
 
-/// The second half of [`put_back`]: waits for the health check, and changes nothing.
+/// Waits for the health check after [`attach`], and changes nothing.
 pub async fn wait_until_back(
     work: &DropletWork<'_>,
     observation: &Observation,
     member: &Member,
     results: HealthResults,
+    meanwhile: Meanwhile,
 ) -> DropletResult {
     let droplet = &member.droplet;
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
 
     work.enter(Phase::Health);
-    let remark = wait_for_health(work, balancer, droplet, observation, results).await?;
+    let remark = wait_for_health(work, balancer, droplet, observation, results, meanwhile).await?;
     Ok(Done::new(&droplet.name, ATTACHED).and(remark))
 }
 
@@ -169,7 +158,9 @@ pub async fn end_rolling(
         let is_detached_by_person = droplet.has_tag(DETACHED_TAG);
         let current = Member { droplet, ..member.clone() };
         if current.is_active() && current.is_rolling() && !is_detached_by_person {
-            return put_back(work, &observation, &current, results).await;
+            attach(work, &observation, &current).await?;
+            return wait_until_back(work, &observation, &current, results, Meanwhile::KeepLock)
+                .await;
         }
     }
 

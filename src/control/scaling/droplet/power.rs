@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::DropletWork;
+use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::io::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud, RebootMethod};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, elapsed, format_duration,
@@ -32,9 +32,13 @@ pub async fn power_on(
     // Unlike a reboot, this request is safe to repeat.
     work.change(async || cloud.power_on(droplet.id).await.map(|_| ())).await?;
 
-    let is_active = |current: &Droplet| current.status == DropletStatus::Active;
-    let Some(active) = work.wait_until(limit, || cloud.droplet(droplet.id), is_active).await?
-    else {
+    let accept_active = |response: Result<Droplet, CloudError>| match response {
+        Ok(current) if current.status == DropletStatus::Active => Ok(Some(current)),
+        Err(error) if !error.is_not_found() => Err(error),
+        Ok(_) | Err(_) => Ok(None),
+    };
+    let boot = work.poll(limit, || cloud.droplet(droplet.id), accept_active);
+    let Some(active) = work.wait_on(droplet.id, Meanwhile::KeepLock, boot).await? else {
         let text = format!("{} was not on within {}", droplet.name, format_duration(limit));
         return Err(OperationError::timed_out(FailureClass::Boot, text, "boot"));
     };
@@ -77,7 +81,8 @@ pub async fn reboot(
     work.enter(Phase::Boot);
     let action = request_reboot(work, droplet, method).await?;
 
-    let text = match work.poll(limit, || work.run.cloud.action(*id, action), accept_ended).await? {
+    let boot = work.poll(limit, || work.run.cloud.action(*id, action), accept_ended);
+    let text = match work.wait_on(*id, Meanwhile::KeepLock, boot).await? {
         Some(ActionStatus::Completed) => return Ok(()),
         Some(_) => format!("DigitalOcean could not reboot {name}"),
         None => format!(
@@ -170,7 +175,8 @@ pub async fn wait_for_reboot(work: &DropletWork<'_>, id: DropletId) -> Result<()
         }
         !is_running
     };
-    work.wait_until_gone_or(work.run.spec.timing.boot, request, has_ended).await?;
+    let boot = work.wait_until_gone_or(work.run.spec.timing.boot, request, has_ended);
+    work.wait_on(id, Meanwhile::KeepLock, boot).await?;
     Ok(())
 }
 

@@ -24,10 +24,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::first_login::{NotReady, pause_or_give_up, supervise, wait_until_ready};
+use super::first_login::{NotReady, pause_or_give_up, wait_until_ready};
 use super::{Form, TaggedClone};
 use crate::control::scaling::result::OperationError;
-use crate::control::scaling::run::{DropletWork, Run, lock};
+use crate::control::scaling::run::{DropletWork, Meanwhile, Run, lock};
 use crate::io::cloud::DynCloud;
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError, Preparation};
 use crate::model::cluster::{
@@ -66,9 +66,10 @@ pub async fn prepare(
     let preparing = Preparing { work, droplet, preparation, addition };
 
     let started_at = Instant::now();
-    let cloud_init_remark =
-        supervise(work, droplet, Box::pin(preparing.wait_for_droplet())).await?;
-    let end = supervise(work, droplet, Box::pin(preparing.run())).await?;
+    let cloud_init_remark = work
+        .wait_on(droplet.id, Meanwhile::KeepLock, Box::pin(preparing.wait_for_droplet()))
+        .await?;
+    let end = work.wait_on(droplet.id, Meanwhile::KeepLock, Box::pin(preparing.run())).await?;
     let is_recorded = work.record_output(&format!("{}\n{}", end.stdout, end.stderr));
 
     if let Some(why) = explain(&end, preparation) {

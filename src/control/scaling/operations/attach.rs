@@ -7,7 +7,7 @@ use crate::control::scaling::droplet::health::HealthResults;
 use crate::control::scaling::droplet::outside;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{DropletResult, OperationError};
-use crate::control::scaling::run::Run;
+use crate::control::scaling::run::{Meanwhile, Run};
 use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
@@ -126,12 +126,14 @@ impl Run {
             droplets.iter().map(|(work, member)| outside::attach(work, observation, member));
         let attached = join_all(changes).await;
 
-        self.unlock_for_additions(observation).await;
         let waits = droplets.iter().zip(attached).map(|((work, member), attached)| async move {
             if let Err(error) = attached {
                 return work.end(Err(error));
             }
-            work.end(outside::wait_until_back(work, observation, member, HealthResults::Any).await)
+            let results = HealthResults::Any;
+            let back =
+                outside::wait_until_back(work, observation, member, results, Meanwhile::Unlock);
+            work.end(back.await)
         });
         Ok(join_all(waits).await)
     }

@@ -31,7 +31,6 @@ impl Run {
     pub async fn power_on(&self) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, member| {
             let active = power::power_on(work, &member.droplet).await?;
-            self.unlock_for_additions(observation).await;
             let remark = Form::of(&self.spec).resume(work, &active, observation).await?;
             Ok(Done::new(&member.droplet.name, ON).and(remark))
         })

@@ -223,6 +223,9 @@ async fn reboot_in_service(
     observation: &Observation,
 ) -> DropletResult {
     if let Err(stop) = take_out_and_reboot(work, droplet, method, observation).await {
+        if work.is_deleted(droplet.id) {
+            return Err(stop);
+        }
         work.enter(Phase::Cleanup);
         return match rebooting::bring_back(work, droplet, Comeback::Unchanged).await {
             Ok(_) if stop.is_refusal() => Err(stop),

@@ -14,7 +14,7 @@ use crate::control::scaling::droplet::{TaggedClone, outside};
 use crate::control::scaling::old_snapshots::delete_old_snapshots;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
-use crate::control::scaling::run::{DropletWork, Run, StepResult, batch};
+use crate::control::scaling::run::{DropletWork, Meanwhile, Run, StepResult, batch};
 use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
     Caveats, CaveatsTag, DropletId, FailureClass, Member, Milestone, Observation, OperationTag,
@@ -193,7 +193,11 @@ impl Run {
 
     async fn return_base(&self, base: &Member, rollout: &Rollout<'_>) -> DropletResult {
         let work = self.start();
-        let result = outside::put_back(&work, rollout.observation, base, HealthResults::Any).await;
+        let observation = rollout.observation;
+        outside::attach(&work, observation, base).await?;
+        let results = HealthResults::Any;
+        let result =
+            outside::wait_until_back(&work, observation, base, results, Meanwhile::KeepLock).await;
 
         // A base droplet that fails its check is behind the load balancer all the same.
         if result.is_ok() || is_broken(&result) {

@@ -9,18 +9,19 @@
 //! addition. So `attach` and `power-on` give it up before they wait for a health check, and only leave a
 //! `SeriesHold` on their droplet.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::lease::host_name;
 use super::{DropletWork, Run, lock};
 use crate::control::scaling::Kind;
-use crate::control::scaling::result::OperationError;
+use crate::control::scaling::result::{OperationError, Outdated};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     DropletId, Observation, SeriesHold, Urgency, WaitingPerson, elapsed, parse_replaces,
@@ -51,11 +52,13 @@ impl UrgentChange {
 
 #[derive(Default)]
 pub struct Aside {
-    /// How many clones are in a wait that a later operation can continue.
-    waiting_clones: watch::Sender<usize>,
+    /// The droplets that are in a wait that a later operation can continue, by their position.
+    waiting: Mutex<BTreeMap<usize, DropletId>>,
     has_begun: watch::Sender<bool>,
     /// The urgency that makes the operation step aside. Unset if it never does.
     needed_urgency: OnceLock<Urgency>,
+    /// Set once the operation has tried to give up the lock, which all of its droplets wait for.
+    unlocking: OnceCell<()>,
     /// Cancelled when the operation has made its last change, and goes on without the lock.
     pub(super) only_waits: CancellationToken,
     /// The tag that keeps scale-downs away from the operation's droplets while it has no lock.
@@ -73,18 +76,24 @@ impl Aside {
 }
 
 impl DropletWork<'_> {
-    /// Runs a wait that changes nothing. Returns `None` if the operation steps aside meanwhile.
-    pub async fn unless_stepping_aside<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
-        let Aside { waiting_clones, has_begun, .. } = &self.run.aside;
+    /// Runs a wait that changes nothing, until the operation steps aside.
+    pub(super) async fn unless_stepping_aside<T>(
+        &self,
+        droplet: DropletId,
+        wait: impl Future<Output = Result<T, OperationError>>,
+    ) -> Result<T, OperationError> {
+        let Aside { waiting, has_begun, .. } = &self.run.aside;
         let mut has_begun = has_begun.subscribe();
 
-        waiting_clones.send_modify(|count| *count += 1);
+        lock(waiting).insert(self.index, droplet);
         let result = tokio::select! {
             biased;
-            _ = has_begun.wait_for(|has_begun| *has_begun) => None,
-            result = Box::pin(wait) => Some(result),
+            _ = has_begun.wait_for(|has_begun| *has_begun) => {
+                Err(OperationError::Outdated(Outdated::SteppedAside))
+            }
+            result = wait => result,
         };
-        waiting_clones.send_modify(|count| *count -= 1);
+        lock(waiting).remove(&self.index);
         result
     }
 }
@@ -92,16 +101,20 @@ impl DropletWork<'_> {
 impl Run {
     /// Gives up the lock if new clones need it to join, or if autoscaling could need it to add some. The
     /// operation may only read afterwards.
-    pub async fn unlock_for_additions(&self, observation: &Observation) {
-        let has_new_clones = observation.is_trying_clone();
-        if !has_new_clones && observation.scaled_by().is_none() {
-            return;
-        }
-        let is_held = self.renew_hold().await;
-        if is_held || has_new_clones {
-            self.start().noting_delay(self.cloud.settle_load_balancer()).await;
-            self.aside.only_waits.cancel();
-        }
+    pub(super) async fn unlock(&self) {
+        let unlock = || async {
+            let Some(observation) = self.last_observation().await else { return };
+            let has_new_clones = observation.is_trying_clone();
+            if !has_new_clones && observation.scaled_by().is_none() {
+                return;
+            }
+            let is_held = self.renew_hold().await;
+            if is_held || has_new_clones {
+                self.start().noting_delay(self.cloud.settle_load_balancer()).await;
+                self.aside.only_waits.cancel();
+            }
+        };
+        self.aside.unlocking.get_or_init(unlock).await;
     }
 
     /// Keeps autoscaling from scaling down for the next minutes. Returns false if that has failed.
@@ -219,11 +232,10 @@ impl Run {
 
     /// Returns the clones that have no result yet, unless one of them does more than wait.
     fn clones_in_waits(&self) -> Option<Vec<DropletId>> {
-        let state = lock(&self.state);
-        let open = state.clones.iter().filter(|clone| clone.outcome.is_none());
-        let ids: Vec<DropletId> = open.map(|clone| clone.droplet).collect::<Option<_>>()?;
-        let do_all_wait = !ids.is_empty() && ids.len() == *self.aside.waiting_clones.borrow();
-        do_all_wait.then_some(ids)
+        let open = lock(&self.state).clones.iter().filter(|it| it.outcome.is_none()).count();
+        let waiting: Vec<DropletId> = lock(&self.aside.waiting).values().copied().collect();
+        let do_all_wait = open > 0 && open == waiting.len();
+        do_all_wait.then_some(waiting)
     }
 
     /// Returns true if another process waits for the lock. Skips the check when requests run short.

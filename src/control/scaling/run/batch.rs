@@ -12,7 +12,7 @@ use super::{DropletWork, Pace, Run, lock};
 use crate::control::observe::health::{self, HealthChecks};
 use crate::control::scaling::Phase;
 use crate::io::cloud::{CloudError, DynCloud, Usage};
-use crate::model::cluster::{Droplet, LoadBalancer, Observation, ReleaseState};
+use crate::model::cluster::{Droplet, DropletId, LoadBalancer, Observation, ReleaseState};
 
 /// An operation on more than this number of clones counts as a batch.
 const FEW_CLONES: usize = 3;
@@ -107,4 +107,28 @@ pub async fn read_health(
         _ => SharedHealth { requested_at: Instant::now(), checks: Arc::new(request.await?) },
     };
     Ok(Arc::clone(&cache.insert(shared).checks))
+}
+
+/// A list of the cluster's clones that the clones of a batch share.
+pub struct SharedList {
+    requested_at: Instant,
+    /// `None` if the request has failed.
+    ids: Option<Vec<DropletId>>,
+}
+
+/// Returns true if a clone of a batch need not be read by itself, because a list that is younger than
+/// `max_age` has it. While the API fails, further requests would not help either.
+pub async fn is_listed(work: &DropletWork<'_>, id: DropletId, max_age: Duration) -> bool {
+    if !work.run.is_in_batch() {
+        return false;
+    }
+
+    let mut cache = work.run.droplet_list.lock().await;
+    if cache.as_ref().is_none_or(|list| list.requested_at.elapsed() >= max_age) {
+        let requested_at = Instant::now();
+        let clones = work.run.cloud.client().droplets(&work.run.spec.ownership_tag()).await;
+        let ids = clones.ok().map(|clones| clones.iter().map(|clone| clone.id).collect());
+        *cache = Some(SharedList { requested_at, ids });
+    }
+    cache.as_ref().and_then(|list| list.ids.as_ref()).is_none_or(|ids| ids.contains(&id))
 }

@@ -3,7 +3,8 @@
 //! [`Run`] holds the state that all its droplets share, and `options` its settings. `start` takes
 //! the lock of `lease`. [`DropletWork`] has the progress and the retried requests for one droplet.
 //! `retry` spaces those requests out, and `batch` keeps many droplets within the request limits.
-//! `aside` hands the clones of an addition over when a person needs the lock.
+//! `wait` watches a droplet while the operation waits for it, and `aside` frees the lock meanwhile if
+//! others need it.
 
 pub mod aside;
 pub mod batch;
@@ -11,9 +12,10 @@ pub mod lease;
 mod options;
 mod retry;
 mod start;
+mod wait;
 mod work;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -26,6 +28,7 @@ use self::aside::{Aside, UrgentChange};
 use self::lease::{Lease, RETRY_AFTER, host_name};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 pub use self::retry::RetryPause;
+pub use self::wait::Meanwhile;
 pub use self::work::DropletWork;
 use super::result::{DropletResult, OperationError};
 use super::{
@@ -109,6 +112,10 @@ pub struct Run {
     pub reader: AsyncMutex<Reader>,
     /// The last health checks that a clone of a batch has read, and when.
     pub health_checks: AsyncMutex<Option<batch::SharedHealth>>,
+    /// The last list of droplets that a clone of a batch has read, and when.
+    pub droplet_list: AsyncMutex<Option<batch::SharedList>>,
+    /// The droplets that were deleted while the operation waited for them.
+    pub deleted: Mutex<BTreeSet<DropletId>>,
     /// Held by the clone of a release that starts next.
     pub turn: AsyncMutex<()>,
     /// The lock on the cluster, once the operation has something to change.

@@ -1,0 +1,144 @@
+//! Every wait for a boot, a hook or a health check goes through [`DropletWork::wait_on`]. It watches
+//! the droplet, because a person can delete that at any moment, and it makes its caller say what
+//! happens to the lock meanwhile.
+
+use tokio::time::Instant;
+
+use super::{DropletWork, Leftover, batch, lock};
+use crate::control::scaling::result::OperationError;
+use crate::model::cluster::{DropletId, FailureClass};
+
+/// How often to check that the droplet still exists, in multiples of `timing.step_poll`.
+const POLLS_APART: u32 = 3;
+
+/// What an operation does with its lock while it waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Meanwhile {
+    KeepLock,
+    /// The operation keeps the lock until it steps aside for a person. The wait then ends with
+    /// `Outdated::SteppedAside`, and its caller leaves the droplet to a later operation.
+    HandOver,
+    /// The operation releases the lock first, and may only read from then on.
+    Unlock,
+}
+
+impl DropletWork<'_> {
+    /// Runs a wait, and returns its result if the droplet still exists afterwards. Abandons the wait
+    /// if the droplet is deleted, or if the lock is lost, because another machine may then take over.
+    pub async fn wait_on<T>(
+        &self,
+        droplet: DropletId,
+        meanwhile: Meanwhile,
+        wait: impl Future<Output = Result<T, OperationError>>,
+    ) -> Result<T, OperationError> {
+        let watch = Watch { work: self, droplet, missing_since: None };
+        let watched = Box::pin(watch.during(wait));
+        match meanwhile {
+            Meanwhile::KeepLock => watched.await,
+            Meanwhile::HandOver => self.unless_stepping_aside(droplet, watched).await,
+            Meanwhile::Unlock => {
+                Box::pin(self.run.unlock()).await;
+                watched.await
+            }
+        }
+    }
+
+    /// Returns true if a wait has found that this droplet is deleted.
+    pub fn is_deleted(&self, droplet: DropletId) -> bool {
+        lock(&self.run.deleted).contains(&droplet)
+    }
+}
+
+struct Watch<'a> {
+    work: &'a DropletWork<'a>,
+    droplet: DropletId,
+    /// The first of the 404s since the droplet was last seen.
+    missing_since: Option<Instant>,
+}
+
+impl Watch<'_> {
+    async fn during<T>(
+        mut self,
+        wait: impl Future<Output = Result<T, OperationError>>,
+    ) -> Result<T, OperationError> {
+        // A droplet that was only just requested can be missing for minutes. The wait for its
+        // creation reads it anyway, and notices if it disappears after that.
+        let leftover = lock(&self.work.run.leftovers).get(&self.work.index).copied();
+        if leftover == Some(Leftover::Created(self.droplet)) {
+            return wait.await;
+        }
+
+        let result = tokio::select! {
+            biased;
+            result = wait => result,
+            stop = self.wait_for_loss() => return Err(stop),
+        };
+        // Health results arrive late, so a deleted droplet can still pass or fail its check.
+        self.require_existing().await?;
+        result
+    }
+
+    /// Returns as soon as the droplet or the lock is gone.
+    async fn wait_for_loss(&mut self) -> OperationError {
+        loop {
+            if let Err(stop) = self.check_later().await {
+                return stop;
+            }
+        }
+    }
+
+    async fn require_existing(&mut self) -> Result<(), OperationError> {
+        self.check().await?;
+        while let Some(since) = self.missing_since {
+            if since.elapsed() > self.work.run.spec.timing.attach {
+                let text = format!("{} may have been deleted, but the API fails", self.name());
+                return Err(OperationError::failed(FailureClass::Api, text));
+            }
+            self.check_later().await?;
+        }
+        Ok(())
+    }
+
+    async fn check_later(&mut self) -> Result<(), OperationError> {
+        let interval = self.work.run.spec.timing.step_poll * POLLS_APART;
+        if self.missing_since.is_some() {
+            self.work.wait(interval.max(self.work.min_interval())).await?;
+            return self.check().await;
+        }
+
+        self.work.wait(interval).await?;
+        if batch::is_listed(self.work, self.droplet, interval).await {
+            return Ok(());
+        }
+        self.check().await
+    }
+
+    /// Fails if the droplet has been missing for longer than a response can be late. Other errors say
+    /// nothing about the droplet, so the wait goes on while the API fails.
+    async fn check(&mut self) -> Result<(), OperationError> {
+        let Self { work, droplet, .. } = *self;
+        match work.run.cloud.client().droplet(droplet).await {
+            Err(error) if error.is_not_found() => {}
+            Err(_) => return Ok(()),
+            Ok(_) => {
+                self.missing_since = None;
+                return Ok(());
+            }
+        }
+
+        let missing_since = *self.missing_since.get_or_insert_with(Instant::now);
+        if missing_since.elapsed() < work.run.spec.timing.longest_lag() {
+            work.note("DigitalOcean cannot find it; checking whether it was deleted");
+            return Ok(());
+        }
+        lock(&work.run.deleted).insert(droplet);
+        let text = format!("{} was deleted while dropscale waited for it", self.name());
+        Err(OperationError::failed(FailureClass::Changed, text))
+    }
+
+    fn name(&self) -> String {
+        let state = lock(&self.work.run.state);
+        let name = state.clones.get(self.work.index).and_then(|clone| clone.name.clone());
+        name.unwrap_or_else(|| format!("droplet {}", self.droplet))
+    }
+}
