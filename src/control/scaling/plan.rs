@@ -92,6 +92,15 @@ impl Plan {
         self.requests.push(ApiRequest::delete_tag("<series>"));
     }
 
+    /// Adds the requests of the hold that takes the lock's place while the droplets are awaited.
+    pub(super) fn add_hold_after_lock(&mut self) {
+        let ids: Vec<DropletId> = self.existing().iter().map(|planned| planned.droplet).collect();
+        let unlock = self.requests.pop();
+        self.requests.extend(ids.into_iter().flat_map(|id| ApiRequest::add_tag("<series>", id)));
+        self.requests.extend(unlock);
+        self.requests.push(ApiRequest::delete_tag("<series>"));
+    }
+
     pub fn existing(&self) -> &[PlannedDroplet] {
         if let PlannedDroplets::Existing { clones } = &self.droplets { clones } else { &[] }
     }

@@ -14,7 +14,7 @@ use dropscale::control::worker::{
 use dropscale::hook::{CloneCall, HookCall, HookEnd, HookError, Hooks, Processes, SharedSettings};
 use dropscale::journal::{self, Author, JournalWriter};
 use dropscale::scaling::{Deployment, PlanOptions};
-use dropscale::simulator::{ApiFault, Flaw, LastingFault, SharedWorld, World};
+use dropscale::simulator::{ApiError, ApiFault, Flaw, LastingFault, SharedWorld, World};
 use dropscale::worker::ReleaseError;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -212,14 +212,25 @@ async fn a_clone_that_boots_later_does_not_wait_for_the_health_check_of_the_firs
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_autoscaling_a_remedy_keeps_the_lock_until_its_droplet_is_healthy() {
-    for remedy in [Remedy::Attach, Remedy::PowerOn] {
+async fn a_remedy_only_keeps_the_lock_if_its_hold_cannot_be_written() {
+    for (remedy, is_hold_refused) in pairs([Remedy::Attach, Remedy::PowerOn], [false, true]) {
         let bench = rush(BY_ID).await;
         let change = bench.take_suspect_away(remedy, false);
         sleep(MINUTE * 10).await;
+        bench.world.with(|world| {
+            world.inject(move |call| {
+                if is_hold_refused && call.path.contains("dropscale-series:") {
+                    return ApiFault::Error(ApiError::new(422, "no"));
+                }
+                ApiFault::None
+            });
+        });
+
         let start = async {
             sleep(MINUTE * 2).await;
-            assert_eq!(bench.tags_starting_with("dropscale:claim:"), 1, "{remedy:?}");
+            let tags =
+                ["dropscale:claim:", "dropscale-series:"].map(|it| bench.tags_starting_with(it));
+            assert_eq!(tags, if is_hold_refused { [1, 0] } else { [0, 1] }, "{remedy:?}");
             bench.by_hand(SUSPECT, |world, id| world.set_unhealthy(id, false));
         };
         assert_done(tokio::join!(bench.by_command(change), start).0.as_ref());

@@ -24,6 +24,7 @@ const STARTS: [&str; 3] = ["power_on", "reboot", "power_cycle"];
 pub async fn power_on(
     work: &DropletWork<'_>,
     droplet: &Droplet,
+    meanwhile: Meanwhile,
 ) -> Result<Droplet, OperationError> {
     let cloud = &work.run.cloud;
     let limit = work.run.spec.timing.boot;
@@ -38,7 +39,7 @@ pub async fn power_on(
         Ok(_) | Err(_) => Ok(None),
     };
     let boot = work.poll(limit, || cloud.droplet(droplet.id), accept_active);
-    let Some(active) = work.wait_on(droplet.id, Meanwhile::KeepLock, boot).await? else {
+    let Some(active) = work.wait_on(droplet.id, meanwhile, boot).await? else {
         let text = format!("{} was not on within {}", droplet.name, format_duration(limit));
         return Err(OperationError::timed_out(FailureClass::Boot, text, "boot"));
     };
@@ -66,7 +67,7 @@ pub async fn ensure_on(
         return Ok(None);
     }
 
-    power_on(work, &droplet).await.map(Some)
+    power_on(work, &droplet, Meanwhile::KeepLock).await.map(Some)
 }
 
 /// Reboots a droplet, and waits for the end of the action: its status may never change.

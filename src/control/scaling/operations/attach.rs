@@ -57,6 +57,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 
     let mut plan =
         context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
+    plan.add_hold_after_lock();
     plan.warnings.extend(observation.warn_of_version(member));
     plan.warnings.extend(waiting.and_then(|base| base.warning()));
     Ok(plan)
@@ -87,7 +88,10 @@ pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         with_lock(clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec)));
     let droplets =
         PlannedDroplets::Existing { clones: clones.into_iter().map(PlannedDroplet::new).collect() };
-    Ok(Plan { change: Change::AttachAll, text, droplets, warnings, requests, ..first_plan })
+    let mut plan =
+        Plan { change: Change::AttachAll, text, droplets, warnings, requests, ..first_plan };
+    plan.add_hold_after_lock();
+    Ok(plan)
 }
 
 fn names(clones: &[&Member]) -> String {

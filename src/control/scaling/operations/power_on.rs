@@ -3,7 +3,7 @@
 use crate::control::scaling::droplet::{Form, power};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
-use crate::control::scaling::run::Run;
+use crate::control::scaling::run::{Meanwhile, Run};
 use crate::control::scaling::{Change, Plan};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::DropletId;
@@ -23,6 +23,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
         format!("Power {} (id {id}) on. It was billed while it was off, too.", member.droplet.name);
     let mut plan =
         context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]);
+    plan.add_hold_after_lock();
     plan.warnings.extend(context.observation.warn_of_version(member));
     Ok(plan)
 }
@@ -30,7 +31,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 impl Run {
     pub async fn power_on(&self) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, member| {
-            let active = power::power_on(work, &member.droplet).await?;
+            let active = power::power_on(work, &member.droplet, Meanwhile::Unlock).await?;
             let remark = Form::of(&self.spec).resume(work, &active, observation).await?;
             Ok(Done::new(&member.droplet.name, ON).and(remark))
         })

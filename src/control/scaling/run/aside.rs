@@ -6,7 +6,7 @@
 //! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::aside`,
 //! with a `WaitingPerson` tag, and the interface in `worker::cluster_task::waiting`. Afterwards, a
 //! recovery continues each clone from its `Handover`. That recovery needs the lock, and so does a new
-//! addition. So `attach` and `power-on` give it up before they wait for a health check, and only leave a
+//! addition. So `attach` and `power-on` give it up before they wait for their droplet, and only leave a
 //! `SeriesHold` on their droplet.
 
 use std::collections::BTreeMap;
@@ -99,15 +99,12 @@ impl DropletWork<'_> {
 }
 
 impl Run {
-    /// Gives up the lock if new clones need it to join, or if autoscaling could need it to add some. The
-    /// operation may only read afterwards.
+    /// Gives up the lock, and leaves a hold instead. If that cannot be written, the lock stays, unless
+    /// new clones need it to join. The operation may only read afterwards.
     pub(super) async fn unlock(&self) {
         let unlock = || async {
-            let Some(observation) = self.last_observation().await else { return };
-            let has_new_clones = observation.is_trying_clone();
-            if !has_new_clones && observation.scaled_by().is_none() {
-                return;
-            }
+            let has_new_clones =
+                self.last_observation().await.is_some_and(|it| it.is_trying_clone());
             let is_held = self.renew_hold().await;
             if is_held || has_new_clones {
                 self.start().noting_delay(self.cloud.settle_load_balancer()).await;
