@@ -46,7 +46,7 @@ pub async fn resume(
         && balancer.sends_to(droplet)
     {
         work.enter(Phase::Health);
-        let results = HealthResults::Any;
+        let results = HealthResults::FromNow;
         return wait_for_health(work, balancer, droplet, observation, results, Meanwhile::Unlock)
             .await;
     }

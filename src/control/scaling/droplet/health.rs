@@ -27,7 +27,7 @@ pub enum HealthResults {
     Any,
     /// Like `Any`, but gives up on unreadable results, so that an outage cannot stop scaling up.
     AnyOrNone,
-    /// Only new results count, because the droplet was changed, for example by a reboot. The wait
+    /// Only new results count, because the droplet was off or out, and may have been changed. The wait
     /// outlasts an API outage, since a later operation would not know which results are new.
     FromNow,
     /// Like `FromNow`, but unknown health is a failure, because other droplets get the change next.
@@ -69,6 +69,9 @@ pub async fn wait_for_health(
     let since = work.run.cloud.clock().now();
     let wait = HealthWait { work, balancer, droplet, observation, results, since };
 
+    if wait.needs_new_results() {
+        work.note("waiting for a new result of the health check");
+    }
     let mut reading = wait.poll(timing.health_known(), meanwhile, |_| false).await?;
     if reading.is_open() {
         work.note("waiting for later results of the load balancer");

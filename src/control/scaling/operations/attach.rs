@@ -1,4 +1,4 @@
-//! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it
+//! Puts a droplet back behind the load balancer, and waits for a new health result. If it fails, it
 //! stays there: the load balancer sends it no requests until it passes its health check.
 
 use futures::future::join_all;
@@ -134,7 +134,7 @@ impl Run {
             if let Err(error) = attached {
                 return work.end(Err(error));
             }
-            let results = HealthResults::Any;
+            let results = HealthResults::FromNow;
             let back =
                 outside::wait_until_back(work, observation, member, results, Meanwhile::Unlock);
             work.end(back.await)
