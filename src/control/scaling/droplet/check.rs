@@ -50,13 +50,13 @@ fn unchecked(droplet: &Droplet, why: &NotReady) -> OperationError {
 
 /// Repeats the check until it succeeds, because the application may still be starting. A run that
 /// reaches the droplet and fails after `timing.health` is final. Connection errors have their own
-/// deadline.
+/// deadline. Returns a remark if the check has only passed because it cannot be run.
 pub async fn run_check(
     work: &DropletWork<'_>,
     droplet: &Droplet,
     if_unrunnable: IfUnrunnable,
-) -> Result<(), OperationError> {
-    let Some(program) = work.run.spec.clone.check.first() else { return Ok(()) };
+) -> Result<Option<String>, OperationError> {
+    let Some(program) = work.run.spec.clone.check.first() else { return Ok(None) };
     let runs = Box::pin(repeat(work, droplet, program, if_unrunnable));
     work.wait_on(droplet.id, Meanwhile::KeepLock, runs).await
 }
@@ -66,7 +66,7 @@ async fn repeat(
     droplet: &Droplet,
     program: &str,
     if_unrunnable: IfUnrunnable,
-) -> Result<(), OperationError> {
+) -> Result<Option<String>, OperationError> {
     let spec = &work.run.spec;
     let hooks = &*work.run.hooks;
     let mut contact = Contact::default();
@@ -77,8 +77,12 @@ async fn repeat(
         work.check_lock().await?;
         let call = hooks.run_for(CloneCall::check(&work.run.settings, spec, droplet));
         match contact.attempt(async { call.await.result }).await {
-            Ok(()) => return Ok(()),
-            Err(HookError::CannotRun(_)) if if_unrunnable == IfUnrunnable::Pass => return Ok(()),
+            Ok(()) => return Ok(None),
+            Err(HookError::CannotRun(_)) if if_unrunnable == IfUnrunnable::Pass => {
+                return Ok(Some(
+                    "`clone.check` cannot be run, so its health is unknown".to_owned(),
+                ));
+            }
             Err(error) if error.is_of_connection() => {
                 let pause = pause_or_give_up(work, &contact, error, spec.timing.health);
                 pause.await.map_err(|why| unchecked(droplet, &why))?;

@@ -12,6 +12,8 @@ use crate::control::scaling::run::{DropletWork, Meanwhile};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
 use crate::model::policy::Refusal;
 
+const UNCHECKED: &str = "without `clone.check`, its health is unknown";
+
 /// How the droplets of a cluster get their work.
 #[derive(Debug, Clone, Copy)]
 pub enum Form {
@@ -35,7 +37,7 @@ impl Form {
     ) -> Result<Joined, OperationError> {
         match self {
             Self::Balancer => confirmation::join(work, droplet, observation).await,
-            Self::Jobs => jobs::join(work, droplet).await.map(|()| Joined::Serving(None)),
+            Self::Jobs => jobs::join(work, droplet).await.map(Joined::Serving),
         }
     }
 
@@ -49,7 +51,8 @@ impl Form {
     ) -> Result<Option<String>, OperationError> {
         match self {
             Self::Balancer => balancer::resume(work, droplet, observation).await,
-            Self::Jobs => Ok(None),
+            Self::Jobs if work.run.spec.clone.check.is_empty() => Ok(Some(UNCHECKED.to_owned())),
+            Self::Jobs => jobs::join(work, droplet).await,
         }
     }
 
@@ -96,10 +99,8 @@ impl Form {
                 wait_for_health(work, balancer, droplet, observation, results, Meanwhile::KeepLock)
                     .await
             }
-            Self::Jobs if work.run.spec.clone.check.is_empty() => {
-                Ok(Some("without `clone.check`, its health is unknown".to_owned()))
-            }
-            Self::Jobs => run_check(work, droplet, IfUnrunnable::Fail).await.map(|()| None),
+            Self::Jobs if work.run.spec.clone.check.is_empty() => Ok(Some(UNCHECKED.to_owned())),
+            Self::Jobs => run_check(work, droplet, IfUnrunnable::Fail).await,
         }
     }
 

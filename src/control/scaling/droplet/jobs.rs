@@ -28,7 +28,10 @@ const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
 /// The highest `clone.prepare_timeout`, which a machine without the hook has to assume.
 const LONGEST_PREPARATION: Duration = Duration::from_secs(3600);
 
-pub async fn join(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
+pub async fn join(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+) -> Result<Option<String>, OperationError> {
     work.enter(Phase::Health);
     // A check that cannot run leaves the health unknown. That blocks a release, but must not stop
     // scaling.

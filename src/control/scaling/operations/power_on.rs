@@ -1,4 +1,4 @@
-//! Powers a droplet on. If it is behind the load balancer, this waits until it is healthy.
+//! Powers a droplet on. Unless it is outside the load balancer, this waits until it is healthy.
 
 use crate::control::scaling::droplet::{Form, power};
 use crate::control::scaling::plan::PlanContext;
