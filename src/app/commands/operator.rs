@@ -95,8 +95,11 @@ impl<'a> Operator<'a> {
             self.finish_removal(&mut state).await?;
         }
 
+        // Such a clone fails its check. The operation itself is done, so that no backoff delays
+        // autoscaling in an overload, but a script must not count on the clone.
         if self.has_kept_clone && is_done(&state) && state.kind.id() == Kind::Up {
             self.console.board(|board| board.end_step(StepEnd::Incomplete));
+            state.outcome = Some(Outcome::Failed(outcome(&state).to_owned()));
         }
         Ok(state)
     }
