@@ -13,7 +13,7 @@ use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, outside};
 use crate::control::scaling::old_snapshots::delete_old_snapshots;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::control::scaling::result::{Done, DropletResult, OperationError};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Meanwhile, Run, StepResult, batch};
 use crate::control::scaling::{Change, Phase, Plan, release_tags};
 use crate::model::cluster::{
@@ -26,6 +26,9 @@ use crate::model::release::{
     droplet_names, next_paced_step,
 };
 use crate::util::text::capitalize;
+
+const BACK_UNCHECKED: ResultText =
+    ResultText::unfinished(["is behind the load balancer, but its health is not known yet"; 2]);
 
 struct DueStep {
     action: StepAction,
@@ -195,16 +198,17 @@ impl Run {
         let work = self.start();
         let observation = rollout.observation;
         outside::attach(&work, observation, base).await?;
-        let results = HealthResults::Any;
-        let result =
-            outside::wait_until_back(&work, observation, base, results, Meanwhile::KeepLock).await;
+        // The base droplet is back, however the wait ends. If this fails, `detach` writes the tag.
+        let _ = release_tags::write_milestone(&work, Milestone::BaseReturned, rollout).await;
 
-        // A base droplet that fails its check is behind the load balancer all the same.
-        if result.is_ok() || is_broken(&result) {
-            // If this fails, `detach` writes the tag.
-            let _ = release_tags::write_milestone(&work, Milestone::BaseReturned, rollout).await;
+        let results = HealthResults::Any;
+        match outside::wait_until_back(&work, observation, base, results, Meanwhile::HandOver).await
+        {
+            Err(stop) if stop.is_stepping_aside() => {
+                Ok(Done::new(&base.droplet.name, BACK_UNCHECKED).and(Some(stop.text())))
+            }
+            result => result,
         }
-        result
     }
 
     async fn keep_successors(&self, ids: &[DropletId], observation: &Observation) -> DropletResult {
