@@ -249,7 +249,7 @@ impl<'a> Rollout<'a> {
         }
 
         self.require_image()?;
-        let room = match self.room(TEMPORARY) {
+        let room = match self.room_for_successors() {
             Ok(room) => room,
             Err(limit) => {
                 let Some(clone) = self.clone_to_make_room() else { return Err(limit) };
@@ -259,9 +259,8 @@ impl<'a> Rollout<'a> {
 
         let clones = outdated.iter().map(|clone| clone.droplet.id);
         if self.is_rolling_back() {
-            // A rollback is urgent, so it has no batches. The additions come first, because they are
-            // about to be undone.
-            let all = additions.into_iter().chain(clones).chain(self.base_ready_to_retire());
+            // A rollback is urgent, so it has no batches. The droplets that fail requests come first.
+            let all = clones.chain(self.base_ready_to_retire()).chain(additions);
             return Ok(all.take(room).collect());
         }
         let count = self.batch_size(outdated.len()).min(room);

@@ -199,12 +199,15 @@ pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
     clone.delete_pending_tag(work).await;
 }
 
-/// Resumes a clone that was handed over, and removes its temporary protection. From now on,
+/// Resumes a clone. If it was handed over, this removes its temporary protection. From now on,
 /// `dropscale:protect` on the clone means that a person has set it.
 pub async fn take_over(
     work: &DropletWork<'_>,
     clone: TaggedClone,
 ) -> Result<TaggedClone, OperationError> {
+    if !clone.was_left_to_cloud() {
+        return Ok(clone);
+    }
     // Lists are updated late, so another controller may have finished the addition already.
     clone.require_ours(work).await?;
     let operation = work.run.operation_tag(work.index);

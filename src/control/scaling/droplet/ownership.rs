@@ -45,6 +45,11 @@ impl TaggedClone {
         }
     }
 
+    /// Returns true if an operation has ended while DigitalOcean was still creating the clone.
+    pub fn was_left_to_cloud(&self) -> bool {
+        OperationTag::parse_adding(&self.tag).is_some()
+    }
+
     /// Reads a clone that is being added. Refuses if a person has disowned it, or if the operation
     /// has ended already: lists are updated late.
     pub async fn require_ours(

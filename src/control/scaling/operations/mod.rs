@@ -16,6 +16,7 @@ mod recover;
 mod replace;
 mod retry;
 mod roll;
+mod swap;
 mod up;
 
 pub use down::removal_requests;

@@ -198,7 +198,11 @@ impl Run {
 
     /// Returns a clone with the tag of its unfinished operation. If it has both, its addition was
     /// being undone, and the removal continues.
-    fn tagged(&self, droplet: &Droplet, observation: &Observation) -> Option<TaggedClone> {
+    pub(super) fn tagged(
+        &self,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Option<TaggedClone> {
         let (tag, since) = match droplet.draining() {
             Some(removal) => (removal.draining(), removal.at),
             None => (droplet.pending_tag()?.clone(), droplet.pending()?.at),
@@ -266,14 +270,12 @@ async fn recover_additions(
 async fn recover_addition(
     work: &DropletWork<'_>,
     observation: &Observation,
-    mut clone: TaggedClone,
+    clone: TaggedClone,
 ) -> DropletResult {
     work.set_leftover(Some(Leftover::Visible));
     let reason_to_undo = find_reason_to_undo(work, observation, &clone).await;
     let readiness = find_readiness(work, observation.member(clone.id)).await?;
-    if was_left_to_cloud(&clone) {
-        clone = creation::take_over(work, clone).await?;
-    }
+    let clone = creation::take_over(work, clone).await?;
 
     match reason_to_undo {
         Some(why) => Ok(join::undo_addition(work, &clone).await?.and(Some(why.to_owned()))),
@@ -283,11 +285,6 @@ async fn recover_addition(
         }
         None => join::bring_into_service(work, &clone, readiness).await,
     }
-}
-
-/// Returns true if an operation has ended while DigitalOcean was still creating the clone.
-fn was_left_to_cloud(clone: &TaggedClone) -> bool {
-    OperationTag::parse_adding(&clone.tag).is_some()
 }
 
 async fn find_reason_to_undo(
@@ -315,7 +312,7 @@ async fn find_reason_to_undo(
         }
     }
 
-    if !was_left_to_cloud(clone) && is_late(work, clone).await {
+    if !clone.was_left_to_cloud() && is_late(work, clone).await {
         return Some("it did not become ready in time");
     }
     None

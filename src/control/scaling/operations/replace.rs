@@ -1,6 +1,5 @@
 //! Carries out the step that `release` has chosen.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::future;
@@ -91,7 +90,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 }
 
 /// Returns a new droplet for each old one.
-fn successors(
+pub(super) fn successors(
     replaced: &[DropletId],
     rollout: &Rollout<'_>,
     operation_tag: impl Fn(usize) -> OperationTag,
@@ -112,15 +111,11 @@ fn successors(
     Ok(additions)
 }
 
-fn planned_droplets(ids: &[DropletId], observation: &Observation) -> Vec<PlannedDroplet> {
+pub(super) fn planned_droplets(
+    ids: &[DropletId],
+    observation: &Observation,
+) -> Vec<PlannedDroplet> {
     ids.iter().filter_map(|id| observation.member(*id)).map(PlannedDroplet::new).collect()
-}
-
-/// Checks that there is room for a droplet that only exceeds the count during the release.
-fn require_room(rollout: &Rollout<'_>) -> Result<(), Refusal> {
-    let is_lasting = false;
-    rollout.room(is_lasting)?;
-    Ok(())
 }
 
 impl Run {
@@ -262,74 +257,8 @@ impl Run {
         Ok(Done::sentence(format!("Release finished: {end}")).and(snapshot_report))
     }
 
-    /// Starts the work on new and old clones at once, and returns the two lists in that order.
-    fn work_on_new_and_old(
-        &self,
-        new_names: Vec<String>,
-        old_clones: &[PlannedDroplet],
-    ) -> (Vec<DropletWork<'_>>, Vec<DropletWork<'_>>) {
-        let new_count = new_names.len();
-        let new = new_names.into_iter().map(|name| (None, name));
-        let old = old_clones.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
-
-        let mut work = self.work_on(new.chain(old));
-        let old_work = work.split_off(new_count);
-        (work, old_work)
-    }
-
-    /// Adds successors while other clones leave. Without room, those leave first.
-    async fn add_and_remove(
-        &self,
-        replaced: &[DropletId],
-        leaving: &[DropletId],
-        rollout: &Rollout<'_>,
-    ) -> Result<Vec<DropletResult>, OperationError> {
-        let observation = rollout.observation;
-        let sizes = rollout.fallback_sizes();
-        // The tags of the successors hold the time, so they are built again when the addition
-        // starts.
-        let additions = || successors(replaced, rollout, |index| self.operation_tag(index));
-        let old_clones = planned_droplets(leaving, observation);
-
-        let new_names = additions()?.into_iter().map(|addition| addition.droplet.name).collect();
-        let (addition_work, removal_work) = self.work_on_new_and_old(new_names, &old_clones);
-        let removal = Self::remove_together(removal_work, &old_clones, observation);
-
-        if require_room(rollout).is_ok() {
-            let addition = self.add_all(addition_work, additions()?, sizes, observation);
-            let (added, removed) = future::join(addition, removal).await;
-            return Ok(self.conclude_additions(added, removed, rollout).await);
-        }
-
-        let removed = removal.await;
-        if removed.iter().any(Result::is_err) {
-            return Ok(removed);
-        }
-        let current = self.wait_for_room(leaving, rollout).await?;
-        let added = self.add_all(addition_work, additions()?, sizes, &current).await;
-        Ok(self.conclude_additions(added, removed, rollout).await)
-    }
-
-    /// Reads the cluster until the removed clones are gone. Refuses if there is still no room.
-    async fn wait_for_room(
-        &self,
-        removed: &[DropletId],
-        rollout: &Rollout<'_>,
-    ) -> Result<Arc<Observation>, OperationError> {
-        let are_gone = |seen: &Observation| removed.iter().all(|id| seen.member(*id).is_none());
-        let current = self.start().read_cluster_until(are_gone).await?;
-
-        require_room(&Rollout {
-            observation: &current,
-            policy: &self.policy.in_force(&current),
-            record: rollout.record.clone(),
-            ..*rollout
-        })?;
-        Ok(current)
-    }
-
     /// Reacts to broken successors, and returns all results of the step.
-    async fn conclude_additions(
+    pub(super) async fn conclude_additions(
         &self,
         added: Vec<DropletResult>,
         removed: Vec<DropletResult>,
@@ -423,29 +352,28 @@ impl Run {
     async fn remove_planned(&self, plan: &Plan, observation: &Observation) -> Vec<DropletResult> {
         let work = self
             .work_on(plan.existing().iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
-        Self::remove_together(work, plan.existing(), observation).await
+        let clones = work.into_iter().zip(plan.existing());
+        future::join_all(clones.map(|(work, clone)| remove_replaced(work, clone, observation)))
+            .await
     }
+}
 
-    async fn remove_together(
-        work: Vec<DropletWork<'_>>,
-        old: &[PlannedDroplet],
-        observation: &Observation,
-    ) -> Vec<DropletResult> {
-        let removals = work.into_iter().zip(old).map(|(work, clone)| async move {
-            batch::wait_for_turn(&work, observation).await;
-            let clone = TaggedClone::leaving(&work, clone, observation);
-            let removal = Removal::new(&work, &clone, RemovalOptions::REPLACED);
-            let done = work.end(removal.run(None).await)?;
+pub(super) async fn remove_replaced(
+    work: DropletWork<'_>,
+    clone: &PlannedDroplet,
+    observation: &Observation,
+) -> DropletResult {
+    batch::wait_for_turn(&work, observation).await;
+    let clone = TaggedClone::leaving(&work, clone, observation);
+    let removal = Removal::new(&work, &clone, RemovalOptions::REPLACED);
+    let done = work.end(removal.run(None).await)?;
 
-            let has_clone = |successor, predecessor| [successor, predecessor].contains(&clone.id);
-            release_tags::unpair(&work, observation, has_clone).await?;
+    let has_clone = |successor, predecessor| [successor, predecessor].contains(&clone.id);
+    release_tags::unpair(&work, observation, has_clone).await?;
 
-            match observation.member(clone.id).and_then(|member| observation.image_of(member)) {
-                Some(image) => Ok(done.with_version(&observation.image_name(image))),
-                None => Ok(done),
-            }
-        });
-        future::join_all(removals).await
+    match observation.member(clone.id).and_then(|member| observation.image_of(member)) {
+        Some(image) => Ok(done.with_version(&observation.image_name(image))),
+        None => Ok(done),
     }
 }
 

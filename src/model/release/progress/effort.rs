@@ -35,12 +35,12 @@ fn rounds_left(batches: &[usize], done: usize) -> usize {
 impl Rollout<'_> {
     /// Estimates a release that starts now. `None` if there is no room for another droplet.
     pub fn effort(&self) -> Option<Effort> {
-        let room = self.room(TEMPORARY).ok()?;
-        let batches = self.batches(self.successors_needed(), room);
+        let batches = self.batches(self.successors_needed(), self.room_for_successors().ok()?);
+        let largest_batch = batches.iter().copied().max().unwrap_or(1);
         Some(Effort {
             rounds: batches.len(),
             duration: round_estimate(self.duration_of(batches.len())),
-            additional: batches.into_iter().max().unwrap_or(1),
+            additional: largest_batch.min(self.room(TEMPORARY).unwrap_or(0)),
         })
     }
 
@@ -68,7 +68,7 @@ impl Rollout<'_> {
         }
 
         let under_way = self.observation.replacements().count();
-        let room = self.room(TEMPORARY).unwrap_or(0) + under_way;
+        let room = self.room_for_successors().unwrap_or(0) + under_way;
         if self.is_rolling_back() {
             return self.batches(to_start, room).len();
         }

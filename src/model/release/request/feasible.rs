@@ -23,7 +23,8 @@ impl Rollout<'_> {
         self.check_size(image)?;
         self.check_cost()?;
         if self.needs_lasting_clone() {
-            self.room(LASTING)?;
+            let idle: Vec<_> = self.idle_additions().iter().map(|it| it.droplet.id).collect();
+            self.room_without(&idle, LASTING)?;
         }
         self.next_replaced()?;
         Ok(())

@@ -359,7 +359,8 @@ impl Rollout<'_> {
         if self.is_judged() && !self.is_at_canary() {
             self.require_metrics()?;
         }
-        Ok(self.addition(replaced, &[]))
+        let addition = self.addition(replaced, &[]);
+        Ok(self.wait_for_room(&addition).unwrap_or(addition))
     }
 
     /// Returns the droplets to replace next. With few API requests left, the batch is smaller.

@@ -1,15 +1,22 @@
 //! A rollback is urgent, because requests fail meanwhile: bad clones leave as soon as the others
-//! can do without them.
+//! can do without them. Clones that scaling is still adding have had no request, so they only get
+//! successors after those that serve, and give up their places first.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use super::ids;
 use crate::model::cluster::{
-    DropletId, MassFailure, Member, Observation, ReleaseKind, Role, Stage,
+    DropletId, MassFailure, Member, Membership, ReleaseKind, Role, Stage, elapsed,
 };
 use crate::model::policy::Refusal;
 use crate::model::policy::evidence::levels::BUSY_PERCENT;
-use crate::model::release::rollout::TEMPORARY;
-use crate::model::release::{NextStep, Rollout, StepAction};
+use crate::model::release::rollout::{TEMPORARY, is_removable};
+use crate::model::release::{NextStep, Rollout, StepAction, Waiting};
+
+/// If a clone has been in creation for longer, a full cluster does not wait for its place, provided
+/// that a serving clone can make room instead.
+const CREATION_PATIENCE: Duration = Duration::from_secs(120);
 
 /// The CPU usage up to which droplets may take over the requests of others.
 const BEARABLE_PERCENT: f64 = BUSY_PERCENT;
@@ -25,13 +32,10 @@ impl Rollout<'_> {
         if !self.is_rolling_back() {
             return Vec::new();
         }
-        let observation = self.observation;
-        let has_successor =
-            |id| observation.replacements().any(|successor| successor.replaces == Some(id));
 
         let mut clones: Vec<&Member> =
-            observation.members.iter().filter(|clone| self.is_bad_addition(clone)).collect();
-        clones.retain(|clone| clone.replaces.is_none() && !has_successor(clone.droplet.id));
+            self.observation.members.iter().filter(|clone| self.is_bad_addition(clone)).collect();
+        clones.retain(|clone| clone.replaces.is_none() && !self.has_successor(clone));
         if !self.spec.has_load_balancer() {
             clones.retain(|clone| clone.stage() == Stage::Creating);
         }
@@ -45,11 +49,91 @@ impl Rollout<'_> {
             && !self.observation.is_overdue(clone)
     }
 
+    /// Returns the bad additions that have had no request. They can be deleted as soon as they exist.
+    pub(crate) fn idle_additions(&self) -> Vec<&Member> {
+        // An addition that is handed over during the creation protects its clone only meanwhile.
+        let is_removable =
+            |clone: &Member| is_removable(clone, self.spec) || clone.droplet.has_handover_tag();
+        let mut clones = self.bad_additions();
+        clones.retain(|clone| {
+            self.spec.has_load_balancer() && !clone.attached && is_removable(clone)
+        });
+        clones
+    }
+
+    /// Returns the idle additions that the next step deletes, because successors need their places.
+    /// With enough room, they are left to a recovery.
+    fn additions_in_the_way(&self) -> Vec<DropletId> {
+        let idle = self.idle_additions();
+        let room = self.room(TEMPORARY).unwrap_or(0);
+        if idle.is_empty() || room >= self.outdated().len() + self.bad_additions().len() {
+            return Vec::new();
+        }
+
+        let is_slow = |clone: &&Member| {
+            let age = elapsed(clone.droplet.created_at, self.observation.at);
+            clone.stage() == Stage::Creating && age > CREATION_PATIENCE
+        };
+        if room == 0 && idle.iter().all(is_slow) && self.clone_to_make_room().is_some() {
+            return Vec::new();
+        }
+
+        let ids = ids(idle);
+        if self.room_without(&ids, TEMPORARY).is_ok() { ids } else { Vec::new() }
+    }
+
+    /// Returns how many successors the next step can start, at once or in the place of an addition.
+    pub(crate) fn room_for_successors(&self) -> Result<usize, Refusal> {
+        self.room_without(&self.additions_in_the_way(), TEMPORARY)
+    }
+
+    /// Like [`Self::room`], once these clones are deleted.
+    pub(crate) fn room_without(
+        &self,
+        ids: &[DropletId],
+        is_lasting: bool,
+    ) -> Result<usize, Refusal> {
+        if ids.is_empty() {
+            return self.room(is_lasting);
+        }
+        let mut without = self.observation.clone();
+        without.members.retain(|member| !ids.contains(&member.droplet.id));
+        if let Some(balancer) = &mut without.load_balancer {
+            balancer.members.retain(|member| !ids.contains(member));
+        }
+        Rollout { observation: &without, record: self.record.clone(), ..*self }.room(is_lasting)
+    }
+
     /// Returns the bad additions that the next step can replace. The load has asked for them, so the
-    /// cluster would be too small if they were only undone.
+    /// cluster would be too small if they were only undone. But the clones that serve come first.
     pub(crate) fn additions_to_replace(&self) -> Vec<DropletId> {
-        let Ok(room) = self.room(TEMPORARY) else { return Vec::new() };
-        self.bad_additions().iter().map(|clone| clone.droplet.id).take(room).collect()
+        let Ok(room) = self.room_for_successors() else { return Vec::new() };
+        let serving = self.outdated().into_iter().filter(|clone| !self.has_successor(clone));
+        let mut additions = ids(self.bad_additions());
+        additions.truncate(room.saturating_sub(serving.count()));
+        additions
+    }
+
+    fn has_successor(&self, clone: &Member) -> bool {
+        self.observation
+            .replacements()
+            .any(|successor| successor.replaces == Some(clone.droplet.id))
+    }
+
+    /// Returns the wait of a step that could do nothing yet, because only clones that are still being
+    /// created can make room. One with the load balancer's tag first has to lose that.
+    pub(super) fn wait_for_room(&self, step: &NextStep) -> Option<NextStep> {
+        let NextStep::Do(StepAction::Add { leaving, .. }) = step else { return None };
+        let balancer = self.observation.load_balancer.as_ref()?;
+        let must_wait = |clone: &Member| {
+            let has_tag = matches!(&balancer.membership, Membership::ByTag(tag) if clone.droplet.has_tag(tag));
+            clone.stage() == Stage::Creating && !has_tag
+        };
+        let mut clones = leaving.iter().filter_map(|id| self.observation.member(*id));
+        if self.room(TEMPORARY).is_err() && clones.all(must_wait) {
+            return Some(NextStep::Wait(Waiting::Start(leaving.clone())));
+        }
+        None
     }
 
     /// Returns true if successors have to start before a recovery undoes the additions that they
@@ -121,19 +205,7 @@ impl Rollout<'_> {
             return None;
         }
 
-        let without = self.observation_without(id);
-        let after_removal = Rollout::running(&without, self.spec, self.policy)?;
-        let has_room = after_removal.room(TEMPORARY).is_ok();
-        has_room.then_some(id)
-    }
-
-    fn observation_without(&self, id: DropletId) -> Observation {
-        let mut without = self.observation.clone();
-        without.members.retain(|member| member.droplet.id != id);
-        if let Some(balancer) = &mut without.load_balancer {
-            balancer.members.retain(|member| *member != id);
-        }
-        without
+        self.room_without(&[id], TEMPORARY).is_ok().then_some(id)
     }
 
     /// Returns the limit that forces a bad queue worker to leave first. It keeps its place until
@@ -153,7 +225,7 @@ impl Rollout<'_> {
         let mut leaving: BTreeSet<DropletId> = needless.iter().copied().collect();
         if self.may_remove_first() {
             // In a full cluster, a clone has to leave whatever the load.
-            let is_full = self.room(TEMPORARY).is_err();
+            let is_full = self.room_for_successors().is_err();
             let outdated = self.outdated().into_iter().map(|clone| clone.droplet.id);
             for id in outdated.filter(|id| replaced.contains(id)) {
                 let with_this_clone = leaving.iter().copied().chain([id]).collect();
@@ -162,6 +234,7 @@ impl Rollout<'_> {
                 }
             }
         }
+        leaving.extend(self.additions_in_the_way());
 
         NextStep::Do(StepAction::Add {
             version: self.target().clone(),

@@ -1,0 +1,207 @@
+//! The step of a release that starts successors while other clones leave. As many successors as there
+//! is room for start at once, and each of the others as soon as a deletion has freed its place.
+//!
+//! In a rollback, the leaving clones can be additions that have had no request. DigitalOcean cannot
+//! delete those during their creation, so the step waits for that, but only while it has other work.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+
+use super::replace::{planned_droplets, remove_replaced, successors};
+use crate::control::scaling::Phase;
+use crate::control::scaling::droplet::leave::REMOVED;
+use crate::control::scaling::droplet::{TaggedClone, creation, join};
+use crate::control::scaling::plan::PlannedDroplet;
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
+use crate::control::scaling::run::{DropletWork, Leftover, Run};
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{Droplet, DropletId, DropletStatus, Membership, Observation, Stage};
+use crate::model::release::Rollout;
+
+const NOT_CREATED: ResultText = ResultText::unfinished([
+    "is still being created, and will be removed later",
+    "are still being created, and will be removed later",
+]);
+
+/// A successor only exceeds the count during the release.
+const IS_LASTING: bool = false;
+
+/// The results of some clones, with their positions in the operation.
+type Results = Vec<(usize, DropletResult)>;
+
+/// The successors have the first positions in the operation, and the leaving clones follow.
+struct Swap<'a> {
+    run: &'a Run,
+    rollout: &'a Rollout<'a>,
+    replaced: &'a [DropletId],
+    leaving: Vec<PlannedDroplet>,
+}
+
+impl Run {
+    pub(super) async fn add_and_remove(
+        &self,
+        replaced: &[DropletId],
+        leaving: &[DropletId],
+        rollout: &Rollout<'_>,
+    ) -> Result<Vec<DropletResult>, OperationError> {
+        let leaving = planned_droplets(leaving, rollout.observation);
+        let new = successors(replaced, rollout, |index| self.operation_tag(index))?;
+        let new = new.into_iter().map(|addition| (None, addition.droplet.name));
+        let old = leaving.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
+        self.work_on(new.chain(old));
+
+        let swap = Swap { run: self, rollout, replaced, leaving };
+        let mut added = swap.run().await;
+        let removed = added.split_off(&replaced.len()).into_values().collect();
+        Ok(self.conclude_additions(added.into_values().collect(), removed, rollout).await)
+    }
+}
+
+impl<'a> Swap<'a> {
+    async fn run(&self) -> BTreeMap<usize, DropletResult> {
+        let mut results = BTreeMap::new();
+        let mut running: FuturesUnordered<BoxFuture<'_, Results>> = FuturesUnordered::new();
+        let mut creations = FuturesUnordered::new();
+
+        let mut started = self.room_without(&[]);
+        running.push(self.add(0..started, self.rollout.observation).boxed());
+        for (index, clone) in (self.replaced.len()..).zip(&self.leaving) {
+            let member = self.rollout.observation.member(clone.droplet);
+            match member {
+                Some(member) if member.stage() == Stage::Creating => {
+                    running.push(self.keep_outside(index, &member.droplet).boxed());
+                    creations.push(self.wait_until_created(index, clone));
+                }
+                _ => running.push(self.remove(index, clone).boxed()),
+            }
+        }
+
+        let mut gone = Vec::new();
+        loop {
+            let ended = tokio::select! {
+                biased;
+                Some(created) = creations.next() => {
+                    running.extend(created.map(|(index, clone)| self.remove(index, clone).boxed()));
+                    continue;
+                }
+                ended = running.next() => ended,
+            };
+            let Some(ended) = ended else { break };
+
+            for (index, result) in ended {
+                if result.as_ref().is_ok_and(|done| done.is(REMOVED))
+                    && let Some(position) = index.checked_sub(self.replaced.len())
+                {
+                    gone.push(self.leaving[position].droplet);
+                }
+                results.insert(index, result);
+            }
+            let room = self.room_without(&gone);
+            if room > started {
+                running.push(self.add_in_place_of(started..room, gone.clone()).boxed());
+                started = room;
+            }
+        }
+
+        for (index, clone) in (self.replaced.len()..).zip(&self.leaving) {
+            let not_created = || self.work(index).end(Ok(Done::new(&clone.name, NOT_CREATED)));
+            results.entry(index).or_insert_with(not_created);
+        }
+        results
+    }
+
+    fn work(&self, index: usize) -> DropletWork<'a> {
+        DropletWork { run: self.run, index }
+    }
+
+    /// Returns for how many of the successors there is room once these clones are gone.
+    fn room_without(&self, gone: &[DropletId]) -> usize {
+        self.rollout.room_without(gone, IS_LASTING).unwrap_or(0).min(self.replaced.len())
+    }
+
+    async fn add(&self, positions: Range<usize>, observation: &Observation) -> Results {
+        // The tags of the successors hold the time, so they are built when their addition starts.
+        let tag = |index| self.run.operation_tag(index);
+        let additions = match successors(self.replaced, self.rollout, tag) {
+            Ok(mut additions) => additions.drain(positions.clone()).collect(),
+            Err(refusal) => return self.fail(positions, &refusal.into()),
+        };
+        let work = positions.clone().map(|index| self.work(index)).collect();
+        let sizes = self.rollout.fallback_sizes();
+        positions.zip(self.run.add_all(work, additions, sizes, observation).await).collect()
+    }
+
+    async fn add_in_place_of(&self, positions: Range<usize>, gone: Vec<DropletId>) -> Results {
+        match self.wait_for_room(&gone).await {
+            Ok(current) => self.add(positions, &current).await,
+            Err(stop) => self.fail(positions, &stop),
+        }
+    }
+
+    fn fail(&self, positions: Range<usize>, stop: &OperationError) -> Results {
+        positions.map(|index| (index, self.work(index).end(Err(stop.clone())))).collect()
+    }
+
+    /// Reads the cluster until the removed clones are gone. Refuses if there is still no room.
+    async fn wait_for_room(&self, gone: &[DropletId]) -> Result<Arc<Observation>, OperationError> {
+        let are_gone = |seen: &Observation| gone.iter().all(|id| seen.member(*id).is_none());
+        let current = self.run.start().read_cluster_until(are_gone).await?;
+
+        let policy = &self.run.policy.in_force(&current);
+        let record = self.rollout.record.clone();
+        Rollout { observation: &current, policy, record, ..*self.rollout }.room(IS_LASTING)?;
+        Ok(current)
+    }
+
+    /// Keeps a load balancer that selects by tag from sending requests to a clone when that boots.
+    /// Only a failure is a result.
+    async fn keep_outside(&self, index: usize, clone: &Droplet) -> Results {
+        let work = self.work(index);
+        work.enter(Phase::Mark);
+        if let Some(balancer) = &self.rollout.observation.load_balancer
+            && let Membership::ByTag(tag) = &balancer.membership
+            && clone.has_tag(tag)
+            && let Err(stop) = work.untag(tag, clone.id).await
+        {
+            return self.fail(index..index + 1, &stop);
+        }
+        work.note("waiting until DigitalOcean has created it, to delete it");
+        Vec::new()
+    }
+
+    /// Returns the clone as soon as it can be deleted. Otherwise, a later step or recovery does that.
+    async fn wait_until_created<'c>(
+        &self,
+        index: usize,
+        clone: &'c PlannedDroplet,
+    ) -> Option<(usize, &'c PlannedDroplet)> {
+        let request = || self.run.cloud.droplet(clone.droplet);
+        let is_created =
+            |droplet: &Droplet| droplet.status != DropletStatus::New && !droplet.locked;
+        let work = self.work(index);
+        let created = work.wait_until_gone_or(self.run.spec.timing.boot, request, is_created).await;
+        if created == Ok(true) { Some((index, clone)) } else { None }
+    }
+
+    async fn remove(&self, index: usize, clone: &PlannedDroplet) -> Results {
+        let work = self.work(index);
+        let observation = self.rollout.observation;
+        let addition = observation.member(clone.droplet).filter(|member| member.is_being_added());
+        let result = match addition.and_then(|it| self.run.tagged(&it.droplet, observation)) {
+            Some(addition) => work.end(undo(&work, addition).await),
+            None => remove_replaced(work, clone, observation).await,
+        };
+        vec![(index, result)]
+    }
+}
+
+async fn undo(work: &DropletWork<'_>, addition: TaggedClone) -> DropletResult {
+    work.set_leftover(Some(Leftover::Visible));
+    let clone = creation::take_over(work, addition).await?;
+    join::undo_addition(work, &clone).await
+}
