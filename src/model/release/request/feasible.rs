@@ -3,7 +3,7 @@
 use crate::model::cluster::{Image, ReleaseKind, Size};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::Rollout;
-use crate::model::release::rollout::LASTING;
+use crate::model::release::rollout::{LASTING, TEMPORARY};
 use crate::util::suggest::did_you_mean;
 
 impl Rollout<'_> {
@@ -22,11 +22,15 @@ impl Rollout<'_> {
         let image = self.require_image()?;
         self.check_size(image)?;
         self.check_cost()?;
+
+        // A rollback deletes the clones that scaling is still adding, and `min` does not need them.
+        let additions: Vec<_> = self.bad_additions().iter().map(|it| it.droplet.id).collect();
         if self.needs_lasting_clone() {
-            let idle: Vec<_> = self.idle_additions().iter().map(|it| it.droplet.id).collect();
-            self.room_without(&idle, LASTING)?;
+            self.room_without(&additions, LASTING)?;
         }
-        self.next_replaced()?;
+        if additions.is_empty() || self.room_without(&additions, TEMPORARY).is_err() {
+            self.next_replaced()?;
+        }
         Ok(())
     }
 

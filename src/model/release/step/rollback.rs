@@ -50,7 +50,7 @@ impl Rollout<'_> {
     }
 
     /// Returns the bad additions that have had no request. They can be deleted as soon as they exist.
-    pub(crate) fn idle_additions(&self) -> Vec<&Member> {
+    fn idle_additions(&self) -> Vec<&Member> {
         // An addition that is handed over during the creation protects its clone only meanwhile.
         let is_removable =
             |clone: &Member| is_removable(clone, self.spec) || clone.droplet.has_handover_tag();
@@ -199,12 +199,10 @@ impl Rollout<'_> {
         if !self.may_remove_first() {
             return None;
         }
-        let clone = *self.outdated().first()?;
-        let id = clone.droplet.id;
-        if clone.serves() && !self.observation.can_spare(id, self.policy.min) {
-            return None;
-        }
-
+        let is_spare = |clone: &&Member| {
+            !clone.serves() || self.observation.can_spare(clone.droplet.id, self.policy.min)
+        };
+        let id = self.outdated().into_iter().find(is_spare)?.droplet.id;
         self.room_without(&[id], TEMPORARY).is_ok().then_some(id)
     }
 
