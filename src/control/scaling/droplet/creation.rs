@@ -208,11 +208,16 @@ pub async fn take_over(
     if !clone.was_left_to_cloud() {
         return Ok(clone);
     }
-    // Lists are updated late, so another controller may have finished the addition already.
-    clone.require_ours(work).await?;
+
     let operation = work.run.operation_tag(work.index);
-    work.tag(&operation.pending(), clone.id).await?;
-    work.untag(PROTECT_TAG, clone.id).await?;
-    clone.delete_pending_tag(work).await;
+    let swap_tags = async {
+        // Lists are updated late, so another controller may have finished the addition already.
+        clone.require_ours(work).await?;
+        work.tag(&operation.pending(), clone.id).await?;
+        work.untag(PROTECT_TAG, clone.id).await?;
+        clone.delete_pending_tag(work).await;
+        Ok(())
+    };
+    work.wait_on(clone.id, Meanwhile::KeepLock, swap_tags).await?;
     Ok(TaggedClone { tag: operation.pending(), since: operation.at, ..clone })
 }

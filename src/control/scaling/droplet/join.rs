@@ -10,7 +10,7 @@ use crate::control::scaling::Phase;
 use crate::control::scaling::result::{
     Done, DropletResult, HOW_TO_FINISH, OperationError, Outdated, ResultText,
 };
-use crate::control::scaling::run::{BackoffScope, DropletWork, Leftover};
+use crate::control::scaling::run::{BackoffScope, DropletWork, Leftover, Meanwhile};
 use crate::io::cloud::{DynCloud, NewDroplet};
 use crate::model::cluster::{
     Droplet, FailureClass, Member, Observation, OperationTag, Role, UNPREPARED_TAG,
@@ -139,9 +139,13 @@ async fn boot_and_join(
     };
     let cloud_init_remark = make_ready(work, clone, &booted, readiness).await?;
 
-    let observation = work.read_cluster().await?;
-    check_maximum(work, &observation, clone)?;
-    let droplet = clone.require_ours(work).await?.unwrap_or(booted);
+    // These reads wait until the API shows the clone, which it never does after a deletion.
+    let read = async {
+        let observation = work.read_cluster().await?;
+        check_maximum(work, &observation, clone)?;
+        Ok((observation, clone.require_ours(work).await?.unwrap_or(booted)))
+    };
+    let (observation, droplet) = work.wait_on(clone.id, Meanwhile::KeepLock, read).await?;
     let intake = observation.require_intake(spec).map_err(Refusal::from)?;
 
     let joined = Box::pin(Form::of(spec).join(work, &droplet, &observation)).await;
