@@ -202,6 +202,20 @@ async fn with_a_shortened_time_for_the_health_check_a_failing_clone_still_leaves
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_addition_steps_aside_even_if_reads_are_later_than_a_persons_tag_lasts() {
+    let bench = rush("load_balancer.healthy_after = '2m'\nconsistency.lag = '50s'").await;
+    let _service = bench.control_loop(SERVICE, true);
+    bench.time_until(|bench| bench.clones().iter().filter(|it| it.attached).count() == 4).await;
+
+    let handover =
+        bench.time_until(|bench| bench.tags_starting_with("dropscale-unconfirmed:") == 2);
+    let (outcome, time) = tokio::join!(bench.detach_by_command(), handover);
+    assert_done(outcome.as_ref());
+    // The last attachment, the person's tag and a renewal of the lock can each be late.
+    assert!(time <= SECOND * 150, "{time:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_recovery_of_the_clones_steps_aside_too() {
     let bench = rush(BY_ID).await;
     let _service = bench.control_loop(SERVICE, true);

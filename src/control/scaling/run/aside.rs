@@ -174,7 +174,7 @@ impl Run {
     /// Refuses if a person waits with at least this urgency.
     fn give_turn(&self, needed: Urgency, base_tags: &[String]) -> Result<(), Refusal> {
         let now = self.cloud.clock().now();
-        match WaitingPerson::find(&self.spec, base_tags, now) {
+        match self.find_waiting_person(base_tags) {
             Some(person) if person.urgency >= needed => Err(Refusal::InFlight {
                 lock_expires_in: Some(elapsed(now, person.until)),
                 host: Some(person.host),
@@ -242,8 +242,15 @@ impl Run {
             return false;
         }
         let Ok(base) = self.cloud.client().droplet(base).await else { return false };
-        let person = WaitingPerson::find(&self.spec, &base.tags, self.cloud.clock().now());
-        person.is_some_and(|person| person.urgency >= needed)
+        self.find_waiting_person(&base.tags).is_some_and(|person| person.urgency >= needed)
+    }
+
+    /// A person's tag lasts less long than a response can be late. So it also counts if it applied at
+    /// the time that the response shows.
+    fn find_waiting_person(&self, base_tags: &[String]) -> Option<WaitingPerson> {
+        let now = self.cloud.clock().now();
+        let find = |at| WaitingPerson::find(&self.spec, base_tags, at);
+        find(now).or_else(|| find(now - self.cloud.lag()))
     }
 
     async fn are_listed(&self, clones: &[DropletId]) -> Result<bool, OperationError> {

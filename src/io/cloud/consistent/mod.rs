@@ -97,6 +97,11 @@ impl ConsistentCloud {
         self.writes().missing().filter_map(tag).collect()
     }
 
+    /// Estimates how late responses are, from the time that this client's writes took to show.
+    pub fn lag(&self) -> Duration {
+        self.writes().lag()
+    }
+
     /// The longest time for which a read that starts now may wait.
     pub fn longest_wait(&self) -> Duration {
         self.time_until_settled(|_| true)

@@ -237,6 +237,10 @@ impl Writes {
         self.recent.iter().any(|write| write.fact == *fact)
     }
 
+    pub fn lag(&self) -> Duration {
+        self.lag.unwrap_or_default()
+    }
+
     pub fn is_uneven(&self) -> bool {
         self.is_uneven
     }
