@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use dropscale::cloud::RebootMethod::{Graceful, PowerCycle};
+use dropscale::cluster::DropletId;
+use dropscale::scaling::Change;
 
 use super::{BACKLOG, workers};
 use crate::sample::sample;
+use crate::scaling::bench::Bench;
 use crate::scaling::reboot::{assert_failed, check_recovery, text};
 
 #[tokio::test(start_paused = true)]
@@ -49,4 +52,21 @@ async fn after_a_kill_at_any_request_the_worker_is_on() {
         let run = Box::pin(bench.kill_at(number, is_done, bench.reboot("web001", PowerCycle)));
         check_recovery(&bench, "web001", &["dropscale-rebooting"], &context, run).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_has_to_pass_its_check_after_a_power_on() {
+    let mut bench = workers(1, BACKLOG);
+    let power_on = async |bench: &Bench| {
+        let id = bench.by_hand("web001", |world, id| {
+            world.power_off(id);
+            DropletId(id)
+        });
+        bench.run(Change::PowerOn(id)).await
+    };
+    assert_eq!(text(&power_on(&bench).await), "web001 is on");
+    bench.queue().broken.push("check");
+    assert_failed(&power_on(&bench).await, "web001 did not pass check");
+    Arc::make_mut(&mut bench.spec).clone.check.clear();
+    assert!(text(&power_on(&bench).await).ends_with("its health is unknown)"));
 }

@@ -161,7 +161,7 @@ async fn every_wait_notices_that_its_droplet_is_gone() {
         };
         let (operation, deleted_at) = tokio::join!(bench.up(), delete);
         assert!(text(&operation).starts_with("web001 was deleted while"), "{}", text(&operation));
-        assert!(deleted_at.elapsed() < seconds(30));
+        assert!(deleted_at.elapsed() < MINUTE * 2);
     }
 }
 

@@ -6,6 +6,7 @@ pub mod bench;
 mod called_off;
 mod controllers;
 mod creation;
+mod deleted;
 mod fault_deletes;
 mod fault_locking;
 pub mod faults;

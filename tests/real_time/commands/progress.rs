@@ -207,6 +207,7 @@ fn a_new_clone_that_is_kept_although_it_is_unhealthy_earns_no_tick() {
 
     let screen = site.final_screen("up --yes", 120);
     assert!(screen.contains("! Add") && screen.contains("web002 was kept"), "{screen}");
+    site.run("up --yes", 1).says("web003 was kept");
 }
 
 #[test]
