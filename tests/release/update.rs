@@ -15,7 +15,7 @@ use crate::scaling::bench::Bench;
 
 impl Bench {
     /// Takes the base droplet out, installs a version there, and takes a snapshot of it.
-    async fn update_base(&self, name: &str, flaw: Flaw) {
+    pub async fn update_base(&self, name: &str, flaw: Flaw) {
         let base = self.look().await.members.remove(0);
         if base.attached {
             let outcome = self.run(Change::Detach(base.droplet.id)).await.outcome.unwrap();

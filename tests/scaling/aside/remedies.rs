@@ -212,6 +212,17 @@ async fn a_clone_that_boots_later_does_not_wait_for_the_health_check_of_the_firs
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_result_from_before_a_short_absence_ends_no_remedy() {
+    for (remedy, works) in pairs([Remedy::Attach, Remedy::PowerOn], [false, true]) {
+        let bench = rush(BY_ID).await;
+        let change = bench.take_suspect_away(remedy, works);
+        sleep(SECOND * 10).await;
+        let outcome = bench.by_command(change).await.unwrap();
+        assert_eq!(outcome.is_done(), works, "{remedy:?}: {outcome:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_remedy_only_keeps_the_lock_if_its_hold_cannot_be_written() {
     for (remedy, is_hold_refused) in pairs([Remedy::Attach, Remedy::PowerOn], [false, true]) {
         let bench = rush(BY_ID).await;
@@ -358,9 +369,6 @@ async fn a_droplet_that_is_taken_out_during_the_wait_without_the_lock_is_no_succ
     let bench = rush(BY_ID).await;
     let change = bench.take_suspect_away(Remedy::Attach, false);
     sleep(MINUTE * 10).await;
-    timeout(WHILE_CREATED, bench.up()).await.unwrap_err();
-    bench.time_until(|bench| bench.count() == 4).await;
-    sleep(MINUTE * 6).await;
 
     let colleague = async {
         sleep(MINUTE).await;
@@ -473,7 +481,8 @@ async fn a_rollback_replaces_the_clones_of_an_addition_in_its_first_step() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_replaces_only_as_many_additions_as_the_maximum_allows() {
-    for (max, clones, price) in [(12, 4, "$60.00/mo"), (6, 3, "$48.00/mo"), (5, 2, "")] {
+    // The two idle clones give up their places, but the two that serve only leave if the load allows it.
+    for (max, clones, price) in [(12, 4, "$60.00/mo"), (6, 3, "$48.00/mo"), (5, 2, "$36.00/mo")] {
         let mut bench = rush_after_release(BY_ID).await;
         bench.configure().max = max;
         let service = bench.control_loop(SERVICE, true);
@@ -488,6 +497,114 @@ async fn a_rollback_replaces_only_as_many_additions_as_the_maximum_allows() {
         assert!(extremes.1.load(Ordering::Relaxed) <= max);
         assert_eq!(bench.versions(), vec![OLD; clones], "{max}");
     }
+}
+
+async fn tight_rush(balancer: &str, max: usize) -> Bench {
+    let mut bench = rush_after_release(balancer).await;
+    bench.configure().max = max;
+    bench
+}
+
+impl Bench {
+    /// Returns the two clones that the service has requested. The minimum needs all other droplets.
+    async fn start_addition_and_stop(&mut self) -> Vec<u64> {
+        let service = self.control_loop(SERVICE, true);
+        self.addition_has_run_for(WHILE_CREATED).await;
+        service.stop(SECOND * 5).await;
+        self.configure().min = 3;
+        self.world.with(|world| world.droplets().skip(3).map(|droplet| droplet.id).collect())
+    }
+
+    /// Returns the droplets of the bad version that are behind the load balancer.
+    fn bad_members(&self) -> Vec<u64> {
+        let image = self.image(NEW);
+        self.world.with(|world| {
+            let members = &world.balancers().last().unwrap().members;
+            let bad =
+                world.droplets().filter(|it| it.image == image && members.contains_key(&it.id));
+            bad.map(|droplet| droplet.id).collect()
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_clones_neither_refuse_a_rollback_nor_ever_serve() {
+    for (balancer, max) in sample(3, pairs([BY_ID, BY_TAG], [5, 7])) {
+        let context = format!("{balancer}, {max}");
+        let mut bench = tight_rush(balancer, max).await;
+        let idle = bench.start_addition_and_stop().await;
+        let extremes = watch(&bench);
+
+        let onlooker = bench.time_until(|bench| {
+            let bad = bench.bad_members();
+            assert!(!bad.iter().any(|id| idle.contains(id)), "{context}");
+            bad.is_empty()
+        });
+        assert_eq!(tokio::join!(bench.roll_back(), onlooker).0, Ok(()), "{context}");
+        assert_eq!(bench.versions(), vec![OLD; max - 3], "{context}");
+        assert!(extremes.1.load(Ordering::Relaxed) <= max, "{context}");
+        assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{context}");
+        bench.assert_nothing_is_left(&context);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_little_room_the_clones_that_serve_are_replaced_as_soon_as_with_plenty() {
+    let mut times = Vec::new();
+    for (max, hangs) in [(12, false), (7, false), (7, true)] {
+        let mut bench = tight_rush(BY_ID, max).await;
+        if hangs {
+            bench.world.with(|world| world.start_lasting_fault(LastingFault::OneCreationHangs));
+        }
+        bench.start_addition_and_stop().await;
+
+        let onlooker = async {
+            let time = bench.time_until(|bench| bench.bad_members().is_empty()).await;
+            bench.world.with(World::end_lasting_faults);
+            time
+        };
+        let (result, time) = tokio::join!(bench.roll_back(), onlooker);
+        assert_eq!(result, Ok(()));
+        bench.assert_nothing_is_left(&format!("{max}, {hangs}"));
+        times.push(time);
+    }
+    // The step ends with its last successor, which starts one creation later.
+    assert!(times[1..].iter().all(|time| *time <= times[0] + MINUTE * 3), "{times:?}");
+}
+
+/// The base droplet is out, and a release is about to put it back.
+async fn before_return_of_base() -> Bench {
+    let mut bench = calm(BY_ID).await;
+    bench.configure().min = 2;
+    bench.update_base("update", Flaw::None).await;
+    bench
+}
+
+impl Bench {
+    async fn release_update(&self) -> Result<(), ReleaseError> {
+        self.release_as(SERVICE, &self.request("update --retire-base").await).await
+    }
+
+    async fn base_has_returned(&self) {
+        let base = self.by_hand("web-base", |_, id| id);
+        let is_back = |world: &mut World| world.balancers()[0].members.contains_key(&base);
+        self.time_until(|bench| bench.world.with(is_back)).await;
+        sleep(SECOND * 10).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_a_returning_base_droplet_steps_aside_and_the_release_can_go_on() {
+    let bench = before_return_of_base().await;
+    let person = async {
+        bench.base_has_returned().await;
+        assert_eq!(bench.tags_starting_with("dropscale-returned:"), 1);
+        bench.wait_for_lock("rollback");
+        let time = bench.time_until(|bench| bench.lock_holders().is_empty()).await;
+        assert!(time <= SECOND * 20, "{time:?}");
+    };
+    assert_eq!(tokio::join!(bench.release_update(), person).0, Ok(()));
+    assert!(bench.look().await.members[0].serves());
 }
 
 #[tokio::test(start_paused = true)]
@@ -691,11 +808,16 @@ enum Day {
     WaitWithoutLock(Remedy),
     RollbackInRush,
     RollbackOfCanary,
+    /// One successor has room, and two wait for the places of idle clones.
+    RollbackWithLittleRoom,
+    RollbackOfReturningBase,
 }
 
 async fn disturb(disturbance: Disturbance, day: Day) -> bool {
     let context = format!("{disturbance:?}, {day:?}");
     let bench = match day {
+        Day::RollbackWithLittleRoom => tight_rush(BY_TAG, 6).await,
+        Day::RollbackOfReturningBase => before_return_of_base().await,
         Day::WaitWithoutLock(_) => rush(BY_ID).await,
         Day::RollbackInRush => rush_after_release(BY_ID).await,
         Day::RollbackOfCanary => calm(BY_TAG).await,
@@ -707,12 +829,14 @@ async fn disturb(disturbance: Disturbance, day: Day) -> bool {
             Day::RollbackOfCanary => {
                 drop(bench.release_as(SERVICE, &bench.request(NEW).await).await);
             }
+            Day::RollbackOfReturningBase => drop(bench.release_update().await),
             _ => bench.one_round_of_autoscaling().await,
         }
     };
     let moment = async {
         match day {
             Day::RollbackOfCanary => bench.canary_has_joined().await,
+            Day::RollbackOfReturningBase => bench.base_has_returned().await,
             _ => bench.addition_has_run_for(WHILE_CREATED).await,
         }
     };
@@ -724,7 +848,14 @@ async fn disturb(disturbance: Disturbance, day: Day) -> bool {
             _ => drop(bench.roll_back().await),
         }
     };
-    let has_hit = Box::pin(disturbance.run(&bench, SECOND * 45, service, moment, person)).await;
+    let window = match day {
+        // That lasts until the idle clones are deleted, and their successors requested.
+        Day::RollbackWithLittleRoom if disturbance.side == PERSON => SECOND * 150,
+        // That lasts until the droplet is healthy.
+        Day::WaitWithoutLock(_) if disturbance.side == PERSON => MINUTE * 5,
+        _ => SECOND * 45,
+    };
+    let has_hit = Box::pin(disturbance.run(&bench, window, service, moment, person)).await;
 
     let _next = bench.control_loop(SERVICE + 2, true);
     let is_settled = |bench: &Bench| {
@@ -741,14 +872,14 @@ async fn disturb(disturbance: Disturbance, day: Day) -> bool {
         bench.assert_two_new_clones_serve(&context);
         return has_hit;
     }
-    assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{context}");
+    assert!(extremes.0.load(Ordering::Relaxed) >= bench.policy.min.min(3), "{context}");
     bench.assert_nothing_is_left(&context);
     let mut versions = bench.versions();
-    let needed = if let Day::RollbackInRush = day { 4 } else { 2 };
+    let needed = if let Day::RollbackInRush | Day::RollbackWithLittleRoom = day { 4 } else { 2 };
     assert!(versions.len() >= needed, "{context}: {versions:?}");
     versions.dedup();
     // Nothing that goes wrong for the service keeps the person from rolling back.
-    let may_be_new = disturbance.side == PERSON && versions == [NEW];
+    let may_be_new = disturbance.side == PERSON && (versions == [NEW] || versions == ["update"]);
     assert!(versions == [OLD] || may_be_new, "{context}: {versions:?}");
     has_hit
 }
@@ -759,6 +890,8 @@ async fn disturb_each_request(faults: Vec<ApiFault>, is_killed: bool) {
         Day::WaitWithoutLock(Remedy::PowerOn),
         Day::RollbackInRush,
         Day::RollbackOfCanary,
+        Day::RollbackWithLittleRoom,
+        Day::RollbackOfReturningBase,
     ];
     // The faults take turns, because each run lasts for half an hour.
     for (index, (side, day)) in pairs([SERVICE, PERSON], days).enumerate() {
