@@ -1,0 +1,75 @@
+//! A script updates one droplet after another beside the service, while clients send real requests.
+
+use dropscale::simulator::Flaw;
+
+use super::haproxy::{Proxy, TrafficClock};
+use super::site::{Ended, NAMES, Site, TIMING};
+use crate::poll;
+use crate::simulated_api::{Api, scenario};
+
+const POLICY: &str = "min = 2\nmax = 4\nscaling_interval = '10s'\nscale_down = { load = 0.3 }\n";
+
+/// Stops at the first command that fails, and returns that.
+fn update_each_droplet(site: &Site, proxy: &Proxy, flaw: Flaw) -> Result<(), Box<Ended>> {
+    let run = |line: String| {
+        let ended = site.start(&format!("{line} -o text")).end();
+        println!("$ dropscale {line}\n{}", ended.text);
+        if ended.code == Some(0) { Ok(()) } else { Err(Box::new(ended)) }
+    };
+    for name in site.api.members() {
+        run(format!("detach {name} --yes"))?;
+        // `detach` does not drain, so the slow requests need time to end.
+        let (answered, _) = proxy.responses();
+        poll::until("further requests", || proxy.responses().0 > answered + 400.0);
+        let id = site.api.id(&name);
+        site.api.world.with(|world| world.install(id, flaw));
+        run(format!("attach {name} --yes"))?;
+    }
+    Ok(())
+}
+
+fn count_working(site: &Site) -> usize {
+    site.api
+        .world
+        .with(|world| world.balancers()[0].members.values().filter(|it| it.healthy).count())
+}
+
+fn wait_until_settled(site: &Site, droplets: usize) {
+    poll::until("settled cluster", || {
+        let is_settled = site.api.world.with(|world| {
+            let mut tags = world.droplets().flat_map(|droplet| &droplet.tags);
+            world.droplets().count() == droplets
+                && !tags.any(|it| it.starts_with("dropscale:claim:"))
+        });
+        is_settled && count_working(site) == droplets
+    });
+}
+
+#[test]
+#[cfg_attr(not(has_haproxy), ignore = "needs Linux and haproxy")]
+#[cfg_attr(has_haproxy, ignore = "slow: .ci/run runs it")]
+fn a_script_stops_at_its_first_broken_droplet_while_the_service_scales() {
+    // Three droplets would still be too busy, and four are too busy to lose one.
+    let site = Site { api: Api::of(&scenario(1, 0.9)), home: tempfile::tempdir().unwrap() };
+    let timing = TIMING.replace("drain = 0", "drain = 3\nhealth = '15s'\nmetrics_window = '2s'");
+    let names = NAMES.replace("load = 90.0", "load = 0.5");
+    site.configure(&format!("{names}{POLICY}{timing}"));
+    let proxy = Proxy::start(&site.api.world, &TrafficClock::new(), site.home.path());
+    let _service = site.start("auto --watch --every 1s");
+    wait_until_settled(&site, 4);
+
+    let failure = update_each_droplet(&site, &proxy, Flaw::Dead).unwrap_err();
+    assert_eq!(failure.says("base was not healthy").code, Some(1));
+    assert_eq!(count_working(&site), 3);
+
+    let base = site.api.id("base");
+    site.api.world.with(|world| world.install(base, Flaw::None));
+    wait_until_settled(&site, 4);
+    update_each_droplet(&site, &proxy, Flaw::None).unwrap();
+
+    site.api.world.with(|world| world.set_load_factor(0.2));
+    wait_until_settled(&site, 2);
+    let (all, failed) = proxy.count();
+    println!("{failed} of {all} requests failed");
+    assert!(all > 500 && failed == 0);
+}
