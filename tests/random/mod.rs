@@ -11,3 +11,4 @@ mod promises;
 mod rollouts;
 mod seeds;
 pub mod traffic;
+mod waits;

@@ -1,0 +1,86 @@
+//! A person makes one change, while droplets die, stay off or are deleted by hand, and autoscaling
+//! adds clones. `laws` says what holds for the waits of such a day.
+
+mod day;
+mod laws;
+mod run;
+
+use dropscale::control::scaling::Outcome;
+
+use self::day::{Day, Fate, Wish};
+use self::laws::{Facts, LAWS};
+use super::monitor::Violation;
+use super::seeds::{chosen_seeds, try_seeds};
+
+fn play(day: &Day) -> (Facts, Vec<Violation>) {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().start_paused(true).build().unwrap().block_on(Box::pin(run::play(day)))
+}
+
+fn try_seed(seed: u64) -> Option<String> {
+    let day = Day::draw(seed);
+    let (facts, violations) = play(&day);
+
+    let mut faults: Vec<String> = LAWS.iter().filter_map(|law| law(&day, &facts).err()).collect();
+    faults.extend(violations.iter().map(ToString::to_string));
+    // A command that always fails would keep the first law.
+    let is_done = facts.outcome.as_ref().is_some_and(Outcome::is_done);
+    let is_subject_deleted = facts.deleted.is_some() && facts.deleted == facts.subject;
+    if day.fate == Fate::Works && !is_subject_deleted && !is_done {
+        faults.push("the command has failed without a reason".to_owned());
+    }
+
+    if faults.is_empty() {
+        return None;
+    }
+    Some(format!("seed {}: {}\n  {:?}\n  {day:?}", day.seed, faults.join("; "), facts.outcome))
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_laws_of_waiting_hold_on_random_days() {
+    try_seeds((0..60).collect(), try_seed, "many_seeds_of_waits");
+}
+
+#[test]
+#[ignore = "takes many minutes"]
+fn many_seeds_of_waits() {
+    try_seeds(chosen_seeds(), try_seed, "many_seeds_of_waits");
+}
+
+#[test]
+fn each_law_of_waiting_can_fail() {
+    let is_plain = |day: &Day| {
+        let is_calm = day.fate == Fate::Works && day.deletion.is_none() && day.read_lag.is_zero();
+        day.wish == Wish::Attach && day.has_rush && is_calm
+    };
+    let day = (0..).map(Day::draw).find(is_plain).unwrap();
+    let (facts, _) = play(&day);
+    let subject = facts.subject.unwrap();
+    let clone = *facts.lives.keys().last().unwrap();
+
+    let broken_laws = |change: &dyn Fn(&mut Facts)| -> Vec<usize> {
+        let mut facts = facts.clone();
+        change(&mut facts);
+        (1..=LAWS.len()).filter(|number| LAWS[number - 1](&day, &facts).is_err()).collect()
+    };
+    assert_eq!(broken_laws(&|_| {}), [0; 0]);
+    assert_eq!(broken_laws(&|it| it.left_at_ms = it.ended_at_ms + 1), [1]);
+    let delete_subject = |it: &mut Facts| {
+        it.lives.get_mut(&subject).unwrap().existed_until_ms = it.ended_at_ms - 5_000;
+    };
+    assert_eq!(broken_laws(&delete_subject), [1]);
+    let wait_for_deleted_clone = |it: &mut Facts| {
+        it.deleted = Some(clone);
+        let life = it.lives.get_mut(&clone).unwrap();
+        life.awaited_until_ms = life.existed_until_ms + 121_000;
+    };
+    assert_eq!(broken_laws(&wait_for_deleted_clone), [2]);
+    assert_eq!(broken_laws(&|it| it.locked_at_ms = None), [3]);
+    assert_eq!(broken_laws(&|it| it.locked_at_ms = Some(it.asked_at_ms + 31_000)), [3]);
+    let delay_clone = |it: &mut Facts| {
+        let life = it.lives.get_mut(&clone).unwrap();
+        life.attached_at_ms = life.booted_at_ms.map(|at_ms| at_ms + 91_000);
+    };
+    assert_eq!(broken_laws(&delay_clone), [4]);
+}
