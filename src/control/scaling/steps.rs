@@ -28,7 +28,12 @@ pub(crate) enum StepState {
 impl OperationKind {
     /// Returns the usual duration of the operation, or zero if it has no fixed phases.
     pub(crate) fn expected_duration(&self, timing: &Timing) -> Duration {
-        self.phases.iter().map(|phase| phase.expected(timing)).sum()
+        let phases: Duration = self.phases.iter().map(|phase| phase.expected(timing)).sum();
+        if matches!(self.id(), Kind::Attach | Kind::PowerOn) {
+            // The first new result of the health check comes after half a step on average.
+            return phases + timing.metrics_step / 2;
+        }
+        phases
     }
 }
 
