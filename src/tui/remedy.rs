@@ -98,6 +98,11 @@ impl<'a> Context<'a> {
     fn may_be_worked_on_elsewhere(&self, id: DropletId) -> bool {
         let Some(observation) = &self.cluster.observation else { return false };
         let Some(member) = observation.member(id) else { return false };
+        // A series also holds the base droplet, so that hold only counts if the droplet does not serve.
+        let mut holds = SeriesHold::of_droplet(&member.droplet, &self.cluster.spec);
+        if !member.serves() && holds.any(|hold| hold.applies(self.now)) {
+            return true;
+        }
         if self.cluster.running().is_some() || RunningOperation::find(self).is_none() {
             return false;
         }
