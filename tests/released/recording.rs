@@ -48,3 +48,8 @@ fn what_694cd97_has_recorded_is_read_whole() {
 fn what_fc60779_has_recorded_is_read_whole() {
     assert_eq!(count_samples("fc60779"), [53, 53, 53, 0]);
 }
+
+#[test]
+fn what_ccb40b5_has_recorded_is_read_whole() {
+    assert_eq!(count_samples("ccb40b5"), [27, 27, 27, 2]);
+}
