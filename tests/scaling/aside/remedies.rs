@@ -572,6 +572,30 @@ async fn with_little_room_the_clones_that_serve_are_replaced_as_soon_as_with_ple
     assert!(times[1..].iter().all(|time| *time <= times[0] + MINUTE * 3), "{times:?}");
 }
 
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_rollback_beside_ten_creations_ends_and_never_has_more_than_ten_at_once() {
+    // With the lower maximum, most successors need the places of the idle clones.
+    for max in [16, 30] {
+        let mut bench = tight_rush(BY_TAG, max).await;
+        bench.world.with(|world| world.set_droplet_limit(50));
+        bench.configure().min = 13;
+        let service = bench.control_loop(SERVICE, true);
+        bench.time_until(|bench| bench.count() == 13).await;
+        sleep(WHILE_CREATED).await;
+        service.stop(SECOND * 5).await;
+        bench.configure().min = 3;
+
+        let onlooker = bench.time_until(|bench| {
+            let creations = bench.clones().iter().filter(|clone| clone.status == "new").count();
+            assert!(creations <= 10, "{max}: {creations}");
+            bench.versions().iter().all(|version| version == OLD)
+        });
+        assert_eq!(tokio::join!(bench.roll_back(), onlooker).0, Ok(()), "{max}");
+        bench.assert_nothing_is_left(&max.to_string());
+    }
+}
+
 /// The base droplet is out, and a release is about to put it back.
 async fn before_return_of_base() -> Bench {
     let mut bench = calm(BY_ID).await;

@@ -11,8 +11,10 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use tokio::sync::Semaphore;
 
 use super::replace::{planned_droplets, remove_replaced, successors};
+use super::up::free_creations;
 use crate::control::scaling::Phase;
 use crate::control::scaling::droplet::leave::REMOVED;
 use crate::control::scaling::droplet::{TaggedClone, creation, join};
@@ -40,6 +42,8 @@ struct Swap<'a> {
     rollout: &'a Rollout<'a>,
     replaced: &'a [DropletId],
     leaving: Vec<PlannedDroplet>,
+    /// The places among the creations that DigitalOcean runs at once, which all successors share.
+    places: Semaphore,
 }
 
 impl Run {
@@ -55,7 +59,8 @@ impl Run {
         let old = leaving.iter().map(|clone| (Some(clone.droplet), clone.name.clone()));
         self.work_on(new.chain(old));
 
-        let swap = Swap { run: self, rollout, replaced, leaving };
+        let places = Semaphore::new(free_creations(rollout.observation));
+        let swap = Swap { run: self, rollout, replaced, leaving, places };
         let mut added = swap.run().await;
         let removed = added.split_off(&replaced.len()).into_values().collect();
         Ok(self.conclude_additions(added.into_values().collect(), removed, rollout).await)
@@ -66,7 +71,8 @@ impl<'a> Swap<'a> {
     async fn run(&self) -> BTreeMap<usize, DropletResult> {
         let mut results = BTreeMap::new();
         let mut running: FuturesUnordered<BoxFuture<'_, Results>> = FuturesUnordered::new();
-        let mut creations = FuturesUnordered::new();
+        let mut creations: FuturesUnordered<_> =
+            self.awaited_creations().into_iter().map(|id| self.wait_until_created(id)).collect();
 
         let mut started = self.room_without(&[]);
         running.push(self.add(0..started, self.rollout.observation).boxed());
@@ -75,7 +81,6 @@ impl<'a> Swap<'a> {
             match member {
                 Some(member) if member.stage() == Stage::Creating => {
                     running.push(self.keep_outside(index, &member.droplet).boxed());
-                    creations.push(self.wait_until_created(index, clone));
                 }
                 _ => running.push(self.remove(index, clone).boxed()),
             }
@@ -115,6 +120,17 @@ impl<'a> Swap<'a> {
         results
     }
 
+    /// Returns the clones in creation that have to leave, or whose places the successors need.
+    fn awaited_creations(&self) -> Vec<DropletId> {
+        let lacks_places = self.places.available_permits() < self.replaced.len();
+        let clones = self.rollout.observation.being_created().map(|clone| clone.droplet.id);
+        clones.filter(|id| lacks_places || self.find_leaving(*id).is_some()).collect()
+    }
+
+    fn find_leaving(&self, id: DropletId) -> Option<(usize, &PlannedDroplet)> {
+        (self.replaced.len()..).zip(&self.leaving).find(|(_, clone)| clone.droplet == id)
+    }
+
     fn work(&self, index: usize) -> DropletWork<'a> {
         DropletWork { run: self.run, index }
     }
@@ -133,7 +149,9 @@ impl<'a> Swap<'a> {
         };
         let work = positions.clone().map(|index| self.work(index)).collect();
         let sizes = self.rollout.fallback_sizes();
-        positions.zip(self.run.add_all(work, additions, sizes, observation).await).collect()
+        positions
+            .zip(self.run.add_all(work, additions, sizes, observation, &self.places).await)
+            .collect()
     }
 
     async fn add_in_place_of(&self, positions: Range<usize>, gone: Vec<DropletId>) -> Results {
@@ -174,18 +192,17 @@ impl<'a> Swap<'a> {
         Vec::new()
     }
 
-    /// Returns the clone as soon as it can be deleted. Otherwise, a later step or recovery does that.
-    async fn wait_until_created<'c>(
-        &self,
-        index: usize,
-        clone: &'c PlannedDroplet,
-    ) -> Option<(usize, &'c PlannedDroplet)> {
-        let request = || self.run.cloud.droplet(clone.droplet);
+    /// Waits for the end of a creation, and returns its clone if that has to leave. A creation that
+    /// hangs also gives up its place, because a refused request is better than an endless wait.
+    async fn wait_until_created(&self, id: DropletId) -> Option<(usize, &PlannedDroplet)> {
+        let request = || self.run.cloud.droplet(id);
         let is_created =
             |droplet: &Droplet| droplet.status != DropletStatus::New && !droplet.locked;
-        let work = self.work(index);
+        let work = self.run.start();
         let created = work.wait_until_gone_or(self.run.spec.timing.boot, request, is_created).await;
-        if created == Ok(true) { Some((index, clone)) } else { None }
+
+        self.places.add_permits(1);
+        if created == Ok(true) { self.find_leaving(id) } else { None }
     }
 
     async fn remove(&self, index: usize, clone: &PlannedDroplet) -> Results {

@@ -292,6 +292,11 @@ fn with_placeholders(clone: &NewDroplet) -> NewDroplet {
     shown
 }
 
+/// Returns how many more droplets DigitalOcean creates at the same time.
+pub(super) fn free_creations(observation: &Observation) -> usize {
+    MAX_NEW_DROPLETS.saturating_sub(observation.being_created().count())
+}
+
 /// A clone to create, and the operation that its pending tag names.
 pub struct Addition {
     pub droplet: NewDroplet,
@@ -347,25 +352,25 @@ impl Run {
 
     pub(super) async fn add_batch(&self, batch: Batch<'_>) -> Vec<DropletResult> {
         let Batch { work, additions, observation, limit } = batch;
-        let mut results =
-            self.add_all(work, additions, &self.spec.clone.fallback_sizes, &observation).await;
+        let sizes = &self.spec.clone.fallback_sizes;
+        let places = Semaphore::new(free_creations(&observation));
+        let mut results = self.add_all(work, additions, sizes, &observation, &places).await;
         if let Some(limit) = limit {
             results.push(Err(limit.into()));
         }
         results
     }
 
-    /// Adds these clones in parallel, as many at a time as DigitalOcean creates.
+    /// Adds these clones in parallel. Each needs one of the `places` while DigitalOcean creates it.
     pub async fn add_all(
         &self,
         work: Vec<DropletWork<'_>>,
         additions: Vec<Addition>,
         other_sizes: &[String],
         observation: &Observation,
+        places: &Semaphore,
     ) -> Vec<DropletResult> {
         let may_lack_cluster_tag = observation.leaves_by_tag(&self.spec);
-        let free_places = MAX_NEW_DROPLETS.saturating_sub(observation.being_created().count());
-        let places = &Semaphore::new(free_places);
 
         let tasks = work.into_iter().zip(additions).map(|(work, addition)| async move {
             batch::wait_for_turn(&work, observation).await;
