@@ -381,6 +381,21 @@ async fn a_droplet_that_is_taken_out_during_the_wait_without_the_lock_is_no_succ
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_late_good_result_does_not_hide_that_the_droplet_was_taken_out_again() {
+    let bench = rush("load_balancer.reports.health_lag = '5m'").await;
+    let change = bench.take_suspect_away(Remedy::Attach, true);
+    let colleague = async {
+        sleep(MINUTE * 4).await;
+        bench.by_hand(SUSPECT, World::detach_by_hand);
+    };
+    let (outcome, ()) = tokio::join!(bench.by_command(change), colleague);
+    assert!(
+        matches!(&outcome, Some(Outcome::Failed(text)) if text.contains("taken out")),
+        "{outcome:?}"
+    );
+}
+
 /// Three droplets with little load, and a version to release.
 async fn calm(balancer: &str) -> Bench {
     let mut bench = rush(balancer).await;

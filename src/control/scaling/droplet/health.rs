@@ -7,14 +7,13 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::check::{IfUnrunnable, run_check};
+use super::outside;
 use crate::control::observe::Grade;
 use crate::control::observe::health::{HealthChecks, OUTAGE_PATIENCE};
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile, batch};
 use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{
-    Droplet, FailureClass, LoadBalancer, Member, Observation, format_duration,
-};
+use crate::model::cluster::{Droplet, FailureClass, LoadBalancer, Observation, format_duration};
 
 /// After this many responses without any health, the load balancer is assumed not to report it.
 const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
@@ -78,21 +77,24 @@ pub async fn wait_for_health(
         let rest = timing.longest_confirmation().saturating_sub(timing.health_known());
         reading = wait.poll(rest, meanwhile, |reading| !reading.is_open()).await?;
     }
-    if work.run.aside.has_given_up_lock() && !matches!(reading, HealthReading::Passed) {
+    if work.run.aside.has_given_up_lock() {
         require_still_in_rotation(work, droplet).await?;
     }
     wait.conclude(reading, timing.health_known()).await
 }
 
-/// Fails if another operation has taken a droplet away, because its results then only seem late.
+/// Fails if another operation has taken a droplet away, whose late results do not show that.
 async fn require_still_in_rotation(
     work: &DropletWork<'_>,
     droplet: &Droplet,
 ) -> Result<(), OperationError> {
-    if work.read_cluster().await?.member(droplet.id).is_some_and(Member::is_in_rotation) {
+    let observation = work.read_cluster().await?;
+    if observation.member(droplet.id).is_some_and(|member| !member.is_draining())
+        && outside::gets_work(droplet.id, &observation)
+    {
         return Ok(());
     }
-    let text = format!("{} was taken out or removed before it was healthy", droplet.name);
+    let text = format!("{} was taken out or removed while dropscale waited for it", droplet.name);
     Err(OperationError::failed(FailureClass::Changed, text))
 }
 

@@ -17,12 +17,18 @@ const ATTACHED: ResultText = ResultText::new(["gets requests again", "get reques
 pub const STAYED_OUT: ResultText =
     ResultText::new(["stays outside the load balancer", "stay outside the load balancer"]);
 
-/// Returns true if a droplet gets work, and is not known to fail it.
-pub fn answers(id: DropletId, observation: &Observation) -> bool {
+pub fn gets_work(id: DropletId, observation: &Observation) -> bool {
     // A droplet that has lost the cluster's tag can still get requests.
     let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.has(id));
-    let works = |member: &Member| member.is_active() && member.health != Health::Unhealthy;
-    observation.member(id).is_some_and(|member| works(member) && (member.attached || is_listed))
+    observation
+        .member(id)
+        .is_some_and(|member| member.is_active() && (member.attached || is_listed))
+}
+
+/// Returns true if a droplet gets work, and is not known to fail it.
+pub fn answers(id: DropletId, observation: &Observation) -> bool {
+    let fails = observation.member(id).is_some_and(|member| member.health == Health::Unhealthy);
+    gets_work(id, observation) && !fails
 }
 
 /// Refuses if taking the droplet out would leave fewer than `min` healthy droplets.
