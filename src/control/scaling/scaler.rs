@@ -193,7 +193,7 @@ impl ClusterScaler {
             }
         }
 
-        run.end_hold().await;
+        run.delete_hold_tags(None).await;
 
         // Keep the lock until it expires if a new droplet is not visible yet. Otherwise another
         // machine would miss that droplet, and create a second one.

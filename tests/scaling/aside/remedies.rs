@@ -396,6 +396,20 @@ async fn a_late_good_result_does_not_hide_that_the_droplet_was_taken_out_again()
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn no_hold_is_left_after_its_renewal_has_failed() {
+    let bench = rush(BY_ID).await;
+    bench.take_suspect_away(Remedy::Attach, false);
+    bench.by_hand("web002", World::detach_by_hand);
+    let deletion = async {
+        sleep(SECOND * 20).await;
+        bench.by_hand("web002", World::delete_by_hand);
+    };
+    let (outcome, ()) = tokio::join!(bench.by_command(Change::AttachAll), deletion);
+    assert!(matches!(outcome, Some(Outcome::Failed(_))), "{outcome:?}");
+    assert_eq!(bench.holds(), 0);
+}
+
 /// Three droplets with little load, and a version to release.
 async fn calm(balancer: &str) -> Bench {
     let mut bench = rush(balancer).await;

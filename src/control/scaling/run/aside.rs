@@ -61,8 +61,9 @@ pub struct Aside {
     unlocking: OnceCell<()>,
     /// Cancelled when the operation has made its last change, and goes on without the lock.
     pub(super) only_waits: CancellationToken,
-    /// The tag that keeps scale-downs away from the operation's droplets while it has no lock.
-    hold_tag: Mutex<Option<String>>,
+    /// The tags that keep scale-downs away from the operation's droplets while it has no lock, with
+    /// the newest one last.
+    hold_tags: Mutex<Vec<String>>,
 }
 
 impl Aside {
@@ -119,22 +120,23 @@ impl Run {
         let hold = SeriesHold::new(self.cloud.clock().now(), self.nonce.clone(), &host_name());
         let tag = hold.tag(&self.spec.clone_prefix);
         let droplets: Vec<DropletId> = lock(&self.state).droplets().collect();
-        let previous = lock(&self.aside.hold_tag).replace(tag.clone());
+        lock(&self.aside.hold_tags).push(tag.clone());
 
         let mut is_written = true;
         for id in droplets {
             is_written &= self.attempt(self.cloud.add_tag(&tag, id)).await;
         }
-        if is_written && let Some(previous) = previous {
-            self.attempt(self.cloud.delete_tag(&previous)).await;
+        if is_written {
+            self.delete_hold_tags(Some(&tag)).await;
         }
         is_written
     }
 
-    pub async fn end_hold(&self) {
-        let tag = lock(&self.aside.hold_tag).take();
-        if let Some(tag) = tag {
-            self.attempt(self.cloud.delete_tag(&tag)).await;
+    pub async fn delete_hold_tags(&self, except: Option<&String>) {
+        let tags = lock(&self.aside.hold_tags).clone();
+        for tag in tags.iter().filter(|tag| Some(*tag) != except) {
+            self.attempt(self.cloud.delete_tag(tag)).await;
+            lock(&self.aside.hold_tags).retain(|other| other != tag);
         }
     }
 
