@@ -227,6 +227,9 @@ async fn conclude(run: &Run, results: &mut Vec<DropletResult>) {
 fn interrupted(run: &Run) -> OperationError {
     let advice = if run.operation.kind().is_scaling {
         HOW_TO_FINISH
+    } else if run.aside.has_given_up_lock() {
+        "The change was made, but it is not known whether the droplet works. To find out, run \
+         `dropscale status`"
     } else if lock(&run.leftovers).is_empty() {
         "Run it again"
     } else {
