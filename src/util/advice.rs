@@ -18,6 +18,11 @@ pub fn command<S: AsRef<str>>(arguments: impl IntoIterator<Item = S>) -> String 
     format!("dropscale {}", shell_words::join(arguments))
 }
 
+/// Returns the line that gives a droplet a tag that may not exist yet. doctl does not create it.
+pub fn tag_droplet(id: impl Display, tag: &str) -> String {
+    format!("doctl compute tag create {tag}; doctl compute droplet tag {id} --tag-name {tag}")
+}
+
 /// Returns an option with its value, for a shell.
 pub fn option(name: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use super::{Facts, load_balancer, snapshot};
 use crate::model::cluster::{Droplet, Problem, Role, clone_number, is_reserved_tag};
+use crate::util::advice;
 use crate::util::suggest::nearest;
 
 /// Returns a more specific solution than the problem's own, if the account suggests one.
@@ -41,12 +42,7 @@ fn choose_tag(base: &Droplet, facts: &Facts<'_>) -> String {
     if let Some(existing) = similar.or(base_tags.next()) {
         return format!("Set `tag = \"{existing}\"` in [clusters.{}]", facts.spec.name);
     }
-
-    // doctl cannot use a tag that does not exist.
-    format!(
-        "Tag it: `doctl compute tag create {tag}; doctl compute droplet tag {} --tag-name {tag}`",
-        base.id
-    )
+    format!("Tag it: `{}`", advice::tag_droplet(base.id, tag))
 }
 
 /// Suggests a droplet as the base: a guest with a similar name, or else one that is in service and,

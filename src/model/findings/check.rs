@@ -475,7 +475,7 @@ mod tests {
                 &by_tag,
                 Level::Warning,
                 detached,
-                "doctl compute droplet tag 7 --tag-name lb",
+                "doctl compute tag create lb; doctl compute droplet tag 7 --tag-name lb",
             ),
         ] {
             let tags: Vec<String> =

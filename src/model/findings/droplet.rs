@@ -291,7 +291,7 @@ pub(crate) fn attach_command(balancer: &LoadBalancer, id: DropletId) -> String {
         Membership::ById => {
             format!("doctl compute load-balancer add-droplets {} --droplet-ids {id}", balancer.id)
         }
-        Membership::ByTag(tag) => format!("doctl compute droplet tag {id} --tag-name {tag}"),
+        Membership::ByTag(tag) => advice::tag_droplet(id, tag),
     }
 }
 

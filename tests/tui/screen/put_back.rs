@@ -138,7 +138,7 @@ fn a_clone_that_autoscaling_drains_has_to_be_protected() {
     let mut screen = draining_after("");
     screen.keys("GA");
     screen.expect("web003 is about to be deleted");
-    screen.expect("dropscale:protect");
+    screen.expect("doctl compute tag create dropscale:protect");
 }
 
 #[test]

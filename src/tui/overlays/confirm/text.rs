@@ -14,6 +14,7 @@ use crate::model::release::{UnneededSnapshot, droplet_names};
 use crate::tui::status::removal::{OwnRemoval, RemovalStage};
 use crate::tui::status::waiting::{describe_wait, name_change};
 use crate::tui::view::{Context, Task};
+use crate::util::advice;
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
@@ -144,9 +145,9 @@ pub(super) fn advise_protection(id: DropletId, context: &Context) -> Option<Stri
     }
     Some(format!(
         "{} is about to be deleted, and only a removal that you have started here can be \
-         taken back.\nTo keep it, run `doctl compute droplet tag {id} --tag-name {PROTECT_TAG}` \
-         now, and attach it afterwards.",
-        member.droplet.name
+         taken back.\nTo keep it, run `{}` now, and attach it afterwards.",
+        member.droplet.name,
+        advice::tag_droplet(id, PROTECT_TAG)
     ))
 }
 
