@@ -23,7 +23,7 @@ use crate::model::cluster::{
 use crate::model::policy::Policy;
 
 /// The scopes that watching an account needs. Autoscale Pools are part of `droplet:read`.
-const READ_SCOPES: &str = "droplet:read, load_balancer:read and monitoring:read";
+const READ_SCOPES: &str = "droplet:read, load_balancer:read, monitoring:read and tag:read";
 
 const YIELDING: &str = "the metrics are unknown, because half of the token's requests for this \
                         minute are used. The rest is left for logins and autoscaling. Try again \

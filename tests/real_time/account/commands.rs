@@ -11,7 +11,7 @@ use crate::simulated_api::Api;
 use crate::ssh::fleet::Fleet;
 use crate::tui::terminal::pty::Pty;
 
-const SCOPES: [&str; 3] = ["droplet:read", "load_balancer:read", "monitoring:read"];
+const SCOPES: [&str; 4] = ["droplet:read", "load_balancer:read", "monitoring:read", "tag:read"];
 
 struct Stranger {
     api: Api,
