@@ -92,6 +92,20 @@ choose_rotated() {
   }
 }
 
+# Names the oldest rotated file that has lines of the period, for each of the given logs that lacks them.
+report_rotated() {
+  for log; do
+    if first=$(time_at "$log" 1) && [ "$first" -le "$since" ]; then continue; fi
+    list_rotated "$log" | while IFS= read -r rotated; do
+      for given; do [ "$given" != "$rotated" ] || continue 2; done
+      advice="To see its older lines, name $rotated too"
+      if is_compressed "$rotated"; then advice="Its older lines are in $rotated, which is compressed"; fi
+      printf '%s\n' "${mark}note $log was rotated during the period. $advice"
+      break
+    done
+  done
+}
+
 # Prints the rotated parts of the given logs as `tail` would print the logs themselves.
 print_rotated() {
   for log; do

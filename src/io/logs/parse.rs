@@ -184,7 +184,7 @@ impl LineParser {
                     return Ok(vec![self.parse_text(Some(path), text)]);
                 }
             }
-            "note" if is_for_summary => return Err(message(value)),
+            "note" if is_for_summary || is_before_first_file => return Err(message(value)),
             "cut" if is_for_summary => self.cut_log = Some(value.to_owned()),
             "complete" | "begins" if is_for_summary => {
                 if let Some((second, log)) = value.split_once(' ')

@@ -36,7 +36,11 @@ pub fn command(query: &LogQuery) -> String {
             let JournalScript { past, follow } = journal(units, query, lines);
             format!("{CHECK_JOURNAL} || exit; {past}; {follow}")
         }
-        LogSource::Files(paths) => files(paths, query, lines, ":"),
+        LogSource::Files(paths) => {
+            // The subshell keeps the script's locale and variables away from `tail`.
+            let variables = format!("since={} mark='{MARK}'", query.since.as_second());
+            files(paths, query, lines, &format!("({variables}\n{WEB_LOGS}report_rotated \"$@\")"))
+        }
         LogSource::Command(command) => {
             format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command))
         }

@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{Write, read_to_string};
+use std::time::UNIX_EPOCH;
 
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
@@ -194,6 +195,32 @@ fn new_files_are_followed_but_no_compressed_or_rotated_ones() {
     fleet.write("base/day-2.log", "tomorrow\n");
     logs.expect("day-2.log: tomorrow");
     assert!(!logs.seen.iter().any(|line| line.contains("garbage")));
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_rotated_file_is_named_if_it_has_lines_of_the_period() {
+    let fleet = Fleet::start(0);
+    let line = |seconds| {
+        let at = (Timestamp::now() - SignedDuration::from_secs(seconds)).strftime("%d/%b/%Y:%T %z");
+        format!("10.0.0.2 - - [{at}] \"GET / HTTP/1.1\" 500 5\n")
+    };
+    for (log, first_s) in [("new", Some(30)), ("empty", None), ("long", Some(900))] {
+        fleet.write(&format!("base/{log}.log"), &first_s.map(line).unwrap_or_default());
+        fleet.write(&format!("base/{log}.log.1"), &line(90));
+    }
+    for (log, rotated) in [("packed", "1.gz"), ("quiet", "1"), ("both", "1")] {
+        fleet.write(&format!("base/{log}.log"), &line(30));
+        fleet.write(&format!("base/{log}.log.{rotated}"), &line(90));
+    }
+    let quiet = File::options().write(true).open(fleet.path("base/quiet.log.1")).unwrap();
+    quiet.set_modified(UNIX_EPOCH).unwrap();
+
+    let (code, _, err) = fleet.run(&["logs", "--file", "~/*.log", "--file", "~/both.log.1"]);
+    assert_eq!((code, err.matches("was rotated").count()), (0, 3), "{err}");
+    for words in ["new.log.1 too", "empty.log.1 too", "packed.log.1.gz, which is compressed"] {
+        assert!(err.contains(words), "{err}");
+    }
 }
 
 #[test]
