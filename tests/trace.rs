@@ -796,6 +796,25 @@ fn the_rows_of_a_table_of_requests_are_counted() {
 }
 
 #[test]
+fn subrequests_belong_to_one_request_unless_the_rows_are_groups() {
+    let json = r#"{"ClientIP":"192.0.2.1","ClientRequestMethod":"GET","ClientRequestURI":"/cart","EdgeResponseStatus":200,"EdgeStartTimestamp":"@","WorkerSubrequestCount":#}"#;
+    let titles = "EdgeStartTimestamp,ClientRequestMethod,ClientRequestURI,WorkerSubrequestCount";
+    for (titles, row) in [("", json), (titles, "@,GET,/cart,#")] {
+        let text = seconds(titles, |_| ["0", "7", "0"].map(|it| row.replace('#', it)).join("\n"));
+        assert_eq!(rates(&read(text.trim_start()).unwrap()), [3.0; 2], "{row}");
+    }
+
+    for (titles, row, rate) in [
+        ("time,path,status,subrequests", "@,/,200,20", 20.0),
+        ("time,path,status,requests", "@,/,200,20", 20.0),
+        ("time,subrequest_count", "@,20", 20.0),
+    ] {
+        let text = seconds(titles, |_| row.to_owned());
+        assert_eq!(rates(&read(&text).unwrap()), [rate; 120], "{titles}");
+    }
+}
+
+#[test]
 fn a_unit_makes_numbers_at_irregular_times_rates() {
     let rows = [0, 30, 40, 95, 101, 160, 230, 241].map(|second| {
         let at = 1_772_445_600 + second;

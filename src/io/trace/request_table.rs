@@ -31,7 +31,7 @@ const ATTRIBUTES: &str = "id pid port length elapsed took ttfb connect delay wai
                           version asn seconds us ns index seq";
 
 /// What a single request can have a count of, as in `retry_count`.
-const PARTS: &str = "retry retries redirect cache db query connection";
+const PARTS: &str = "retry retries redirect cache db query connection subrequest subrequests";
 
 /// Titles of numbers that say nothing but that they are an amount.
 const AMOUNTS: &str = "n cnt num qty amount value values";
