@@ -404,9 +404,17 @@ fn a_format_of_nginx_needs_no_status() {
 
 #[test]
 fn an_access_log_of_an_unknown_format_is_called_that() {
-    for format in ["time:%FT%TZ\tmethod:GET\turi:/\tstatus:200", "%F %T ::1 GET / - 80 - 200 0"] {
+    let of_aws = "https %FT%T.376735Z app/shop/0a1b 192.0.2.1:56398 10.0.0.7:80 0.001 0.020 0.000 \
+                  200 200 125 859 \"GET https://shop.example:443/cart HTTP/1.1\"";
+    for format in [
+        "time:%FT%TZ\tmethod:GET\turi:/\tstatus:200",
+        "%F %T ::1 GET / - 80 - 200 0",
+        of_aws,
+        &format!("{of_aws} \"Mozilla/5.0 (KHTML, like Gecko)\" - - \"Root=1-5833\" 0 %FT%T.3Z"),
+    ] {
         let refusal = refusal(&log_of(format));
         assert!(refusal.contains("access log, but its format is unknown"), "{refusal}");
+        assert!(refusal.contains("nginx"), "{refusal}");
     }
 }
 

@@ -152,13 +152,16 @@ fn find_request(line: &str, now: Timestamp, zone: Offset) -> Option<(Author, Tim
 
 /// Returns an error if most lines name a request. A hint about columns or dates would mislead.
 pub fn unknown_format(head: &str) -> Option<TraceError> {
-    let requests = head.lines().filter(|line| find_target(line).is_some()).count();
+    // AWS's load balancers log a whole URL, which `find_target` does not take for a target.
+    let names_request = |line: &&str| find_target(line).is_some() || line.contains(" HTTP/");
+    let requests = head.lines().filter(names_request).count();
     if requests * 2 <= head.lines().count() {
         return None;
     }
     Some(TraceError::new(
-        "this looks like an access log, but its format is unknown. Convert it to the combined \
-         format, or to CSV with the columns time and path, and times such as 2026-01-31T12:00:00Z",
+        "this looks like an access log, but its format is unknown. The known ones include those \
+         of nginx, Apache, Caddy, Traefik and HAProxy. Convert it to the combined format, or to CSV \
+         with the columns time and path, and times such as 2026-01-31T12:00:00Z",
     ))
 }
 
