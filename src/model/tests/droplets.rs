@@ -25,6 +25,19 @@ fn a_full_droplet_gets_no_clones_while_visitors_are_fine() {
 }
 
 #[test]
+fn a_full_droplet_adds_a_clone_only_if_the_others_are_above_their_target() {
+    for droplets in 2..=8_u8 {
+        for percent in (20..60_u8).step_by(3).chain([63, 70]) {
+            let rate = f64::from(droplets) * f64::from(percent);
+            let mut story = Story::new(droplets.into()).fine(30, rate);
+            story.base_job_percent = 100.0;
+            let has_grown = story.fine(4, rate).desired() > droplets.into();
+            assert_eq!(has_grown, percent > 60, "{droplets} droplets at {percent}%");
+        }
+    }
+}
+
+#[test]
 fn a_backup_on_the_only_droplet_gets_one_clone_but_a_surge_gets_more() {
     let calm = Story::new(1).fine(30, 20.0);
     assert_eq!(Story { base_job_percent: 100.0, ..calm.clone() }.fine(1, 20.0).desired(), 2);

@@ -281,9 +281,11 @@ fn asked_by(rule: &Rule, current: usize) -> usize {
     }
 }
 
-/// Returns what a rule would ask for if all droplets had this value.
+/// Returns what a rule would ask for if all droplets had this value. Within the target, that is no
+/// addition, although scaling the rounded count of the rule could suggest one.
 fn asked_by_others(rule: &Rule, value: f64, current: usize) -> usize {
     match rule.need {
+        Some(need) if round_up(value * need.serving / need.target) <= current => current,
         Some(need) => round_up(need.droplets as f64 * (value / need.value).min(1.0)),
         None if rule.up.is_some_and(|up| value > up) => current + 1,
         None => current,
