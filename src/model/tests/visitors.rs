@@ -439,21 +439,37 @@ fn only_a_clone_that_was_added_for_this_trouble_did_not_help() {
 }
 
 #[test]
-fn droplets_are_only_called_useless_if_the_cpu_was_not_overloaded_with_them() {
-    for error_share in [0.0, 0.4] {
+fn droplets_are_called_useless_unless_the_traffic_has_outgrown_them() {
+    // A seventh droplet clearly lowers the requests for each, but a tenth does not.
+    for (droplets, error_share) in [(6, 0.0), (6, 0.4), (9, 0.0), (9, 0.4)] {
         for percent in 40..=100 {
-            let mut story = Story::new(6).fine(30, 330.0).overloaded(4, 330.0, error_share);
-            let load = 330.0 * (1.0 - error_share) / 7.0;
+            let rate = 55.0 * droplets as f64;
+            let mut story = Story::new(droplets).fine(30, rate).overloaded(4, rate, error_share);
+            let load = rate * (1.0 - error_share) / (droplets + 1) as f64;
             story.cpu_per_request = (f64::from(percent) + 0.5) / load;
-            let story = story.scaled_to(7, Motive::TrialForVisitors);
-            let story = story.overloaded(6, 330.0, error_share);
+            let story = story.scaled_to(droplets + 1, Motive::TrialForVisitors);
+            let story = story.overloaded(6, rate, error_share);
 
-            let case = format!("{error_share} at {percent}%");
-            assert_eq!(story.says("did not help"), percent < 90, "{case}");
-            assert_eq!(story.says("the CPU was still overloaded"), percent >= 90, "{case}");
+            let case = format!("{droplets} droplets, {error_share} at {percent}%");
+            let may_be_too_few = percent >= 90 && droplets == 9;
+            assert_eq!(story.says("did not help"), !may_be_too_few, "{case}");
+            assert_eq!(story.says("the CPU was still overloaded"), may_be_too_few, "{case}");
             // Lasting errors get their alert, even if the application only keeps the CPU spinning.
             assert_eq!(story.diagnosis().has_failed_trial(), error_share > 0.0, "{case}");
         }
+    }
+}
+
+#[test]
+fn a_full_cpu_only_excuses_an_addition_if_the_requests_have_grown_with_it() {
+    for (later_rate, is_useless) in [(180.0, true), (240.0, true), (360.0, false), (700.0, false)] {
+        // 120 requests a second succeed throughout.
+        let mut story = Story::new(3).fine(30, 110.0);
+        story.cpu_per_request = 10.0;
+        let story = story.overloaded(4, 180.0, 1.0 - 120.0 / 180.0);
+        let story = story.scaled_to(6, Motive::TrialForVisitors);
+        let story = story.overloaded(6, later_rate, 1.0 - 120.0 / later_rate);
+        assert_eq!(story.says("did not help"), is_useless, "{later_rate}");
     }
 }
 

@@ -29,7 +29,7 @@ impl Plateau {
             it.effect() == Effect::None
                 && it.has_changed_nothing(newest)
                 && it.record.from < droplets
-                && !it.has_left_cpu_overloaded(timeline)
+                && !it.was_outgrown(timeline)
         })?;
         let fewer_droplets = round_up(first.droplets_before);
         Some(Self { successes_per_second: newest.successes, fewer_droplets, droplets })
@@ -46,7 +46,7 @@ pub(super) fn earlier_plateau(
         if let Some(addition) = Addition::find_all(trouble, timeline).last()
             && addition.before.is_failing()
             && addition.effect() == Effect::None
-            && !addition.has_left_cpu_overloaded(timeline)
+            && !addition.was_outgrown(timeline)
         {
             let successes = timeline.steps_of(trouble).iter().map(|step| step.successes);
             let most = successes.chain(highest_good_rate).fold(0.0, f64::max);

@@ -118,10 +118,15 @@ impl<'a> Addition<'a> {
         self.after.len() == JUDGED_STEPS && self.after.iter().all(has_helped)
     }
 
-    /// Returns true if the CPU was overloaded even with the new droplets. They may then have been too
-    /// few, so a lack of effect does not show that more would be useless.
-    pub fn has_left_cpu_overloaded(&self, timeline: &Timeline<'_>) -> bool {
-        timeline.is_cpu_overloaded_in(self.after)
+    /// Returns true if the new droplets may have been too few, so that a lack of effect does not show
+    /// that more would be useless. An overloaded CPU alone is no proof: if it stays full although each
+    /// droplet gets clearly fewer requests, the application may burn it while it waits.
+    pub fn was_outgrown(&self, timeline: &Timeline<'_>) -> bool {
+        let has_fewer_requests = |step: &TrafficStep| {
+            let loads = self.before.load().zip(step.load());
+            loads.is_some_and(|(before, after)| after * CLEARLY_MORE < before)
+        };
+        timeline.is_cpu_overloaded_in(self.after) && !self.after.iter().all(has_fewer_requests)
     }
 
     /// Returns true if a later step shows the same trouble as without these droplets: as many

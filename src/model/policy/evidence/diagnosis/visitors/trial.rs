@@ -40,7 +40,7 @@ pub enum VisitorTrial {
 pub enum Halt {
     /// The last clone that was added for this trouble did not end it.
     DidNotHelp,
-    /// The last clones did not end the trouble either, but the CPU was overloaded even with them.
+    /// The last clones did not end the trouble either, but the traffic may have outgrown them.
     CpuStillOverloaded,
     /// No clone was added for this trouble, because one was useless shortly before.
     TriedEarlier,
@@ -113,7 +113,7 @@ impl VisitorTrial {
         }
         let why = match additions.last() {
             None => Halt::TriedEarlier,
-            Some(last) if last.has_left_cpu_overloaded(timeline) => Halt::CpuStillOverloaded,
+            Some(last) if last.was_outgrown(timeline) => Halt::CpuStillOverloaded,
             Some(_) => Halt::DidNotHelp,
         };
         Self::Halted { why, has_any_helped: additions.iter().any(Addition::has_eased_trouble) }
