@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::droplet::{check_disk, check_droplet, check_metrics, check_serving, power_on_command};
 use super::{Finding, FindingKind, release};
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, ReleaseKind, elapsed};
-use crate::model::policy::{ErrorLevel, Limits, Policy, recurring_error_percent};
+use crate::model::policy::{ErrorLevel, Limits, Policy};
 use crate::model::release::{Deployment, Rollout, lasting_rollback_command};
 use crate::util::sort::Sort;
 
@@ -151,17 +151,7 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     Some(errors_finding(mean_percent, observation, spec, policy))
 }
 
-/// Finds server errors that go on with pauses, as in a crash loop.
-pub(super) fn check_recurring_errors(
-    observation: &Observation,
-    spec: &ClusterSpec,
-    policy: &Policy,
-) -> Option<Finding> {
-    let percent = recurring_error_percent(observation, &spec.timing, policy)?;
-    Some(errors_finding(percent, observation, spec, policy))
-}
-
-fn errors_finding(
+pub(crate) fn errors_finding(
     percent: f64,
     observation: &Observation,
     spec: &ClusterSpec,

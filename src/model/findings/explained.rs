@@ -13,8 +13,6 @@ pub(super) struct Insight {
     pub are_errors_unanswered: bool,
     /// Whether added droplets only hide errors that go on.
     pub are_errors_diluted: bool,
-    /// Errors that go on, even if good samples lie between them.
-    pub recurring_errors: Option<Finding>,
 }
 
 impl Finding {

@@ -6,7 +6,6 @@ use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 
-use super::check::check_recurring_errors;
 use super::explained::Insight;
 use super::{
     Finding, FindingKind, Level, LikelyCause, LoadText, Notice, NoticeKind, group_findings,
@@ -50,9 +49,7 @@ impl ProblemList {
         }
 
         let Assessment { are_errors_unanswered, are_errors_diluted, .. } = *sources.assessment;
-        let recurring_errors = check_recurring_errors(observation, spec, policy);
-        let insight =
-            Insight { cause, are_errors_unanswered, are_errors_diluted, recurring_errors };
+        let insight = Insight { cause, are_errors_unanswered, are_errors_diluted };
         Self::assemble(sources.findings, notices, insight)
     }
 
@@ -120,14 +117,6 @@ impl ProblemList {
 
     pub fn cause(&self) -> Option<&LikelyCause> {
         self.insight.cause.as_ref()
-    }
-
-    /// Returns the errors that go on. The list itself only has them after three samples in a row.
-    pub fn ongoing_errors(&self) -> Option<Notice> {
-        if let Some(lasting) = self.iter().find(|problem| problem.is_about_errors()) {
-            return Some(lasting.clone());
-        }
-        self.describe(&self.insight.recurring_errors).pop()
     }
 
     pub fn are_errors_unanswered(&self) -> bool {

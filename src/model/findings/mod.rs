@@ -33,7 +33,7 @@ mod text;
 mod watched;
 
 pub(crate) use cause::{CauseHistory, CauseKind, Circumstances, LikelyCause, Place};
-pub(crate) use check::firewall_gaps;
+pub(crate) use check::{errors_finding, firewall_gaps};
 pub use check::{findings, other_limits};
 pub(crate) use droplet::{attach_command, power_on_command};
 pub(crate) use end::{describe_droplets_now, remind_of_clones};

@@ -14,12 +14,14 @@ use super::random::{between, draw};
 use super::run::{MINUTE, Outcome, run_with};
 use crate::assumptions::reports::Reports;
 use crate::random::seeds::{chosen_seeds, on_all_cores, try_seeds};
+use crate::sample::sample;
 
 const WARN_SHARE: f64 = 0.05;
 const SURELY_HIGH: f64 = WARN_SHARE * 1.5;
 const MAYBE_HIGH: f64 = WARN_SHARE * 0.7;
 
 const SAMPLE_MINUTES: u32 = 2;
+const WAVE_MINUTES: u32 = 30;
 const CHECKS_PER_MINUTE: u32 = 3;
 const MAX_MESSAGES_PER_HOUR: usize = 8;
 
@@ -45,7 +47,7 @@ struct Sample {
     share: f64,
 }
 
-/// Returns hours of blips, jobs, outages, crash loops and low errors, with any pause between them.
+/// Returns hours of blips, jobs, outages, crash loops, waves and low errors, with any pause between them.
 fn draw_errors(seed: u64, minutes: u32) -> Day {
     let rng = &mut Rng::with_seed(seed);
     let max = rng.choice([3, 8]).unwrap();
@@ -57,20 +59,21 @@ fn draw_errors(seed: u64, minutes: u32) -> Day {
 
     let mut from = 6;
     while from < minutes {
-        let (length, share, repetitions) = match rng.u8(0..8) {
-            0 | 1 => (rng.u32(1..=2), 0.5, 1),
-            2 => (5, 0.4, 1),
-            3 | 4 => (rng.u32(8..20), between(rng, 0.2..0.95), 1),
-            5 => (4, 0.6, 5),
-            6 => (rng.u32(35..60), between(rng, 0.08..0.12), 1),
-            _ => (rng.u32(20..50), between(rng, 0.02..0.03), 1),
+        let (length, share, repetitions, rest) = match rng.u8(0..10) {
+            0 | 1 => (rng.u32(1..=2), 0.5, 1, 0),
+            2 => (5, 0.4, 1, 0),
+            3 | 4 => (rng.u32(8..20), between(rng, 0.2..0.95), 1, 0),
+            5 => (4, 0.6, 5, 2),
+            6 => (rng.u32(35..60), between(rng, 0.08..0.12), 1, 0),
+            7 => (rng.u32(20..50), between(rng, 0.02..0.03), 1, 0),
+            _ => (rng.u32(2..=4), between(rng, 0.6..1.0), 4, rng.u32(4..14)),
         };
         for repetition in 1..=repetitions {
             let until = (from + length).min(minutes + 1);
             if from < until {
                 day = day.with(Trouble::between(Kind::UsualErrors(share), from, until));
             }
-            from += length + if repetition < repetitions { 2 } else { 0 };
+            from += length + if repetition < repetitions { rest } else { 0 };
         }
         let pause = rng.choice([0..1, 2..6, 6..14, 14..34]).unwrap();
         from += rng.u32(pause);
@@ -168,6 +171,27 @@ impl Record {
         self.count_above(limit, minute, 1) == 1 && self.count_above(limit, minute, 6) >= 3
     }
 
+    /// Only the samples after the minute `since` count.
+    fn do_errors_come_in_waves(&self, limit: f64, minute: u32, since: u32) -> bool {
+        let count = (minute.saturating_sub(since).min(WAVE_MINUTES)).div_ceil(SAMPLE_MINUTES);
+        let count = count as usize;
+        // The minutes before the day were calm.
+        let mean = self.last_shares(minute, count).iter().sum::<f64>() / count as f64;
+        self.count_above(limit, minute, 1) == 1
+            && self.count_above(limit, minute, count) >= 4
+            && mean > limit
+    }
+
+    fn last_end(&self, minute: u32) -> u32 {
+        let ends = self.messages_about(ERRORS).filter(|it| !it.is_alarm && it.minute <= minute);
+        ends.last().map_or(0, |end| end.minute)
+    }
+
+    fn may_errors_go_on(&self, minute: u32) -> bool {
+        self.do_errors_go_on(MAYBE_HIGH, minute)
+            || self.do_errors_come_in_waves(MAYBE_HIGH, minute, self.last_end(minute))
+    }
+
     /// Returns the minutes of the samples in this many minutes before one.
     fn sampled_before(&self, minute: u32, length: u32) -> impl Iterator<Item = u32> {
         let minutes = self.samples.iter().map(|sample| sample.minute);
@@ -217,7 +241,9 @@ impl Record {
 
     fn is_outage_silent(&self, minute: u32) -> bool {
         let is_relapse = self.last_word(minute).is_some_and(|last| last.minute + 50 >= minute);
+        let last_end = self.last_end(minute + self.delay());
         let must_be_known = self.count_above(SURELY_HIGH, minute, 3) == 3
+            || self.do_errors_come_in_waves(SURELY_HIGH, minute, last_end)
             || (is_relapse && self.do_errors_go_on(SURELY_HIGH, minute));
         must_be_known && !(minute..=minute + self.delay()).any(|at| self.is_alarm_open(at))
     }
@@ -233,7 +259,7 @@ impl Record {
             return false;
         }
         let mut candidates = self.sampled_before(minute, self.delay() + SAMPLE_MINUTES);
-        !candidates.any(|at| self.do_errors_go_on(MAYBE_HIGH, at))
+        !candidates.any(|at| self.may_errors_go_on(at))
     }
 
     fn is_end_overdue(&self, minute: u32) -> bool {
@@ -247,7 +273,7 @@ impl Record {
         }
         let mut recent = self.sampled_before(minute, longest_wait);
         self.is_alarm_open(minute)
-            && !recent.any(|at| self.do_errors_go_on(MAYBE_HIGH, at) || may_be_diluted(at))
+            && !recent.any(|at| self.may_errors_go_on(at) || may_be_diluted(at))
     }
 
     fn is_rise_silent(&self, minute: u32) -> bool {
@@ -329,6 +355,47 @@ fn each_law_of_the_alerts_can_be_broken() {
         record.messages = messages.iter().map(message).collect();
         let faults = record.broken_laws();
         assert!(faults.iter().any(|fault| fault.starts_with(law)), "{law}: {faults:?}");
+    }
+}
+
+/// Returns a day on which a share of the requests fails for `length` of every `period` minutes.
+fn with_waves(mut day: Day, share: f64, from: u32, length: u32, period: usize) -> Day {
+    for start in (from..day.minutes).step_by(period) {
+        day = day.with(Trouble::between(Kind::UsualErrors(share), start, start + length));
+    }
+    day
+}
+
+fn three_droplets(minutes: u32) -> Day {
+    Day { min: 3, max: 3, past_hours: 1, ..Day::new(3, 30.0, minutes) }
+}
+
+#[test]
+fn errors_that_come_in_waves_send_an_alarm() {
+    for (length, period) in sample(3, [(4, 10), (4, 6), (4, 20), (2, 8)]) {
+        let mut record = Record::of(with_waves(three_droplets(40), 0.8, 4, length, period));
+        let first = record.messages_about(ERRORS).next();
+        assert!(first.is_some_and(|it| it.text.contains("in waves")), "{}", record.describe(&[]));
+
+        record.messages.clear();
+        assert!(record.sampled_before(40, 40).any(|at| record.is_outage_silent(at)));
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn jobs_usual_errors_and_a_blip_after_an_outage_are_no_waves() {
+    let errors = |share, from, until| Trouble::between(Kind::UsualErrors(share), from, until);
+    let day = || three_droplets(70);
+    for (day, alarms) in [
+        // A job has too few samples, and the usual errors are too low as a whole.
+        (with_waves(day(), 0.8, 4, 2, 10), 0),
+        (with_waves(day(), 0.09, 4, 2, 6), 0),
+        (day().with(errors(0.8, 4, 14)).with(errors(0.8, 26, 28)), 1),
+    ] {
+        let record = Record::of(day);
+        let sent = record.messages_about(ERRORS).filter(|it| it.is_alarm).count();
+        assert_eq!(sent, alarms, "{}", record.describe(&[]));
     }
 }
 

@@ -19,9 +19,11 @@ use crate::model::cluster::{
 };
 use crate::model::findings::{
     Finding, FindingKey, FindingKind, Level, LikelyCause, Notice, NoticeKind, Place, ProblemList,
-    ReleaseFinding, STATUS_PAGE, describe_lost_base,
+    ReleaseFinding, STATUS_PAGE, describe_lost_base, errors_finding,
 };
-use crate::model::policy::{Decision, ErrorReport, NEWS_INTERVAL, Reason, Refusal, ScalingAction};
+use crate::model::policy::{
+    Decision, ErrorReport, NEWS_INTERVAL, Reason, RecurringErrors, Refusal, ScalingAction,
+};
 use crate::model::release::describe_outcome;
 
 const SEE_HISTORY: &str = "On the machine that scales, `dropscale history` shows the details";
@@ -75,6 +77,26 @@ impl CurrentAlert {
         Self { cause: cause.cloned(), ..text.into() }
     }
 
+    fn of_errors(errors: &Notice, cluster: &ClusterState) -> Self {
+        let is_after_probe =
+            cluster.evaluation.as_ref().is_some_and(|it| it.diagnosis.has_probe_failed());
+        let mut alert = if is_after_probe {
+            format!("{}. {AFTER_PROBE}", errors.lasting_text()).into()
+        } else if errors.kind == NoticeKind::Explained {
+            Self::with_cause(errors.what.clone(), cluster.cause())
+        } else {
+            errors.lasting_text().into()
+        };
+
+        alert.facts.extend(alert.cause.as_ref().and_then(|it| it.kind.place()).map(Fact::Cause));
+        if let Some(FindingKind::ServerErrors { percent, .. }) = errors.finding_kind()
+            && let Some(observation) = &cluster.observation
+        {
+            alert.errors = ErrorReport::new(*percent, observation, &cluster.policy);
+        }
+        alert
+    }
+
     pub fn message(&self) -> String {
         match &self.cause {
             Some(cause) => format!("{}. {}", self.text, cause.text()),
@@ -110,11 +132,13 @@ pub(super) struct CurrentAlerts {
 impl CurrentAlerts {
     /// Finds a cluster's ongoing events. `known_release` is the number of the last release seen,
     /// and `unread_for` is how long the metrics that decisions depend on have been missing.
+    /// `recovered_at` is when the last alert about server errors has ended.
     pub fn find(
         cluster: &ClusterState,
         problems: &ProblemList,
         known_release: Option<u32>,
         unread_for: Duration,
+        recovered_at: Option<Timestamp>,
     ) -> Self {
         let mut alerts = Self::default();
         match &cluster.connection {
@@ -129,6 +153,7 @@ impl CurrentAlerts {
                 alerts.add(AlertKey::of(event), format!("cannot read the cluster. {error}"));
             }
             ConnectionState::Live => {
+                alerts.add_errors(cluster, problems, recovered_at);
                 alerts.add_evaluation(cluster, problems, unread_for);
                 alerts.add_verdict(cluster, known_release);
             }
@@ -164,7 +189,6 @@ impl CurrentAlerts {
         problems: &ProblemList,
         unread_for: Duration,
     ) {
-        self.add_errors(cluster, problems);
         self.add_useless_clones(cluster, problems);
         if let Some(problem) = problems.iter().find(|it| it.kind == NoticeKind::ErroredBalancer) {
             self.add(TRAFFIC_LOST, problem.text()).facts.insert(Fact::ErroredBalancer);
@@ -194,28 +218,33 @@ impl CurrentAlerts {
         }
     }
 
-    fn add_errors(&mut self, cluster: &ClusterState, problems: &ProblemList) {
-        let Some(errors) = problems.ongoing_errors() else { return };
-        let is_after_probe =
-            cluster.evaluation.as_ref().is_some_and(|it| it.diagnosis.has_probe_failed());
-        let mut alert = if is_after_probe {
-            format!("{}. {AFTER_PROBE}", errors.lasting_text()).into()
-        } else if errors.kind == NoticeKind::Explained {
-            CurrentAlert::with_cause(errors.what.clone(), problems.cause())
-        } else {
-            errors.lasting_text().into()
+    fn add_errors(
+        &mut self,
+        cluster: &ClusterState,
+        problems: &ProblemList,
+        recovered_at: Option<Timestamp>,
+    ) {
+        let ClusterState { observation: Some(observation), spec, policy, .. } = cluster else {
+            return;
         };
-
-        alert.has_lasted = problems.iter().any(Notice::is_about_errors);
-        // Errors only count from their third sample, so they started at least two samples ago.
-        alert.age = cluster.spec.timing.metrics_step * 2;
-        alert.facts.extend(alert.cause.as_ref().and_then(|it| it.kind.place()).map(Fact::Cause));
-        if let Some(FindingKind::ServerErrors { percent, .. }) = errors.finding_kind()
-            && let Some(observation) = &cluster.observation
-        {
-            alert.errors = ErrorReport::new(*percent, observation, &cluster.policy);
+        if let Some(lasting) = problems.iter().find(|problem| problem.is_about_errors()) {
+            let alert = self.add(SERVER_ERRORS, CurrentAlert::of_errors(lasting, cluster));
+            alert.has_lasted = true;
+            // Errors only count from their third sample, so they started at least two samples ago.
+            alert.age = spec.timing.metrics_step * 2;
+            return;
         }
-        self.add(SERVER_ERRORS, alert);
+
+        let recurring = RecurringErrors::find(observation, &spec.timing, policy, recovered_at);
+        let Some(RecurringErrors { percent, age, are_waves }) = recurring else { return };
+        let finding = errors_finding(percent, observation, spec, policy);
+        let Some(errors) = problems.describe([&finding]).pop() else { return };
+        let alert = self.add(SERVER_ERRORS, CurrentAlert::of_errors(&errors, cluster));
+        alert.age = age;
+        if are_waves {
+            alert.has_lasted = true;
+            alert.text = format!("{}. The errors come in waves", alert.text);
+        }
     }
 
     fn add_findings(&mut self, cluster: &ClusterState, problems: &ProblemList) {

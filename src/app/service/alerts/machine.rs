@@ -123,6 +123,10 @@ impl Machine {
         Some(Message::Alarm)
     }
 
+    pub fn ended_at(&self) -> Option<Timestamp> {
+        self.ended_at
+    }
+
     pub fn has_just_ended(&self) -> bool {
         self.ended_at.is_some_and(|at| elapsed(at, self.read_at) < RELAPSE)
     }

@@ -67,8 +67,8 @@ impl AlertKey {
         let patient = Terms { delay: CALM, relapse_delay: CALM, ..usual };
 
         match self.event {
-            // Only three bad samples in a row start this alert. A relapse is sent without a minimum
-            // interval, so that "resolved" is not the last message while errors continue.
+            // Only three bad samples in a row, or waves, start this alert. A relapse is sent without a
+            // minimum interval, so that "resolved" is not the last message while errors continue.
             AlertEvent::ServerErrors => Terms {
                 delay: Duration::MAX,
                 relapse_calm: CALM_AFTER_RELAPSE,
@@ -167,7 +167,9 @@ impl Alerts {
         }
         let unread_for = elapsed(self.unread_since.unwrap_or(now), now);
         let problems = cluster.problems(&self.certificates);
-        let mut current = CurrentAlerts::find(cluster, &problems, self.known_release, unread_for);
+        let recovered_at = self.known.get(&SERVER_ERRORS).and_then(|it| it.machine.ended_at());
+        let mut current =
+            CurrentAlerts::find(cluster, &problems, self.known_release, unread_for, recovered_at);
         self.merge_failing_checks(&mut current, cluster, now);
 
         if cluster.connection != ConnectionState::Live {

@@ -452,3 +452,27 @@ fn the_machine_keeps_its_laws_on_random_readings() {
         }
     }
 }
+
+#[test]
+fn a_lucky_sample_of_a_quiet_site_ends_no_alarm() {
+    // No three of the later samples have ten errors together.
+    let errors = [4.0, 4.0, 4.0, 2.0, 2.0, 1.0, 2.0, 2.0, 0.0, 2.0, 1.0, 2.0, 0.0, 2.0, 2.0];
+    let state = |minute: u64| {
+        let mut responses = Vec::new();
+        for (index, at_minute) in (0..=minute).step_by(2).enumerate() {
+            responses.push(Responses {
+                at: now() - Duration::from_secs((minute - at_minute) * 60),
+                all: 5.0,
+                server_errors: errors.get(index).copied().unwrap_or(0.0),
+                ..Responses::default()
+            });
+        }
+        let mut state = cluster(Fixture::new(3));
+        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        observation.responses = Some(responses);
+        state.findings =
+            crate::model::findings::findings(observation, &state.spec, &state.policy).into();
+        state
+    };
+    assert_eq!(sent(state), [(4, "server_errors"), (34, "recovered")]);
+}

@@ -15,6 +15,11 @@ pub(crate) const LASTING_SAMPLES: usize = 3;
 /// Errors that come and go are counted over this many steps of the metrics.
 const RECURRENCE_STEPS: u32 = 6;
 
+/// Errors come in waves if this many samples are high within this many steps, which are half an hour.
+/// A job or a restart spoils fewer. The steps must also be high as a whole, or usual errors would do.
+const WAVE_SAMPLES: usize = 4;
+const WAVE_STEPS: u32 = 15;
+
 /// Errors are much worse if they are this many times as high as a known level, or this many points higher.
 const WORSE_FACTOR: f64 = 3.0;
 const WORSE_POINTS: f64 = 30.0;
@@ -57,7 +62,7 @@ impl ErrorLevel {
         }
 
         let percent = newest.error_share() * 100.0;
-        let are_many = recent.len() == LASTING_SAMPLES && sum.server_errors >= FEW_ERRORS;
+        let are_many = are_enough(recent, LASTING_SAMPLES);
         if recent.iter().all(is_high) && (are_many || has_every_request_failed(observation)) {
             return Self::Lasting { percent, mean_percent: sum.error_share() * 100.0 };
         }
@@ -65,26 +70,53 @@ impl ErrorLevel {
     }
 }
 
-/// Returns the percentage of errors in the last three high samples, if the newest sample is high and so
-/// are three of the last six. Unlike [`ErrorLevel::Lasting`], that includes a crash loop.
-pub(crate) fn recurring_error_percent(
-    observation: &Observation,
-    timing: &Timing,
-    policy: &Policy,
-) -> Option<f64> {
-    let limit_percent = policy.warn_errors?;
-    let is_high = |step: &Responses| step.error_share() > limit_percent / 100.0;
-    let newest = observation.recent_responses(timing)?.last().filter(|step| is_high(step))?;
+/// Errors that go on although good samples lie between them, unlike [`ErrorLevel::Lasting`].
+pub(crate) struct RecurringErrors {
+    /// The percentage of errors in the last three high samples.
+    pub percent: f64,
+    /// The time from the first high sample of the period to the newest.
+    pub age: Duration,
+    pub are_waves: bool,
+}
 
-    // On a quiet site, steps without any response are missing.
-    let period = timing.metrics_step * RECURRENCE_STEPS;
-    let newest_first = observation.responses.iter().flatten().rev();
-    let recent = newest_first.take_while(|step| elapsed(step.at, newest.at) < period);
-    let high: Vec<Responses> = recent.copied().filter(is_high).take(LASTING_SAMPLES).collect();
+impl RecurringErrors {
+    /// Finds waves, or else three high samples among the last six. Only samples after `recovered_at`
+    /// count for waves, because otherwise any blip after an outage would be one.
+    pub fn find(
+        observation: &Observation,
+        timing: &Timing,
+        policy: &Policy,
+        recovered_at: Option<Timestamp>,
+    ) -> Option<Self> {
+        let limit_percent = policy.warn_errors?;
+        let is_high = |step: &Responses| step.error_share() > limit_percent / 100.0;
+        let newest = observation.recent_responses(timing)?.last().filter(|step| is_high(step))?;
 
-    let sum = Responses::sum(&high)?;
-    let are_many = high.len() == LASTING_SAMPLES && sum.server_errors >= FEW_ERRORS;
-    are_many.then(|| sum.error_share() * 100.0)
+        // On a quiet site, steps without any response are missing.
+        let samples = observation.responses.as_deref()?;
+        let after = |start| &samples[samples.partition_point(|step| step.at <= start)..];
+        let high_among = |steps: &[Responses]| steps.iter().copied().filter(is_high).collect();
+
+        let start = newest.at - timing.metrics_step * WAVE_STEPS;
+        let half_hour = after(start.max(recovered_at.unwrap_or(start)));
+        let mut high: Vec<Responses> = high_among(half_hour);
+        let are_waves = are_enough(&high, WAVE_SAMPLES) && is_high(&Responses::sum(half_hour)?);
+        if !are_waves {
+            high = high_among(after(newest.at - timing.metrics_step * RECURRENCE_STEPS));
+        }
+        if !are_enough(&high, LASTING_SAMPLES) {
+            return None;
+        }
+
+        let percent = Responses::sum(last(&high, LASTING_SAMPLES))?.error_share() * 100.0;
+        Some(Self { percent, age: elapsed(high.first()?.at, newest.at), are_waves })
+    }
+}
+
+/// Returns true if there are at least this many samples, with more than a few errors together.
+fn are_enough(samples: &[Responses], least_count: usize) -> bool {
+    let errors: f64 = samples.iter().map(|step| step.server_errors).sum();
+    samples.len() >= least_count && errors >= FEW_ERRORS
 }
 
 /// What an alert says about errors, and the rises that could make it news.
