@@ -331,6 +331,43 @@ async fn errors_that_were_not_read_are_unknown_and_a_calm_account_has_no_word_ab
     visit.until(|screen| !screen.contains("error")).await;
 }
 
+fn visit_without_members(requests_per_second: f64) -> Visit {
+    let mut scenario = cluster_of(3);
+    scenario.workload.base = requests_per_second;
+    Visit::with(scenario, (120, 36), |world| {
+        world.with(|world| world.delete_tag("web").unwrap());
+        Vec::new()
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_balancer_without_droplets_is_an_outage_if_it_has_visitors() {
+    let mut visit = visit_without_members(1.5);
+    visit.follow(MINUTE * 10, |screen| screen.contains("✗ 100.0% errors")).await;
+    visit
+        .screen
+        .expect("\"web-lb\" has no droplets, and 100.0% of its responses are server errors");
+    visit.screen.expect("web-lb  ✗ 100.0% errors");
+}
+
+#[tokio::test(start_paused = true)]
+async fn scanners_make_no_outage_of_a_forgotten_load_balancer() {
+    let mut visit = visit_without_members(0.6);
+    visit.until(has_metrics).await;
+    let is_alarming = |screen: &str| screen.contains("% errors") || screen.contains("responses");
+    assert!(!visit.follow(MINUTE * 10, is_alarming).await, "{}", visit.screen.text());
+    visit.screen.expect_absent("error");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_errored_load_balancer_leads_the_page_and_marks_its_row() {
+    let text = "description = ''\nhistory = '10m'\nload_balancer.errored_from = '0s'\nworkload.base = 50.0";
+    let mut visit = Visit::start(Scenario::parse(text, "test").unwrap(), (120, 36));
+    visit.expect("load balancer \"web-lb\" has an error").await;
+    visit.screen.expect("✗ load balancer has failed");
+    visit.screen.expect_absent("removes none");
+}
+
 /// Opens an account with this many load balancers of two droplets each. The failing `shop-lb` is
 /// the last one on the page.
 fn visit_load_balancers(count: u32, size: (u16, u16)) -> Visit {

@@ -260,11 +260,11 @@ impl WatchedGroup {
 
     fn interest(&self, group: &Group, resources: &Resources, metrics: &[Metric]) -> Interest {
         let mut interest = Interest::default();
-        // The account and a single droplet have no load balancer of their own, so they take those
-        // of the groups that their droplets are in.
+        // The account and a single droplet have no load balancer of their own. The account takes all,
+        // and a droplet takes those of the groups that it is in.
         if self.is_account() || group.id.is_droplet() {
             for other in resources.groups() {
-                if other.members.iter().any(|id| group.members.contains(id)) {
+                if self.is_account() || other.members.iter().any(|id| group.members.contains(id)) {
                     interest.add_balancer(&other, metrics);
                 }
             }

@@ -2,7 +2,8 @@
 
 use super::{Level, Notice, NoticeKind};
 use crate::model::cluster::{
-    Advice, Handover, Member, Metric, Observation, Problem, Remedy, Role, Scope, short_list,
+    Advice, Handover, LoadBalancer, Member, Metric, Observation, Problem, Remedy, Role, Scope,
+    short_list,
 };
 use crate::model::policy::Policy;
 use crate::model::release::{WaitingBase, deploy_command};
@@ -10,7 +11,11 @@ use crate::model::release::{WaitingBase, deploy_command};
 impl Notice {
     /// Finds the notices about the load balancer, snapshots and droplets that ignore the load.
     pub fn of_setup(observation: &Observation, policy: &Policy) -> Vec<Self> {
-        let mut notices = Vec::from_iter(Self::errored_balancer(observation));
+        let mut notices = Vec::new();
+        if let Some(balancer) = observation.errored_balancer() {
+            let consequence = "Droplets may get no traffic, so a low load removes none.";
+            notices.push(Self::errored_balancer(balancer).with_consequence(consequence));
+        }
         notices.extend(Self::untried_snapshot(observation));
         notices.extend(Self::partial_counts(observation, policy));
         notices.extend(Self::waiting_base(observation));
@@ -20,16 +25,10 @@ impl Notice {
         notices
     }
 
-    pub fn errored_balancer(observation: &Observation) -> Option<Self> {
-        Some(
-            Self::new(
-                NoticeKind::ErroredBalancer,
-                Level::Error,
-                observation.errored_balancer()?.describe_error(),
-            )
-            .with_consequence("Droplets may get no traffic, so a low load removes none.")
-            .with_solution("ask DigitalOcean's support: https://cloudsupport.digitalocean.com"),
-        )
+    pub fn errored_balancer(balancer: &LoadBalancer) -> Self {
+        Self::new(NoticeKind::ErroredBalancer, Level::Error, balancer.describe_error())
+            .with_consequence("Droplets may get no traffic.")
+            .with_solution("ask DigitalOcean's support: https://cloudsupport.digitalocean.com")
     }
 
     /// Finds a newer snapshot with the configured name than the one that droplets run.

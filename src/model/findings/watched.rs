@@ -1,14 +1,15 @@
 //! The problems of a group that is only watched. Besides the findings of its droplets, these are what
-//! its Autoscale Pools report, and for the whole account, the errors of each load balancer.
+//! its load balancer and its Autoscale Pools report, and for the whole account, the errors of each
+//! load balancer.
 
 use std::collections::BTreeMap;
 
 use super::check::watched_findings;
 use super::{Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::cluster::{
-    Advice, ClusterSpec, Group, GroupId, Health, Observation, Pool, PoolCondition, PoolStatus,
-    Remedy, Resources, Timing, elapsed, format_duration, plural, quote_reason, quote_untrusted,
-    short_list,
+    Advice, ClusterSpec, Group, GroupId, Health, Membership, Observation, Pool, PoolCondition,
+    PoolStatus, Remedy, Resources, Timing, elapsed, format_duration, plural, quote_reason,
+    quote_untrusted, short_list,
 };
 use crate::model::policy::Policy;
 use crate::util::advice;
@@ -30,6 +31,13 @@ impl WatchedProblems {
     ) -> Self {
         let findings = watched_findings(observation, spec, policy);
         let mut problems = Self { findings, notices: Vec::new() };
+        for balancer in resources.balancers.iter().filter(|balancer| balancer.is_errored()) {
+            let is_own = group.balancer.as_ref().is_some_and(|own| own.id == balancer.id);
+            if is_own || group.id == GroupId::Account {
+                problems.notices.push(Notice::errored_balancer(balancer));
+            }
+        }
+
         let unknown = PoolCondition::default();
         for pool in &resources.pools {
             let condition = resources.pool_conditions.get(&pool.id).unwrap_or(&unknown);
@@ -128,11 +136,24 @@ impl Notice {
         })?;
 
         let name = quote_untrusted(&balancer.name);
-        let what = format!("{percent:.1}% of the responses of {name} are server errors");
-        let argument = advice::name_or_id(&balancer.name, &balancer.id);
-        let command = Remedy::command(advice::command(["logs", "--summary", &argument]));
-        let notice = Self::new(NoticeKind::GroupErrors, Level::Error, what)
-            .with_solution(Advice::new("find the cause with ").name(command));
+        let error = |what| Self::new(NoticeKind::GroupErrors, Level::Error, what);
+        let notice = if group.members.is_empty() {
+            let solution = match &balancer.membership {
+                Membership::ByTag(tag) => {
+                    format!("give its droplets the tag {}", quote_untrusted(tag))
+                }
+                Membership::ById => "add its droplets in the control panel".to_owned(),
+            };
+            error(format!(
+                "{name} has no droplets, and {percent:.1}% of its responses are server errors"
+            ))
+            .with_solution(solution)
+        } else {
+            let argument = advice::name_or_id(&balancer.name, &balancer.id);
+            let command = Remedy::command(advice::command(["logs", "--summary", &argument]));
+            error(format!("{percent:.1}% of the responses of {name} are server errors"))
+                .with_solution(Advice::new("find the cause with ").name(command))
+        };
         Some(Self { findings: vec![finding.clone()], ..notice })
     }
 }
@@ -149,7 +170,7 @@ pub(crate) fn describe_missing_errors(
     }
     match observation.recent_responses(timing) {
         None => Some("errors unknown"),
-        Some([]) => Some("no recent responses"),
+        Some([]) if !group.members.is_empty() => Some("no recent responses"),
         Some(_) => None,
     }
 }

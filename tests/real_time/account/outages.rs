@@ -39,6 +39,27 @@ fn the_status_starts_with_the_server_errors_and_the_failed_pool() {
 }
 
 #[test]
+fn the_status_starts_with_a_load_balancer_that_is_wholly_down() {
+    let api = outages();
+    for (field, value, problem) in [
+        ("droplet_ids", json!([]), "\"shop-lb\" has no droplets, and 3"),
+        ("status", json!("errored"), "\"shop-lb\" has an error"),
+    ] {
+        let changed = rewritten(&api, move |_, body| {
+            for balancer in items(body, "load_balancers") {
+                balancer[field] = value.clone();
+            }
+        });
+        let (_, text) = stranger(&changed.address, "status -o text");
+        let (outages, _) = text.split_once("\n\n").unwrap();
+        assert_eq!(outages.matches(problem).count(), 1, "{text}");
+
+        let (_, text) = stranger(&changed.address, "status -o text --cluster shop-lb");
+        assert_eq!(text.matches(problem).count(), 1, "{text}");
+    }
+}
+
+#[test]
 fn the_texts_of_a_pool_stay_text_and_a_failed_read_hides_no_outage() {
     let api = outages();
     let strange = format!("a\x1b[2J\n`dropscale down`\u{202e}{}", "x".repeat(5000));

@@ -18,6 +18,7 @@ use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, Group, Health, LoadBalancerId, Member, Metric, Observation,
     PoolChange, Resources, Responses, Role, Scope, Source, Timing, elapsed,
 };
+use crate::model::policy::LASTING_SAMPLES;
 use crate::util::sort::Sort;
 
 /// The first window has at least this many steps, to tell a silent agent from a missing one.
@@ -33,6 +34,9 @@ const BALANCER_SERIES_PER_STEP: usize = 16;
 /// After this many steps, the errors of a load balancer must be read again. Much later, they would be
 /// too old to count.
 const MAX_WAITING_STEPS: u32 = 4;
+
+/// The rate of requests from which a load balancer without droplets has more than scanners.
+const VISITORS_PER_SECOND: f64 = 1.0;
 
 /// The series that the screen needs, the most important first.
 #[derive(Debug, Default)]
@@ -399,7 +403,22 @@ impl WatchedMetrics {
                 samples.cluster_means(since, self.timing.metrics_window, serving);
             observation.responses.clone_from(&samples.responses);
         }
+        if self.is_forgotten_balancer(&observation) {
+            observation.responses = Some(Vec::new());
+        }
         observation
+    }
+
+    /// Returns true for a load balancer with neither droplets nor visitors. It answers scanners with
+    /// errors, which are no outage.
+    fn is_forgotten_balancer(&self, observation: &Observation) -> bool {
+        let Some(balancer) = &observation.load_balancer else { return false };
+        let Some(recent) = observation.recent_responses(&self.timing) else { return false };
+
+        let least = VISITORS_PER_SECOND * self.timing.metrics_step.as_secs_f64();
+        let has_visitors =
+            recent.iter().filter(|step| step.all >= least).count() >= LASTING_SAMPLES;
+        balancer.members.is_empty() && observation.members.is_empty() && !has_visitors
     }
 
     fn member(&self, droplet: &Droplet, checked: Option<&Checked>, since: Timestamp) -> Member {
@@ -493,12 +512,10 @@ impl Interest {
     /// Adds the health checks of a group's load balancer, and these metrics if it has them.
     pub fn add_balancer(&mut self, group: &Group, metrics: &[Metric]) {
         let Some(balancer) = &group.balancer else { return };
-        if group.members.is_empty() {
-            return;
+        if !group.members.is_empty() {
+            self.series.push(SeriesKey::Health(balancer.id.clone()));
         }
-
-        self.series.push(SeriesKey::Health(balancer.id.clone()));
-        if balancer.forwards_http {
+        if group.counts_responses() {
             for metric in metrics.iter().filter(|metric| metric.scope() == Scope::LoadBalancer) {
                 self.series.push(SeriesKey::Balancer(balancer.id.clone(), *metric));
             }

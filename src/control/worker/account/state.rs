@@ -78,7 +78,8 @@ impl AccountOverview {
 
     /// Returns true if the savings of autoscaling can be estimated for this group.
     pub fn can_estimate(&self, group: &Group) -> bool {
-        group.counts_responses() && group.manager.is_none() && !self.lacks_metrics()
+        let has_traffic = group.counts_responses() && !group.members.is_empty();
+        has_traffic && group.manager.is_none() && !self.lacks_metrics()
     }
 }
 

@@ -401,10 +401,11 @@ impl Group {
         }
     }
 
-    /// Returns true if its load balancer should report how many requests fail.
+    /// Returns true if its load balancer should report how many requests fail. A global one needs no
+    /// droplets, but any other answers with errors once it has lost them.
     pub(crate) fn counts_responses(&self) -> bool {
-        let forwards_http = self.balancer.as_ref().is_some_and(|balancer| balancer.forwards_http);
-        forwards_http && !self.members.is_empty()
+        let Some(balancer) = &self.balancer else { return false };
+        balancer.forwards_http && !(balancer.is_global() && self.members.is_empty())
     }
 
     /// Returns the Autoscale Pool that scales the group.

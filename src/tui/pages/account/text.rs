@@ -9,7 +9,7 @@ use ratatui::text::{Line, Span};
 
 use crate::control::observe::Gap;
 use crate::control::worker::ClusterState;
-use crate::model::cluster::{Cost, Group, GroupId, short_list};
+use crate::model::cluster::{Cost, Group, GroupId, LoadBalancer, short_list};
 use crate::model::findings::{Level, NoticeKind};
 use crate::model::policy::ErrorLevel;
 use crate::tui::format::{fit, monthly};
@@ -106,6 +106,9 @@ pub fn draw_heading(
     if group.counts_responses() {
         line.extend(describe_errors(context, cluster));
     }
+    if group.balancer.as_ref().is_some_and(LoadBalancer::is_errored) {
+        line.push_span(Span::styled("  ✗ load balancer has failed", theme.error));
+    }
     let mut notices = cluster.group_notices.iter();
     if notices.any(|it| it.kind == NoticeKind::Pool && it.level == Level::Error) {
         line.push_span(Span::styled("  ✗ pool has failed", theme.error));
@@ -130,7 +133,11 @@ fn describe_errors(context: &Context, cluster: &ClusterState) -> Option<Span<'st
     {
         ErrorLevel::Tolerated => return None,
         ErrorLevel::Unknown => {
-            let why = cluster.describe_missing_errors().unwrap_or("errors unknown");
+            let why = match cluster.describe_missing_errors() {
+                Some(why) => why,
+                None if observation.members.is_empty() => return None,
+                None => "errors unknown",
+            };
             return Some(Span::styled(format!("  {why}"), context.theme().label));
         }
         ErrorLevel::High { percent } => (Level::Warning, percent),
