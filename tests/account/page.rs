@@ -348,6 +348,10 @@ async fn a_load_balancer_without_droplets_is_an_outage_if_it_has_visitors() {
         .screen
         .expect("\"web-lb\" has no droplets, and 100.0% of its responses are server errors");
     visit.screen.expect("web-lb  ✗ 100.0% errors");
+
+    visit.press(KeyCode::Home);
+    visit.press(KeyCode::Enter);
+    visit.expect("100% of requests fail  The load balancer has no droplets").await;
 }
 
 #[tokio::test(start_paused = true)]
