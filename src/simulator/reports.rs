@@ -61,6 +61,8 @@ enum ResponseForm {
     Rates,
     Missing,
     Counters,
+    /// A rate of zero has no sample.
+    WithoutZeros,
     OtherLabels,
 }
 
@@ -94,6 +96,11 @@ impl ReportsConfig {
                 ResponseForm::Rates => {}
                 ResponseForm::Missing => all.clear(),
                 ResponseForm::Counters => accumulate(all),
+                ResponseForm::WithoutZeros => {
+                    for (_, samples) in all {
+                        samples.retain(|(_, rate)| *rate > 0.0);
+                    }
+                }
                 ResponseForm::OtherLabels => relabel(all),
             },
             LoadBalancerSeries::ResponseTimeP95 if self.times_in_ms => scale(all, 1000.0),

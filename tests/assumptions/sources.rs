@@ -10,13 +10,15 @@ use dropscale::worker::ReleaseError;
 use futures::FutureExt;
 use tokio::time::sleep;
 
-use super::site::{MINUTE, Site, TARGET};
-use crate::sample::sample;
+use super::site::{FORECAST, MINUTE, Site, TARGET};
+use crate::sample::{pairs, sample};
 
+const THRESHOLDS: &str = "scale_up.cpu = 80\nscale_down.cpu = 30";
 const GRADUAL: &str = "reports.health_window = '5m'";
 const IMPATIENT: &str = "reports.clients_leave_after = '10s'";
 /// No failure gets a response, or shows in the response times.
 const SILENT: &str = "reports.clients_leave_after = '0s'";
+const NO_ZEROS: &str = "reports.responses = 'without_zeros'";
 const HANGS: &str = "kind = 'database', work = 0.2, delay = '30s'";
 
 #[tokio::test(start_paused = true)]
@@ -115,6 +117,71 @@ async fn a_stall_removes_no_droplet_however_its_responses_are_reported() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stall_whose_responses_have_no_samples_removes_no_droplet() {
+    let impatient = format!("{TARGET}\nscale_down_after = '2m'");
+    // At these rates, each rule only just keeps three droplets.
+    let rules = [(THRESHOLDS, 95), (FORECAST, 150), (TARGET, 125), (&impatient, 125)];
+    let cases = pairs(pairs(rules, [260, 180, 220]), [false, true]);
+
+    let mut faults = Vec::new();
+    for (((settings, rate), from_s), is_timer) in sample(24, cases) {
+        let differences = format!(
+            "{SILENT}\n{NO_ZEROS}\nworkload.base = {rate}.0\n\
+             workload.troubles = [{{ from = '{from_s}s', failing = 1.0, {HANGS} }}]"
+        );
+        let site = Site::new(&differences, settings);
+        if is_timer {
+            site.run_timer(14).await;
+        } else {
+            site.serve(sleep(MINUTE * 28)).await;
+        }
+        if site.count() < 3 {
+            faults.push(format!("{settings}, {from_s}s, {is_timer}: {:?}", site.scalings()));
+        }
+    }
+    assert!(faults.is_empty(), "{faults:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn responses_that_never_return_only_delay_a_removal() {
+    let stall = format!("workload.troubles = [{{ from = '1m', failing = 1.0, {HANGS} }}]");
+    let site = Site::new(&format!("{SILENT}\n{NO_ZEROS}\n{stall}"), THRESHOLDS);
+    site.serve(sleep(MINUTE * 38)).await;
+    assert!(site.count() < 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn responses_that_are_missing_for_a_harmless_reason_delay_no_removal() {
+    let differences =
+        [("reports.responses_lag = '165s'", 0.3), ("load_balancer.network = true", 0.3), ("", 0.0)];
+    // A forecast would take the sudden night for lost traffic.
+    let mut cases = Vec::from_iter(pairs(differences, [THRESHOLDS, TARGET]));
+    cases.push((differences[0], FORECAST));
+    for ((difference, load_factor), settings) in sample(7, cases) {
+        let usual = first_removal("", settings, 0.3).await;
+        let at = first_removal(&format!("{NO_ZEROS}\n{difference}"), settings, load_factor).await;
+        assert!(at <= usual, "{difference} at {load_factor} with {settings}: {at}, {usual}");
+    }
+}
+
+/// Returns the minutes from a fall of the traffic until the first removal.
+async fn first_removal(differences: &str, settings: &str, load_factor: f64) -> u32 {
+    let site = Site::new(differences, settings);
+    site.world.with(|world| world.set_load_factor(load_factor));
+    let mut minutes = 0;
+    site.serve(async {
+        while site.scalings().is_empty() {
+            assert!(minutes < 30, "{differences} at {load_factor} with {settings}");
+            sleep(MINUTE).await;
+            minutes += 1;
+        }
+    })
+    .await;
+    minutes
+}
+
+#[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn responses_that_are_lost_during_a_stall_keep_its_hold() {
     let site = Site::new(
@@ -136,8 +203,7 @@ async fn an_unknown_source_delays_a_removal_unless_a_target_needs_it() {
     let with_time = "target = { cpu = 60, response_time = 800 }";
     let refusal = "faults = [{ kind = 'error', status = 403, path = \
                    '/v2/monitoring/metrics/load_balancer/ResponseTime' }]";
-    let thresholds = "scale_up.cpu = 80\nscale_down.cpu = 30";
-    for (settings, shrinks) in sample(3, [(TARGET, true), (thresholds, true), (with_time, false)]) {
+    for (settings, shrinks) in sample(3, [(TARGET, true), (THRESHOLDS, true), (with_time, false)]) {
         let site = Site::new(refusal, settings);
         site.pass(20, 0.3).await;
         site.run_timer(3).await;

@@ -281,7 +281,7 @@ impl ClusterController {
         }
     }
 
-    /// Refuses a removal while a source fails, and delays it while one is unknown.
+    /// Refuses a removal while a source fails or may hide a stall, and delays it while one is unknown.
     fn require_sources(
         &self,
         decision: &mut Decision,
@@ -293,7 +293,8 @@ impl ClusterController {
         if decision.action != ScalingAction::Down || follows_limit {
             return;
         }
-        if let Some(problem) = self.observer.failing_source(observation) {
+        let failing = self.observer.failing_source(observation);
+        if let Some(problem) = failing.or(self.observer.suspected_stall(observation, policy)) {
             decision.action = ScalingAction::NoChange;
             decision.blocked_by.push(problem.into());
         } else if let Some(problem) = self.observer.metrics_outage(observation) {

@@ -40,6 +40,7 @@ pub(crate) use rule::forecast::capped_cpu_targets;
 pub use rule::forecast::{FORECAST_RANGE, Forecast, forecast};
 pub use rule::surge::Surge;
 pub use rule::target;
+pub(crate) use rule::unknown_source::has_load_just_fallen;
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
 pub(crate) use warning::{Strain, Warning, WarningKind, Warnings};

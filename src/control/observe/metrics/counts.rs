@@ -12,7 +12,7 @@ use super::unanswered::{self, Shortfall, UsualSteps};
 use crate::model::cluster::{
     FEW_ERRORS, FEW_RESPONSES, LabelledSeries, Responses, Sample, Series, Timing, elapsed, quantile,
 };
-use crate::model::policy::{RESPONSE_STEPS, is_mostly_served};
+use crate::model::policy::{CLEARLY_MORE, RESPONSE_STEPS, is_mostly_served};
 
 /// How many busy steps are needed to judge whether the responses match the requests.
 const LEAST_STEPS: usize = 3;
@@ -107,11 +107,20 @@ impl Counts {
 
     /// Returns true if either count shows recent traffic. Without any, no source has to have samples.
     pub fn has_traffic(&self, now: Timestamp, timing: &Timing) -> bool {
-        let least = TRAFFIC_PER_SECOND * timing.metrics_step.as_secs_f64();
-        [&self.requests, &self.responses].into_iter().any(|counts| {
-            let recent = counts.range(now - timing.longest_sample_delay()..);
-            recent.filter(|(_, count)| **count >= least).count() >= TRAFFIC_STEPS
-        })
+        let since = now - timing.longest_sample_delay();
+        proves_traffic(&self.requests, since, timing)
+            || proves_traffic(&self.responses, since, timing)
+    }
+
+    /// Returns the last step with responses, if the traffic has gone on after it. A single later step
+    /// only counts on a busy site whose requests have not clearly fallen.
+    pub fn responses_missing_since(&self, timing: &Timing) -> Option<Timestamp> {
+        let last_at = self.responses_until()?;
+        let since = last_at + timing.metrics_step / 2;
+        let (_, next) = self.requests.range(since..).next()?;
+        let before = self.requests.get(&last_at).filter(|count| **count >= FEW_RESPONSES);
+        let is_level = before.is_some_and(|before| next * CLEARLY_MORE >= *before);
+        (is_level || proves_traffic(&self.requests, since, timing)).then_some(last_at)
     }
 
     pub fn responses_until(&self) -> Option<Timestamp> {
@@ -233,6 +242,11 @@ impl Counts {
             missing: quantile(pairs.iter().map(|(requests, responses)| requests - responses), 50)?,
         })
     }
+}
+
+fn proves_traffic(counts: &BTreeMap<Timestamp, f64>, since: Timestamp, timing: &Timing) -> bool {
+    let least = TRAFFIC_PER_SECOND * timing.metrics_step.as_secs_f64();
+    counts.range(since..).filter(|(_, count)| **count >= least).count() >= TRAFFIC_STEPS
 }
 
 fn totals<'a>(

@@ -5,6 +5,9 @@ use crate::control::observe::ClusterObserver;
 use crate::control::observe::fetch::job::Span;
 use crate::control::observe::fetch::schedule::{FetchKey, HOUR};
 use crate::model::cluster::{Member, Metric, Observation, Problem, elapsed};
+use crate::model::policy::{Policy, has_load_just_fallen};
+
+const RESPONSES: &str = "the load balancer (responses)";
 
 impl ClusterObserver {
     pub(super) fn unknown_sources(&self, observation: &Observation) -> Vec<Problem> {
@@ -14,12 +17,22 @@ impl ClusterObserver {
             ("the droplets (CPU)", self.samples.cpu_defect),
             ("the load balancer (health checks)", self.health_defect(observation)),
             ("the load balancer (requests)", silence(Metric::Requests)),
-            (
-                "the load balancer (responses)",
-                silence(Metric::Errors).or(self.samples.counts.defect()),
-            ),
+            (RESPONSES, silence(Metric::Errors).or(self.samples.counts.defect())),
         ];
         defects.into_iter().filter_map(|(source, defect)| Some(defect?.problem(source))).collect()
+    }
+
+    /// Returns the responses as an unknown source if every request may hang. They may also just be
+    /// late, so this only holds back removals, and is not reported as an outage.
+    pub(crate) fn suspected_stall(
+        &self,
+        observation: &Observation,
+        policy: &Policy,
+    ) -> Option<Problem> {
+        let last_response_at = self.samples.counts.responses_missing_since(&self.spec.timing)?;
+        let is_suspected = observation.load_balancer.as_ref()?.forwards_http
+            && has_load_just_fallen(last_response_at, observation, policy);
+        is_suspected.then(|| Defect::NoSamples.problem(RESPONSES))
     }
 
     fn health_defect(&self, observation: &Observation) -> Option<Defect> {

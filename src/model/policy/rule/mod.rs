@@ -23,4 +23,4 @@ mod request_cost;
 pub(super) mod stepwise;
 pub(super) mod surge;
 pub mod target;
-mod unknown_source;
+pub(super) mod unknown_source;

@@ -4,8 +4,14 @@
 
 use std::time::Duration;
 
-use crate::model::cluster::{ClusterSpec, Observation, Problem, elapsed, format_duration};
-use crate::model::policy::{Decision, LoadDiagnosis, Policy, Reason, ScalingAction, decide_after};
+use jiff::Timestamp;
+
+use crate::model::cluster::{
+    ClusterSpec, LoadSample, Observation, Problem, elapsed, format_duration,
+};
+use crate::model::policy::{
+    CLEARLY_MORE, Decision, LoadDiagnosis, Policy, Reason, ScalingAction, decide_after,
+};
 
 /// How long the load must stay low before a removal while a source is unknown.
 const HOLD: Duration = Duration::from_secs(30 * 60);
@@ -38,6 +44,23 @@ impl Decision {
         self.action = ScalingAction::NoChange;
         self.blocked_by.push(source.into());
     }
+}
+
+/// Returns true if the load has clearly fallen since a moment within the time of the hold.
+pub(crate) fn has_load_just_fallen(
+    since: Timestamp,
+    observation: &Observation,
+    policy: &Policy,
+) -> bool {
+    let history = &observation.history;
+    let earlier = &history[..history.partition_point(|sample| sample.at <= since)];
+    let has_fallen = |metric| {
+        let newest = |samples: &[LoadSample]| {
+            samples.iter().rev().find_map(|sample| Some(sample.values.get(&metric)?.value))
+        };
+        newest(earlier).zip(newest(history)).is_some_and(|(then, now)| now * CLEARLY_MORE < then)
+    };
+    elapsed(since, observation.at) < policy.paced(HOLD) && policy.metrics().any(has_fallen)
 }
 
 fn has_stayed_calm(period: Duration, observation: &Observation, policy: &Policy) -> bool {
