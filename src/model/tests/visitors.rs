@@ -474,6 +474,13 @@ fn a_full_cpu_only_excuses_an_addition_if_the_requests_have_grown_with_it() {
 }
 
 #[test]
+fn droplets_that_are_too_few_to_end_the_queues_of_a_rush_are_not_called_useless() {
+    let story = Story::new(6).fine(30, 300.0).overloaded(4, 840.0, 0.0);
+    let story = story.scaled_to(9, Motive::TrialForVisitors).overloaded(6, 840.0, 0.0);
+    assert!(story.says("the CPU was still overloaded") && !story.says("did not help"));
+}
+
+#[test]
 fn an_addition_for_visitors_quotes_no_metric_that_is_within_its_target() {
     let story = known_good().overloaded(1, 186.0, 36.0 / 186.0);
     assert_eq!(story.decision().why(), "more is needed than the targets ask for");

@@ -122,11 +122,14 @@ impl<'a> Addition<'a> {
     /// that more would be useless. An overloaded CPU alone is no proof: if it stays full although each
     /// droplet gets clearly fewer requests, the application may burn it while it waits.
     pub fn was_outgrown(&self, timeline: &Timeline<'_>) -> bool {
-        let has_fewer_requests = |step: &TrafficStep| {
-            let loads = self.before.load().zip(step.load());
-            loads.is_some_and(|(before, after)| after * CLEARLY_MORE < before)
+        let good_load = timeline.known_good_load(self.trouble.first, None);
+        let should_be_better = |step: &TrafficStep| {
+            let Some((before, load)) = self.before.load().zip(step.load()) else { return false };
+            // In a rush without errors, responses stay as slow until the queues are gone.
+            let is_rush = !step.is_failing() && good_load.is_none_or(|good| load > good);
+            load * CLEARLY_MORE < before && !is_rush
         };
-        timeline.is_cpu_overloaded_in(self.after) && !self.after.iter().all(has_fewer_requests)
+        timeline.is_cpu_overloaded_in(self.after) && !self.after.iter().all(should_be_better)
     }
 
     /// Returns true if a later step shows the same trouble as without these droplets: as many
