@@ -156,7 +156,7 @@ async fn responses_that_are_missing_for_a_harmless_reason_delay_no_removal() {
     let differences =
         [("reports.responses_lag = '165s'", 0.3), ("load_balancer.network = true", 0.3), ("", 0.0)];
     // A forecast would take the sudden night for lost traffic.
-    let mut cases = Vec::from_iter(pairs(differences, [THRESHOLDS, TARGET]));
+    let mut cases: Vec<_> = pairs(differences, [THRESHOLDS, TARGET]).collect();
     cases.push((differences[0], FORECAST));
     for ((difference, load_factor), settings) in sample(7, cases) {
         let usual = first_removal("", settings, 0.3).await;

@@ -372,7 +372,7 @@ fn three_droplets(minutes: u32) -> Day {
 
 #[test]
 fn errors_that_come_in_waves_send_an_alarm() {
-    for (length, period) in sample(3, [(4, 10), (4, 6), (4, 20), (2, 8)]) {
+    for (length, period) in sample(4, [(4, 10), (4, 6), (4, 20), (2, 8)]) {
         let mut record = Record::of(with_waves(three_droplets(40), 0.8, 4, length, period));
         let first = record.messages_about(ERRORS).next();
         assert!(first.is_some_and(|it| it.text.contains("in waves")), "{}", record.describe(&[]));
