@@ -169,6 +169,7 @@ impl ClusterState {
             detail: state.detail,
             next_refresh: state.next_refresh,
             evaluation: None,
+            topics: Arc::default(),
             group_assessment: None,
             group_notices: Arc::default(),
             being_replaced: None,

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::symptom::{Sighting, Symptom};
-use crate::control::worker::Witness;
+use crate::control::worker::{Topic, Witness};
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::FetchedFinalLogs;
@@ -209,6 +209,9 @@ pub struct RecordedEvent {
     /// Whether the process made a step of a release itself or only saw it, as both may report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<Witness>,
+    /// Unknown before 0.12.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) topic: Option<Topic>,
 }
 
 impl RecordedEvent {
@@ -222,6 +225,7 @@ impl RecordedEvent {
             ended: None,
             symptom: None,
             witness: None,
+            topic: None,
         }
     }
 }

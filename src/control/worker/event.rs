@@ -12,7 +12,7 @@ use super::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, OperationKind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{DropletId, Role, Sample, ScalingRecord, elapsed, format_duration};
-use crate::model::findings::{Level, Notice};
+use crate::model::findings::{Finding, FindingKind, Level, Notice};
 use crate::model::policy::{Decision, Refusal};
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
@@ -41,6 +41,7 @@ pub struct Event {
 pub(super) struct NewEvent {
     pub kind: EventKind,
     pub logged_text: String,
+    pub topic: Option<Topic>,
 }
 
 impl NewEvent {
@@ -50,13 +51,14 @@ impl NewEvent {
         Self {
             kind: EventKind::Finding { level, droplet, text: problem.text_without_advice() },
             logged_text: problem.lasting_text(),
+            topic: problem.findings.first().and_then(Topic::of),
         }
     }
 }
 
 impl From<EventKind> for NewEvent {
     fn from(kind: EventKind) -> Self {
-        Self { logged_text: kind.text(), kind }
+        Self { logged_text: kind.text(), kind, topic: None }
     }
 }
 
@@ -156,6 +158,30 @@ pub enum Witness {
     Actor,
     /// The process has seen a change that such a step would explain.
     Observer,
+}
+
+/// What an event is about, if a step of a recorded incident can state the same fact at another time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Topic {
+    /// The start or the end of server errors.
+    Errors,
+    ReleaseStart,
+    /// A step of a release has failed, which is how a rejection is reported.
+    ReleaseFailure,
+    /// A topic that a later version of dropscale has recorded.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Topic {
+    pub(super) fn of(finding: &Finding) -> Option<Self> {
+        match finding.kind {
+            FindingKind::ServerErrors { .. } => Some(Self::Errors),
+            FindingKind::Releasing { .. } => Some(Self::ReleaseStart),
+            _ => None,
+        }
+    }
 }
 
 impl EventKind {
@@ -476,6 +502,17 @@ impl ClusterState {
         }
     }
 
+    pub(crate) fn topic(&self, event: &Event) -> Option<Topic> {
+        let EventKind::OperationEnded { kind, outcome, .. } = &event.kind else {
+            return self.topics.get(&event.id).copied();
+        };
+        match outcome {
+            Outcome::Done(_) if kind.id() == Kind::Deploy => Some(Topic::ReleaseStart),
+            Outcome::Failed(_) if kind.id().is_release_step() => Some(Topic::ReleaseFailure),
+            _ => None,
+        }
+    }
+
     /// Returns true if a scaling record explains a change in the number of serving droplets.
     fn is_recorded(&self, change: &Event) -> bool {
         let EventKind::ServingChanged { from, to } = change.kind else { return false };
@@ -521,11 +558,19 @@ fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
 
 /// Adds an event to a cluster, and logs it. If it repeats the last one, only the count rises.
 pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into<NewEvent>) {
-    let NewEvent { kind, logged_text } = event.into();
+    let NewEvent { kind, logged_text, topic } = event.into();
     if cluster.events.last().is_none_or(|last| last.kind != kind) {
         kind.log(&cluster.spec.name, &logged_text);
     }
     add(&mut cluster.events, at, kind);
+
+    if let Some(topic) = topic
+        && let (Some(oldest), Some(newest)) = (cluster.events.first(), cluster.events.last())
+    {
+        let topics = Arc::make_mut(&mut cluster.topics);
+        topics.retain(|id, _| *id >= oldest.id);
+        topics.insert(newest.id, topic);
+    }
 }
 
 fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind) {

@@ -45,6 +45,7 @@ pub use driver::reboots::RebootSeries;
 pub use driver::replacement::Replacement;
 pub(crate) use driver::{Driver, DriverError, cancelled_by};
 pub(crate) use evaluation::{Decided, Evaluation};
+pub(crate) use event::Topic;
 pub use event::{Event, EventKind, Witness};
 pub(crate) use expected::ExpectedCluster;
 pub use outage::{Outage, Retry};

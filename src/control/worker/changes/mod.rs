@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use notices::ReportedNotices;
 
 use super::event::NewEvent;
-use super::{Evaluation, EventKind};
+use super::{Evaluation, EventKind, Topic};
 use crate::control::next::Situation;
 use crate::io::cloud::{Usage, WrongClock};
 use crate::model::cluster::{
@@ -289,7 +289,8 @@ impl Changes {
                 self.were_errors_unanswered = problems.are_errors_unanswered();
             }
             if problem.findings.iter().any(is_release) {
-                events.push(EventKind::done_elsewhere(None, problem.what).into());
+                let event = NewEvent::from(EventKind::done_elsewhere(None, problem.what));
+                events.push(NewEvent { topic: Some(Topic::ReleaseStart), ..event });
             } else {
                 events.push(NewEvent::of_problem(&problem));
             }
@@ -339,7 +340,11 @@ impl Changes {
         let mut events = Vec::new();
         for group in group_findings(resolved) {
             let text = group.describe_end(self.were_errors_unanswered);
-            events.push(EventKind::FindingResolved { droplet: group.only_droplet(), text }.into());
+            let kind = EventKind::FindingResolved { droplet: group.only_droplet(), text };
+            events.push(NewEvent {
+                topic: group.findings().first().copied().and_then(Topic::of),
+                ..kind.into()
+            });
         }
         for group in group_findings(gone) {
             events.push(NewEvent::from(EventKind::Finding {

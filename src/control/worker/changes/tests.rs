@@ -46,7 +46,7 @@ fn compare(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
 #[test]
 fn only_the_log_has_the_advice_for_a_problem() {
     let events = problems(&mut Changes::default(), &observation(1..=1, DropletStatus::Off));
-    let [NewEvent { kind, logged_text }] = &events[..] else { panic!("{events:?}") };
+    let [NewEvent { kind, logged_text, .. }] = &events[..] else { panic!("{events:?}") };
 
     assert!(kind.text().starts_with("web001 is off"), "{kind:?}");
     assert!(logged_text.starts_with(&format!("{}: power it on", kind.text())), "{logged_text}");
