@@ -3,7 +3,8 @@
 //!
 //! `episode` and `harm` find the single problems, and this file groups them. `response` and `rise`
 //! find what changed meanwhile, and `coverage` what was not measured. `phrase`, `title`, `headline`
-//! and `steps` put that into words, and `calm` describes a recording without incidents.
+//! and `steps` put that into words, `retold` finds the events that say the same, and `calm` describes
+//! a recording without incidents.
 
 mod calm;
 mod coverage;
@@ -12,11 +13,12 @@ mod harm;
 mod headline;
 mod phrase;
 mod response;
+mod retold;
 mod rise;
 mod steps;
 mod title;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
@@ -25,9 +27,11 @@ use self::coverage::Coverage;
 use self::episode::{Ending, Episode, EpisodeKind, find_episodes};
 use self::headline::Story;
 use self::response::{Operations, Response};
+use self::retold::Retold;
 use self::title::Title;
 use super::entry::{RecordedEvent, RecordedRelease, ReleaseResult, time};
 use super::{Lane, Playback, RecordedPeriod};
+use crate::control::worker::Event;
 use crate::model::cluster::{DropletId, Metric, Sample, median};
 use crate::model::findings::Level;
 use crate::model::policy::Policy;
@@ -72,9 +76,7 @@ pub struct Incident {
     pub added: usize,
     pub taken_out: usize,
     pub removed: usize,
-    /// The moments at which a symptom came or went, each with its droplet.
-    changes: BTreeSet<(i64, Option<u64>)>,
-    tolerance_s: i64,
+    retold: Retold,
     /// The highest share of errors that the title names.
     error_percent: Option<f64>,
 }
@@ -93,13 +95,9 @@ impl Incident {
         format!("{}. {}", self.title, self.story).trim_end().to_owned()
     }
 
-    /// Returns true if a finding of this moment only repeats one of the steps.
-    pub fn tells_of(&self, at: Timestamp, droplet: Option<DropletId>) -> bool {
-        let at = at.as_second();
-        let id = droplet.map(|id| id.0);
-        let mut near =
-            self.changes.range((at - self.tolerance_s, None)..(at + self.tolerance_s + 1, None));
-        near.any(|(_, other)| id.is_none() || id == *other)
+    /// Returns true if an event only repeats one of the steps.
+    pub(crate) fn tells_of(&self, event: &Event) -> bool {
+        self.retold.contains(event)
     }
 }
 
@@ -176,6 +174,11 @@ struct RecordedFacts<'a> {
 impl RecordedFacts<'_> {
     fn join_s(&self) -> i64 {
         JOIN_STEPS * self.step_s
+    }
+
+    /// Returns the period in which a process reports what has started at a moment.
+    fn time_to_report(&self, at: i64) -> [i64; 2] {
+        [at - self.step_s, at + self.join_s()]
     }
 
     fn name(&self, id: u64) -> String {
@@ -290,12 +293,6 @@ fn describe(story: &Story) -> Incident {
     let steps = steps::steps(facts, group, [start, group.end + facts.join_s()]);
     let end = last_response_at(story, &steps);
 
-    let mut changes: BTreeSet<_> = response.deletions().collect();
-    for symptom in group.symptoms() {
-        changes.insert((symptom.start, symptom.droplet));
-        changes.insert((symptom.end, symptom.droplet));
-    }
-
     let at = time(group.first.start);
     let is_ongoing = group.problems(facts.step_s).any(|problem| problem.ending == Ending::Ongoing);
     Incident {
@@ -313,8 +310,7 @@ fn describe(story: &Story) -> Incident {
         added: response.added.len(),
         taken_out: response::count_taken_out(facts, [start, end]),
         removed: response.count_deleted_since(start),
-        changes,
-        tolerance_s: (facts.step_s / 8).max(1),
+        retold: Retold::new(story, start),
     }
 }
 

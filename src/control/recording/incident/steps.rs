@@ -1,4 +1,5 @@
-//! The steps of an incident, a few words each.
+//! The steps of an incident, a few words each. A step is left out if the event of the process that
+//! acted says more. `retold` finds the events that a step replaces.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use super::episode::{Ending, Episode, EpisodeKind};
 use super::phrase::{self, percent};
 use super::{Group, IncidentStep, RecordedFacts};
 use crate::control::recording::entry::{LaneState, ReleaseResult, time};
-use crate::control::scaling::Kind;
+use crate::control::worker::{Topic, Witness};
 use crate::model::cluster::{DropletId, Metric};
 use crate::model::findings::Level;
 use crate::util::sort::Sort;
@@ -77,7 +78,11 @@ fn end_of_harm_or_release(facts: &RecordedFacts, episode: &Episode) -> Option<In
             (Level::Done, "Responses were faster again".to_owned())
         }
         EpisodeKind::Release(release) if release.result == ReleaseResult::Rejected => {
-            if has_recorded_verdict(facts, episode) {
+            if is_reported(
+                facts,
+                Topic::ReleaseFailure,
+                [episode.start, episode.end + facts.step_s],
+            ) {
                 return None;
             }
             (Level::Error, format!("{} was rejected", release.version))
@@ -87,13 +92,11 @@ fn end_of_harm_or_release(facts: &RecordedFacts, episode: &Episode) -> Option<In
     Some(step(episode.end, level, &[], &text))
 }
 
-/// Returns true if a recording process has rejected the release itself. Its event says more.
-fn has_recorded_verdict(facts: &RecordedFacts, release: &Episode) -> bool {
+/// Returns true if a process has reported its own step of a release within a period.
+fn is_reported(facts: &RecordedFacts, topic: Topic, [from, to]: [i64; 2]) -> bool {
     facts.events.iter().any(|event| {
-        let is_step =
-            event.ended.as_ref().is_some_and(|(key, _)| Kind::from_key(key).is_release_step());
-        let is_during_release = (release.start..=release.end + facts.step_s).contains(&event.at);
-        is_step && event.level == Level::Error && is_during_release
+        let is_of_actor = event.witness != Some(Witness::Observer);
+        event.topic == Some(topic) && is_of_actor && (from..=to).contains(&event.at)
     })
 }
 
@@ -102,6 +105,9 @@ fn common_start(facts: &RecordedFacts, episodes: &[&Episode]) -> Option<Incident
     let first = episodes.first()?;
     let what = phrase::what_happened(facts, episodes)?;
     let level = if matches!(first.kind, EpisodeKind::Release(_)) {
+        if is_reported(facts, Topic::ReleaseStart, facts.time_to_report(first.start)) {
+            return None;
+        }
         Level::Info
     } else if first.is_problem(facts.step_s) && !first.is_limit() {
         Level::Error
@@ -130,7 +136,7 @@ fn recoveries(facts: &RecordedFacts, episodes: &[&Episode]) -> Vec<IncidentStep>
 
 /// Returns when a failed droplet served again. Its failure also ends if it only leaves the load
 /// balancer.
-fn recovered_at(facts: &RecordedFacts, episode: &Episode) -> Option<i64> {
+pub fn recovered_at(facts: &RecordedFacts, episode: &Episode) -> Option<i64> {
     if !episode.is_failed_droplet() {
         return None;
     }

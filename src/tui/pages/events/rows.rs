@@ -4,7 +4,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
@@ -178,14 +177,23 @@ pub fn join_operations(events: impl IntoIterator<Item = Event>) -> Vec<EventRow>
 }
 
 /// Puts the rows of each incident below its heading. Its steps replace the findings that say the
-/// same in more words.
+/// same.
 pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
     let mut all = Vec::with_capacity(rows.len());
     for row in rows {
-        let place = match incident_at(row.event.at, incidents) {
-            Some(index) if is_replaced_by_step(&row.event, &incidents[index]) => continue,
-            Some(index) => Place::Within(index),
-            None => Place::Alone,
+        let second = row.event.at.as_second();
+        let started = incidents.partition_point(|it| it.period[0].as_second() <= second);
+        // A finding can come after the end of its incident, and even within the next one.
+        let mut recent = incidents[..started].iter().rev().take(2);
+        if !is_of_final_logs(&row.event) && recent.any(|it| it.tells_of(&row.event)) {
+            continue;
+        }
+
+        let place = match incidents[..started].last() {
+            Some(latest) if second <= latest.period[1].as_second() + 1 => {
+                Place::Within(started - 1)
+            }
+            _ => Place::Alone,
         };
         all.push(EventRow { place, ..row });
     }
@@ -203,23 +211,4 @@ pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
         Reverse((block_time.as_second(), row.incident(), is_heading, row.event.at.as_second()))
     });
     all
-}
-
-/// Returns the index of the incident that was going on at a time.
-fn incident_at(at: Timestamp, incidents: &[Incident]) -> Option<usize> {
-    let second = at.as_second();
-    let started = incidents.partition_point(|incident| incident.period[0].as_second() <= second);
-    let latest = started.checked_sub(1)?;
-    let [_, end] = incidents[latest].period;
-    (second <= end.as_second() + 1).then_some(latest)
-}
-
-fn is_replaced_by_step(event: &Event, incident: &Incident) -> bool {
-    let is_finding = matches!(
-        event.kind,
-        EventKind::Finding { .. }
-            | EventKind::FindingResolved { .. }
-            | EventKind::Recommendation { .. }
-    );
-    is_finding && !is_of_final_logs(event) && incident.tells_of(event.at, event.kind.droplet())
 }

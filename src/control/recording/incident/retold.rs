@@ -1,0 +1,91 @@
+//! The events that only repeat a step of an incident.
+
+use std::collections::BTreeSet;
+
+use super::episode::{Ending, Episode, EpisodeKind};
+use super::steps::recovered_at;
+use super::{RecordedFacts, Story};
+use crate::control::recording::Symptom;
+use crate::control::worker::{Event, EventKind, Topic, Witness};
+use crate::model::cluster::Metric;
+use crate::model::findings::Level;
+
+/// The moments at which the steps of an incident tell what a finding has reported.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Retold {
+    /// The starts of problems and the deletions of suspects, each with its droplet.
+    bad_news: BTreeSet<(i64, Option<u64>)>,
+    good_news: BTreeSet<(i64, Option<u64>)>,
+    tolerance_s: i64,
+}
+
+impl Retold {
+    /// `start` is the time of the incident's first step.
+    pub fn new(story: &Story, start: i64) -> Self {
+        let Story { facts, group, response, .. } = *story;
+        let mut retold = Self {
+            bad_news: response.deletions().collect(),
+            good_news: BTreeSet::new(),
+            tolerance_s: (facts.step_s / 8).max(1),
+        };
+        for episode in &group.episodes {
+            if episode.symptom().is_some() {
+                retold.add_symptom(facts, episode);
+            } else if episode.start >= start {
+                retold.add_reports(facts, episode);
+            }
+        }
+        retold
+    }
+
+    /// The refresh that records a symptom also reports it.
+    fn add_symptom(&mut self, facts: &RecordedFacts, episode: &Episode) {
+        self.bad_news.insert((episode.start, episode.droplet));
+        if let Some(at) = recovered_at(facts, episode) {
+            self.good_news.insert((at, episode.droplet));
+        }
+        // The events of versions before 0.12.0 have no topic.
+        if episode.symptom() == Some(&Symptom::ErrorWarning) && episode.ending == Ending::Seen {
+            self.good_news.insert((episode.end, None));
+        }
+    }
+
+    /// Errors, and the release of another process, are reported some time after they start.
+    fn add_reports(&mut self, facts: &RecordedFacts, episode: &Episode) {
+        let (topic, [from, to]) = match episode.kind {
+            EpisodeKind::Harm { metric: Metric::Errors, .. } => {
+                (Topic::Errors, [episode.start, episode.end + facts.join_s()])
+            }
+            EpisodeKind::Release(_) => (Topic::ReleaseStart, facts.time_to_report(episode.start)),
+            _ => return,
+        };
+
+        for (_, event) in &facts.recording.events {
+            let is_of_episode = event.topic == Some(topic) && (from..=to).contains(&event.at);
+            if !is_of_episode || event.witness == Some(Witness::Actor) {
+                continue;
+            }
+            if event.level != Level::Done {
+                self.bad_news.insert((event.at, None));
+            } else if episode.ending == Ending::Seen {
+                self.good_news.insert((event.at, None));
+            }
+        }
+    }
+
+    pub fn contains(&self, event: &Event) -> bool {
+        let is_finding = matches!(
+            event.kind,
+            EventKind::Finding { .. }
+                | EventKind::FindingResolved { .. }
+                | EventKind::Recommendation { .. }
+        );
+        let news = if event.level() == Level::Done { &self.good_news } else { &self.bad_news };
+        let at = event.at.as_second();
+        let mut near = news.range((at - self.tolerance_s, None)..(at + self.tolerance_s + 1, None));
+
+        // An event without a droplet can be about several.
+        let id = event.kind.droplet().map(|id| id.0);
+        is_finding && near.any(|(_, other)| id.is_none() || id == *other)
+    }
+}
