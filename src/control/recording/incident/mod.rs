@@ -126,13 +126,9 @@ pub fn find_incidents(
     for group in &group_episodes(&episodes, &facts) {
         let title = Title::new(&facts, group);
         let response = Response::new(&facts, &operations, group, title.period);
-        incidents.push(describe(&Story {
-            facts: &facts,
-            episodes: &episodes,
-            group,
-            title: &title,
-            response: &response,
-        }));
+        let story =
+            Story { facts: &facts, episodes: &episodes, group, title: &title, response: &response };
+        incidents.push(describe(&story, incidents.last()));
     }
     incidents
 }
@@ -196,6 +192,8 @@ struct Group<'a> {
     episodes: Vec<&'a Episode>,
     /// The end of the last problem, unless that lasted very long.
     end: i64,
+    /// The `end` of the previous incident.
+    previous_end: i64,
 }
 
 impl Group<'_> {
@@ -212,7 +210,7 @@ impl Group<'_> {
 
     /// Returns the start of the first problem, or of an episode shortly before it.
     fn first_sign_at(&self, step_s: i64) -> i64 {
-        let earliest = self.first.start - ANOMALY_STEPS * step_s;
+        let earliest = (self.first.start - ANOMALY_STEPS * step_s).max(self.previous_end + 1);
         let mut starts = self.episodes.iter().map(|episode| episode.start);
         starts.find(|start| *start >= earliest).unwrap_or(self.first.start)
     }
@@ -248,10 +246,12 @@ fn group_episodes<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Gro
 }
 
 /// Returns a group for each series of problems that are close in time, still without its episodes.
+/// A release starts a new series if the visitors were fine again by then.
 fn group_problems<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Group<'a>> {
     let long_s = LONG_STEPS * facts.step_s;
     let mut groups = Vec::<Group>::new();
     let mut last_end_by_droplet = BTreeMap::<u64, i64>::new();
+    let mut harm_end = None;
 
     for problem in episodes.iter().filter(|episode| episode.is_problem(facts.step_s)) {
         // Only errors keep an incident open for however long they last.
@@ -264,15 +264,37 @@ fn group_problems<'a>(episodes: &'a [Episode], facts: &RecordedFacts) -> Vec<Gro
             last_end_by_droplet.insert(id, end);
         }
 
-        if let Some(group) = groups.last_mut()
-            && (is_recurring || problem.start <= group.end + facts.join_s())
-        {
-            group.end = group.end.max(end);
-        } else {
-            groups.push(Group { first: problem, episodes: Vec::new(), end });
+        let mut is_new = true;
+        if let Some(group) = groups.last_mut() {
+            let calm_since = harm_end.unwrap_or(group.end).max(group.first.start + 1);
+            if let Some(release_at) = first_release_within([calm_since, problem.start], facts) {
+                group.end = group.end.min(release_at - 1);
+            } else if is_recurring || problem.start <= group.end + facts.join_s() {
+                group.end = group.end.max(end);
+                is_new = false;
+            }
+        }
+        if is_new {
+            let previous_end = groups.last().map_or(0, |previous| previous.end);
+            groups.push(Group { first: problem, episodes: Vec::new(), end, previous_end });
+            harm_end = None;
+        }
+
+        if matches!(problem.kind, EpisodeKind::Harm { .. }) {
+            // Harm whose end was not seen may still go on.
+            let is_over = problem.ending == Ending::Seen;
+            let end = if is_over { problem.end } else { problem.end + facts.join_s() };
+            harm_end = harm_end.max(Some(end));
         }
     }
     groups
+}
+
+/// Returns the start of the first release within a period. A rollback is a response, and no release.
+fn first_release_within([from, to]: [i64; 2], facts: &RecordedFacts) -> Option<i64> {
+    let later = facts.recording.releases.range(from..).map(|(_, release)| release);
+    let mut within = later.take_while(|release| release.at <= to);
+    Some(within.find(|release| release.result != ReleaseResult::RolledBack)?.at)
 }
 
 /// Returns for how long after its end an episode is mentioned with an incident.
@@ -287,10 +309,11 @@ fn relevance_steps(episode: &Episode) -> i64 {
     }
 }
 
-fn describe(story: &Story) -> Incident {
+fn describe(story: &Story, previous: Option<&Incident>) -> Incident {
     let Story { facts, group, title, response, .. } = *story;
     let start = group.first_sign_at(facts.step_s);
-    let steps = steps::steps(facts, group, [start, group.end + facts.join_s()]);
+    let mut steps = steps::steps(facts, group, [start, group.end + facts.join_s()]);
+    steps.retain(|step| previous.is_none_or(|previous| !previous.steps.contains(step)));
     let end = last_response_at(story, &steps);
 
     let at = time(group.first.start);
