@@ -1,7 +1,7 @@
 //! The story below a title: what stood out before and after, what dropscale did, and what is
 //! unknown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::coverage::LAG_STEPS;
 use super::episode::{Episode, EpisodeKind};
@@ -69,8 +69,11 @@ impl Story<'_> {
         let [start, end] = self.title.period;
         let end_so_far = end.min(self.facts.now).max(start);
         let unrecorded_s = self.facts.playback.unrecorded_s([start, end_so_far]);
-        let (early_departures, mut late_departures): (Vec<&Departure>, Vec<&Departure>) =
+        let (mut early_departures, mut late_departures): (Vec<&Departure>, Vec<&Departure>) =
             self.response.departures.iter().partition(|departure| self.came_first(departure));
+        if self.has_known_cause() {
+            early_departures.retain(|departure| !self.is_bystander(departure));
+        }
 
         let clauses = self.clauses(&early_departures);
         let mut sentences = in_order(&clauses);
@@ -123,6 +126,37 @@ impl Story<'_> {
     fn came_first(&self, departure: &Departure) -> bool {
         let is_suspect = self.response.suspects.contains(&departure.lane.droplet.id);
         !is_suspect && departure.at < self.title.first.start + self.facts.step_s
+    }
+
+    /// Returns true if something explains the incident that too few droplets would not cause.
+    fn has_known_cause(&self) -> bool {
+        let mut unhealthy = BTreeSet::new();
+        for episode in &self.group.episodes {
+            let order = self.order(episode.start, episode.is_start_seen, Arrival::of(episode));
+            match episode.symptom() {
+                // A stall takes several samples to diagnose.
+                Some(Symptom::Stall) => return true,
+                Some(Symptom::Unhealthy) if order != Order::After => {
+                    unhealthy.insert(episode.droplet);
+                }
+                Some(Symptom::Off | Symptom::Runaway { .. }) if order != Order::After => {
+                    return true;
+                }
+                _ => {}
+            }
+        }
+
+        // An overload makes several droplets fail their check.
+        unhealthy.len() == 1
+            || self.group.rejected_releases().next().is_some()
+            || !self.taken_out_at_end().is_empty()
+    }
+
+    /// Returns true for an earlier removal, and for a droplet that left during the previous incident.
+    fn is_bystander(&self, departure: &Departure) -> bool {
+        let is_earlier_removal =
+            departure.fate == Fate::Removed && departure.at < self.title.first.start;
+        is_earlier_removal || departure.at <= self.group.previous_end + self.facts.step_s
     }
 
     /// Compares a moment with the start of what the title is about.
