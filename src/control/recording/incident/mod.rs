@@ -76,6 +76,8 @@ pub struct Incident {
     pub added: usize,
     pub taken_out: usize,
     pub removed: usize,
+    /// What the list of events adds to the title.
+    outcome: Option<String>,
     retold: Retold,
     /// The highest share of errors that the title names.
     error_percent: Option<f64>,
@@ -93,6 +95,14 @@ impl Incident {
     /// Returns the title and the story. They quote no log line, since those can contain secrets.
     pub fn headline(&self) -> String {
         format!("{}. {}", self.title, self.story).trim_end().to_owned()
+    }
+
+    /// Returns the title, with a rejected release or else the changes of the droplets.
+    pub(crate) fn summary(&self) -> String {
+        match &self.outcome {
+            Some(outcome) => format!("{} ({outcome})", self.title),
+            None => self.title.clone(),
+        }
     }
 
     /// Returns true if an event only repeats one of the steps.
@@ -318,6 +328,9 @@ fn describe(story: &Story, previous: Option<&Incident>) -> Incident {
 
     let at = time(group.first.start);
     let is_ongoing = group.problems(facts.step_s).any(|problem| problem.ending == Ending::Ongoing);
+    let added = response.added.len();
+    let taken_out = response::count_taken_out(facts, [start, end]);
+    let removed = response.count_deleted_since(start);
     Incident {
         period: [start, end].map(time),
         at,
@@ -330,9 +343,10 @@ fn describe(story: &Story, previous: Option<&Incident>) -> Incident {
         droplets: response.suspects.iter().copied().map(DropletId).collect(),
         steps,
         is_ongoing,
-        added: response.added.len(),
-        taken_out: response::count_taken_out(facts, [start, end]),
-        removed: response.count_deleted_since(start),
+        added,
+        taken_out,
+        removed,
+        outcome: title.outcome(group, [added, taken_out, removed]),
         retold: Retold::new(story, start),
     }
 }

@@ -5,13 +5,12 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use crate::control::recording::{FinalLogs, Incident, RecordedEvent};
+use crate::control::recording::{FinalLogs, Incident, IncidentStep, RecordedEvent};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::{Event, EventKind, Witness};
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::tui::view::Context;
-use crate::util::amount::plural;
 use crate::util::sort::Sort;
 
 /// A change in the number of droplets belongs to an operation that has started this long before.
@@ -101,45 +100,16 @@ pub fn is_of_final_logs(event: &Event) -> bool {
 pub fn heading(incident: &Incident) -> Event {
     let level = incident.level;
     let droplet = incident.droplets.first().copied();
-    let changes = [
-        (incident.added, "added"),
-        (incident.taken_out, "taken out"),
-        (incident.removed, "removed"),
-    ];
-    let mut parts = Vec::new();
-    for (count, what) in changes.into_iter().filter(|(count, _)| *count > 0) {
-        let count = if parts.is_empty() { plural(count, "droplet") } else { count.to_string() };
-        parts.push(format!("{count} {what}"));
-    }
-
-    let mut text = incident.title.clone();
-    if !parts.is_empty() {
-        text = format!("{text} ({})", parts.join(", "));
-    }
-    Event {
-        id: id(HEADING, incident.at, 0),
-        at: incident.at,
-        kind: EventKind::Finding { level, droplet, text },
-        count: 1,
-    }
+    let kind = EventKind::Finding { level, droplet, text: incident.summary() };
+    Event { id: id(HEADING, incident.at, 0), at: incident.at, kind, count: 1 }
 }
 
 /// Returns the steps of an incident as events, the newest first.
 pub fn steps(incident: &Incident) -> Vec<Event> {
-    let steps = incident.steps.iter();
-    assign_ids(
-        STEP,
-        steps.map(|step| {
-            (
-                step.at,
-                EventKind::Finding {
-                    level: step.level,
-                    droplet: step.droplet,
-                    text: step.text.clone(),
-                },
-            )
-        }),
-    )
+    let steps = incident.steps.iter().cloned().map(|IncidentStep { at, level, droplet, text }| {
+        (at, EventKind::Finding { level, droplet, text })
+    });
+    assign_ids(STEP, steps)
 }
 
 /// Gives ids to events in the order of their time, and returns the newest first.
