@@ -59,12 +59,14 @@ pub fn draw_moment(
     (id, at): (DropletId, Timestamp),
 ) {
     let sample = sample_near(past, at, Some(id)).map(|(_, sample)| sample);
-    let sampled_at = sample.and_then(|sample| Timestamp::from_second(sample.second).ok());
-    let block = moment_panel(context, past, id, sampled_at.unwrap_or(at));
+    let final_logs = past.final_logs(id);
+    // The cursor can be at a moment at which the droplet did not exist yet.
+    let second = sample.map(|sample| sample.second).or(final_logs.map(|logs| logs.at));
+    let recorded_at = second.and_then(|second| Timestamp::from_second(second).ok());
+    let block = moment_panel(context, past, id, recorded_at.unwrap_or(at));
     let inner = block.inner(area);
     let height = usize::from(inner.height);
 
-    let final_logs = past.final_logs(id);
     let mut lines = Vec::new();
     if let Some(sample) = sample {
         let limit = if final_logs.is_some() { MAX_PROGRAMS.min(height / 4) } else { usize::MAX };
