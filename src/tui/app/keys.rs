@@ -160,7 +160,7 @@ impl App {
                 vec![Effect::OpenTab(self.pages[0].tab), Effect::Press(action)]
             }
             KeyAction::OnlyErrors | KeyAction::LogDroplet => {
-                vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
+                vec![Effect::OpenTab(Tab::Logs), Effect::Press(action)]
             }
 
             KeyAction::Page(PageName::Overview) => {

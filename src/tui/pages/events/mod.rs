@@ -289,6 +289,17 @@ impl EventsPage {
         Some((busiest, at))
     }
 
+    /// Returns the droplet whose final logs stand for the incident on which the page has opened.
+    /// While anything is still wrong, the logs of the present matter more.
+    fn kept_droplet(&self, context: &Context) -> Option<DropletId> {
+        self.opening_incident(context)?;
+        if self.incident(context)?.is_ongoing || context.harm().is_some() {
+            return None;
+        }
+        let (id, _) = self.subject(context)?;
+        context.final_logs(id).map(|_| id)
+    }
+
     /// Returns the effect that plays the recorded sample at the cursor.
     fn play(&self, context: &Context) -> Option<Effect> {
         let (droplet, at) = self.subject(context)?;
@@ -362,8 +373,8 @@ impl EventsPage {
 
 impl View for EventsPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let has_final_logs =
-            self.log_scope(context).droplet.is_some_and(|id| context.final_logs(id).is_some());
+        let droplet = self.kept_droplet(context).or(self.log_scope(context).droplet);
+        let has_final_logs = droplet.is_some_and(|id| context.final_logs(id).is_some());
         let mut hints = vec![
             (KeyAction::Logs, if has_final_logs { "final logs" } else { "logs" }),
             (KeyAction::Open, "details"),
@@ -391,6 +402,10 @@ impl View for EventsPage {
             KeyAction::Open => Some(self.open_selected(context)),
             // Without a recorded moment, the key opens the present.
             KeyAction::Page(PageName::Live) => self.play(context).map(|effect| vec![effect]),
+            KeyAction::Logs => {
+                let droplet = Some(self.kept_droplet(context)?);
+                Some(vec![Effect::ShowLogs(LogScope { droplet, ..LogScope::default() })])
+            }
             KeyAction::Filter => Some(vec![Effect::overlay(Filter::new(context))]),
             KeyAction::Left | KeyAction::Right => {
                 let cursor =
