@@ -4,6 +4,7 @@
 mod checker;
 mod denials;
 mod frames;
+mod narrator;
 mod random;
 mod truth;
 
@@ -28,6 +29,7 @@ use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::{Options, RecordedPast};
 use tempfile::TempDir;
 
+use super::advice::events::find_repetition;
 use crate::recording::cluster::{API, HOUR_S, RETENTION, RecordedCluster};
 use crate::simulation::Simulation;
 use crate::tui::screen::Screen;
@@ -174,7 +176,16 @@ impl Night {
             state,
             Options { clock: Arc::clone(self.world.clock()), ..fixtures::options() },
             self.folder.path(),
+            "",
         )
+    }
+
+    /// Opens Events in the process that has scaled and recorded, which has its own events, too.
+    fn present(&self) -> Morning {
+        let (handle, _) = self.service.as_ref().unwrap();
+        let state = AppState::clone(&handle.state.borrow());
+        let options = Options { clock: Arc::clone(self.world.clock()), ..fixtures::options() };
+        open(state, options, self.folder.path(), "first")
     }
 
     /// Compares the headlines, and returns the first screen of the morning.
@@ -200,11 +211,11 @@ impl Morning {
     }
 }
 
-fn open(state: AppState, options: Options, folder: &Path) -> Morning {
+fn open(state: AppState, options: Options, folder: &Path, own_run: &str) -> Morning {
     let (cluster, mut recording) = (&state.clusters[0], RecordedPeriod::default());
     let key = dropscale::recording::RecordingKey::new(API, "web", None);
     recording.read(folder, key, [0, i64::MAX]).unwrap();
-    let replay = Arc::new(Playback::new(&recording, &cluster.history, ""));
+    let replay = Arc::new(Playback::new(&recording, &cluster.history, own_run));
     let incidents =
         Arc::new(find_incidents(&recording, &replay, &cluster.policy, options.clock.now()));
     let live = Arc::new(read_live(&[folder.to_owned()], key, [0, i64::MAX]));
@@ -226,6 +237,7 @@ fn compare(name: &str, mut morning: Morning) -> Screen {
     for (width, height) in [(80, 24), (200, 60), (120, 36)] {
         screen.resize(width, height);
         println!("{name}\n{}", screen.text());
+        assert_eq!(find_repetition(&screen.text()), None);
         incidents.last().inspect(|last| screen.expect(&format!(" {}  ", last.title)));
     }
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
@@ -459,5 +471,5 @@ fn a_quiet_week() {
         RETENTION,
     )
     .pass(week_s);
-    compare("quiet", open(Fixture::new(3).build(), fixtures::options(), folder.path()));
+    compare("quiet", open(Fixture::new(3).build(), fixtures::options(), folder.path(), ""));
 }

@@ -306,3 +306,43 @@ fn the_logs_of_a_moment_say_that_they_lack_a_droplet_which_is_gone() {
     screen.draw();
     screen.expect("On the droplets that remain: ");
 }
+
+#[test]
+fn on_an_incident_that_is_over_the_key_for_the_logs_shows_the_lines_that_were_kept() {
+    let mut screen = night(3, (80, 24));
+    screen.expect("T final logs");
+    assert_eq!(screen.keys("T"), []);
+    screen.expect("Final logs of web002");
+
+    // The filter of the errors and the way through the tabs are about the present.
+    for keys in ["E", "<"] {
+        let mut screen = night(3, (80, 24));
+        screen.keys(keys);
+        screen.expect_absent("Final logs of web002");
+    }
+}
+
+#[test]
+fn while_an_incident_lasts_the_key_for_the_logs_opens_the_summary() {
+    let (state, mut past) = recorded_night(3);
+    Arc::make_mut(&mut past.incidents).last_mut().unwrap().is_ongoing = true;
+    let mut screen = Screen::with(state, fixtures::options(), (80, 24));
+    screen.app.set_past(past);
+    assert!(matches!(screen.keys("eT")[..], [Task::ReadLogs(Some(_))]), "{}", screen.text());
+}
+
+#[test]
+fn the_panel_of_a_droplet_shows_no_moment_before_its_creation() {
+    let (state, mut past) = recorded_night(3);
+    past.live = Arc::default();
+    let kept_at = past.replay.last_words[0].at;
+    let incident = Arc::make_mut(&mut past.incidents).last_mut().unwrap();
+    incident.worst_at = jiff::Timestamp::from_second(kept_at - 100).unwrap();
+    let lanes = &mut Arc::make_mut(&mut past.replay).lanes;
+    lanes.last_mut().unwrap().droplet.created_at = kept_at - 77;
+
+    let mut screen = Screen::with(state, fixtures::options(), (120, 36));
+    screen.app.set_past(past);
+    screen.keys("e");
+    screen.expect("╭ web002 at 11:37:55");
+}

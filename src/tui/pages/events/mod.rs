@@ -455,7 +455,9 @@ impl View for EventsPage {
     }
 
     fn shown_moment(&self, context: &Context) -> Option<Timestamp> {
-        self.cursor(context)
+        // The worst moment of an incident that lasts would only repeat the present.
+        let is_ongoing = self.incident(context).is_some_and(|incident| incident.is_ongoing);
+        if is_ongoing { context.settings.cursor } else { self.cursor(context) }
     }
 
     fn moment(&self, context: &Context) -> Option<Timestamp> {

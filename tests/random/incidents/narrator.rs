@@ -1,0 +1,148 @@
+//! Events tells each fact once, and an incident only tells what belongs to it.
+
+use crossterm::event::KeyCode;
+use dropscale::cluster::DropletId;
+use dropscale::control::scaling::Selection;
+
+use super::*;
+
+impl Night {
+    fn id_of(&self, name: &str) -> DropletId {
+        DropletId(self.world.with(|world| world.droplets().find(|it| it.name == name).unwrap().id))
+    }
+
+    /// Starts with two droplets more than the minimum, which autoscaling has no reason to remove.
+    async fn with_spare_clones() -> Self {
+        let scenario = SCENARIO.replace("base = 170.0", "base = 215.0");
+        let night = Self::new(&scenario, &CONFIG.replace("min = 4", "min = 2"), 1);
+        night.pass(6).await;
+        night
+    }
+
+    /// Returns the list of events in the process that has recorded them, and in another one.
+    async fn both_lists(self) -> [String; 2] {
+        let present = self.present();
+        [present, self.morning().await].map(|Morning { mut screen, .. }| {
+            screen.resize(300, 80);
+            let text = screen.text();
+            assert_eq!(find_repetition(&text), None, "{text}");
+            text
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_release_and_its_rejection_are_told_once_and_with_the_reason() {
+    let night = Night::start("").await;
+    night.request(night.release("web-v3").unwrap()).await;
+    night.pass(30).await;
+
+    let mut screen = night.present().screen;
+    screen.keys("i");
+    screen.expect("% (web-v3 was rejected)");
+    for list in night.both_lists().await {
+        assert!(list.contains("Release started: trying web-v3"), "{list}");
+        assert!(list.contains("web-v3 is rejected, and its rollback starts: "), "{list}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_recovery_is_told_once_and_the_return_of_the_power_is_not_lost() {
+    let night = Night::start("").await;
+    night.change("web002", 8, |world, id| _ = world.power_off(id)).await;
+    night.change("web002", 12, |world, id| _ = world.power_on(id).unwrap()).await;
+    for list in night.both_lists().await {
+        assert_eq!(list.matches(" healthy again").count(), 1, "{list}");
+        assert!(list.contains("web002 is on again"), "{list}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_release_after_the_errors_have_ended_opens_its_own_incident() {
+    let night = Night::with_spare_clones().await;
+    night.change("web002", 8, |world, id| world.set_errors(id, true)).await;
+    night.request(Change::Detach(night.id_of("web002"))).await;
+    night.pass(8).await;
+    night.request(night.release("web-v3").unwrap()).await;
+    night.pass(30).await;
+
+    let mut present = night.present();
+    let headlines = present.headlines();
+    let [first, second] = &present.incidents[..] else { panic!("{headlines}") };
+    assert!(first.story.contains("The errors ended after web002 was taken out"), "{headlines}");
+    assert!(!first.story.contains("web-v3") && !headlines.contains("bursts"), "{headlines}");
+    assert!(second.story.contains("rejected web-v3"), "{headlines}");
+    assert!(!second.story.contains("web002"), "{headlines}");
+    night.both_lists().await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_release_during_errors_stays_a_part_of_their_incident() {
+    let night = Night::start("").await;
+    night.change("web002", 6, |world, id| world.set_errors(id, true)).await;
+    night.request(night.release("web-v3").unwrap()).await;
+    night.pass(10).await;
+    night.change("web002", 30, |world, id| world.set_errors(id, false)).await;
+
+    let mut present = night.present();
+    let headlines = present.headlines();
+    assert_eq!(present.incidents.len(), 1, "{headlines}");
+    assert!(headlines.contains("the release of web-v3 started"), "{headlines}");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn a_removal_is_only_blamed_while_no_other_cause_is_known() {
+    type Trouble = fn(&mut World, u64);
+    let cases: [(Trouble, bool); 3] = [
+        (|world, id| _ = world.power_off(id), false),
+        (|world, _| world.stall_database(true), false),
+        (|world, _| world.set_load_factor(1.8), true),
+    ];
+    for (trouble, is_blamed) in cases {
+        let night = Night::with_spare_clones().await;
+        night.request(Change::Down(Selection::Droplets(vec![night.id_of("web003")]))).await;
+        night.pass(6).await;
+        night.change("web001", 14, trouble).await;
+
+        let headlines = night.present().headlines();
+        assert!(!headlines.starts_with("No incident"), "{headlines}");
+        assert_eq!(headlines.contains("dropscale removed web003"), is_blamed, "{headlines}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_an_incident_lasts_only_a_moved_cursor_brings_the_headline_of_the_past() {
+    let night = Night::new(SCENARIO, CONFIG, 1);
+    night.change("web002", 8, |world, id| world.set_errors(id, true)).await;
+
+    let mut screen = night.present().screen;
+    screen.expect("of requests fail ");
+    screen.expect_absent("of requests failed");
+    screen.expect_absent(" Now  ");
+    screen.press(KeyCode::Left);
+    screen.expect(" Now  ");
+}
+
+#[tokio::test(start_paused = true)]
+async fn why_has_one_entry_for_a_stall_and_its_figure_stands_only_there_and_in_the_headline() {
+    let night = Night::new(SCENARIO, &CONFIG.replace("min = 4", "min = 1").replace("60", "50"), 1);
+    night.change("web-base", 0, |world, _| world.stall_database(true)).await;
+    let figure = regex::Regex::new("[0-9]% (errors|of (all |the )?re)").unwrap();
+
+    for _ in 0..4 {
+        night.pass(4).await;
+        let mut screen = night.present().screen;
+        screen.keys("w");
+        let text = screen.text();
+        let (above, _) = text.split_once(&format!("╰{}", "─".repeat(118))).unwrap();
+        let (_, problems) = above.split_once("╭ Problems").unwrap();
+        assert_eq!(problems.lines().filter(|row| !row.starts_with("│  ")).count(), 2, "{text}");
+        assert_eq!(figure.find_iter(above).count(), 2, "{text}");
+        assert!(!text.lines().next().unwrap().contains('✗'), "{text}");
+    }
+}
