@@ -120,6 +120,13 @@ impl Advice {
         self
     }
 
+    /// Appends another sentence, and ends the previous one if it lacks its full stop.
+    #[must_use]
+    pub fn then_sentence(self, sentence: Self) -> Self {
+        let has_stop = matches!(self.0.last(), Some(Part::Words(words)) if words.ends_with('.'));
+        self.then(if has_stop { " " } else { ". " }).then(sentence)
+    }
+
     /// Appends a remedy: "`dropscale up`".
     #[must_use]
     pub fn name(mut self, remedy: Remedy) -> Self {

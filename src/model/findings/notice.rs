@@ -59,6 +59,8 @@ pub(crate) struct Notice {
     pub solution: Advice,
     /// Whether the reason for the decision says the same as `what`.
     pub is_reason: bool,
+    /// The sentences that the notice adds once the harm has been stated, if it is about that harm.
+    pub sequel: Option<String>,
 }
 
 impl Notice {
@@ -73,6 +75,7 @@ impl Notice {
             consequence: String::new(),
             solution: Advice::default(),
             is_reason: false,
+            sequel: None,
         }
     }
 

@@ -2,6 +2,7 @@
 //! The headline tells the first, and Why lists them all.
 
 use std::cmp::Reverse;
+use std::mem;
 use std::time::Duration;
 
 use ratatui::text::{Line, Span};
@@ -34,6 +35,8 @@ pub struct News {
     /// The whole line, with what to do.
     pub(super) message: Advice,
     pub(super) is_reason: bool,
+    /// What this adds to an earlier entry about the harm, if it is about the harm too.
+    sequel: Option<Advice>,
 }
 
 /// How a piece of news relates to what else is on the screen.
@@ -55,7 +58,7 @@ pub(super) enum Subject {
 }
 
 impl News {
-    /// Returns all news, the worst first.
+    /// Returns all news, the worst first. The harm, its cause and the response to it are one entry.
     pub fn all(context: &Context) -> Vec<Self> {
         let mut news = Vec::from_iter(Self::of_rejection(context));
         news.extend(Self::of_last_failure(context));
@@ -66,10 +69,17 @@ impl News {
             problems = problems.with_error_percent(percent);
         }
         for problem in problems.iter() {
-            if !repeats_failure(problem, context.cluster)
-                && !is_being_resumed(problem, context.cluster)
+            if repeats_failure(problem, context.cluster)
+                || is_being_resumed(problem, context.cluster)
             {
-                news.push(Self::of_problem(problem, context));
+                continue;
+            }
+            let next = Self::of_problem(problem, context);
+            match (news.iter_mut().find(|it| it.sequel.is_some()), &next.sequel) {
+                (Some(harm), Some(sequel)) => {
+                    harm.message = mem::take(&mut harm.message).then_sentence(sequel.clone());
+                }
+                _ => news.push(next),
             }
         }
         for PresentAnomaly { level, text, droplets } in present_anomalies(context) {
@@ -129,6 +139,7 @@ impl News {
             solution,
             message,
             is_reason: false,
+            sequel: None,
         }
     }
 
@@ -157,9 +168,15 @@ impl News {
             };
         }
 
+        let subject = subject_of(problem);
+        let sequel = match subject {
+            Subject::Harm | Subject::ExplainedChecks => Some(message.clone()),
+            _ => problem.sequel.clone().map(Advice::from),
+        };
         Self {
             level: problem.level,
-            subject: subject_of(problem),
+            subject,
+            sequel,
             droplets,
             what,
             brief,

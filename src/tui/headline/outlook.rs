@@ -109,8 +109,11 @@ pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, lead: Option<&Lea
     action
 }
 
-/// Returns all that explains the number of droplets, for Why.
+/// Returns what explains the number of droplets, for Why, unless its problems do that.
 pub fn describe_reason(context: &Context) -> Option<String> {
+    if context.cluster.evaluation.as_ref().is_some_and(|it| it.load_text().has_notice_of_reason()) {
+        return None;
+    }
     if let Some(running) = RunningOperation::find(context) {
         let reason = running.reason(context);
         return if reason.is_empty() { None } else { Some(context.sentence(&reason)) };

@@ -17,6 +17,7 @@ use super::{CauseKind, Level, Notice, NoticeKind};
 use crate::model::cluster::{Advice, Metric, elapsed, format_duration};
 use crate::model::policy::evidence::diagnosis::{Basis, Concern, LostTraffic, Outage, Topic};
 use crate::model::policy::{Decision, LoadDiagnosis, LoadSource};
+use crate::util::text::capitalize;
 
 /// Puts a diagnosis into words that do not contradict the likely cause.
 #[derive(Clone, Copy)]
@@ -35,6 +36,8 @@ pub(super) struct Description {
     /// What autoscaling does about it, and until when.
     pub effect: String,
     pub advice: Advice,
+    /// See [`Notice::sequel`].
+    sequel: Option<String>,
 }
 
 impl Description {
@@ -44,6 +47,7 @@ impl Description {
             brief: None,
             effect: effect.into(),
             advice: Advice::default(),
+            sequel: None,
         }
     }
 
@@ -55,11 +59,20 @@ impl Description {
         Self { advice: advice.into(), ..self }
     }
 
+    /// Marks the concern as a part of the harm. `news` is what the evidence says besides that harm.
+    fn following_harm(self, news: Option<&str>) -> Self {
+        let sequel = match news {
+            Some(news) => format!("{}. {}", capitalize(news), self.effect),
+            None => self.effect.clone(),
+        };
+        Self { sequel: Some(sequel), ..self }
+    }
+
     fn into_notice(self, kind: NoticeKind, level: Level) -> Notice {
         let notice = Notice::new(kind, level, self.evidence)
             .with_consequence(self.effect)
             .with_solution(self.advice);
-        Notice { brief: self.brief, ..notice }
+        Notice { brief: self.brief, sequel: self.sequel, ..notice }
     }
 }
 
@@ -82,6 +95,20 @@ impl LoadText<'_> {
             is_reason: self.is_reason(concern.basis),
             ..self.describe(concern.basis)?.into_notice(kind, level)
         })
+    }
+
+    /// Returns true if a notice has the evidence that is the reason for the decision.
+    pub fn has_notice_of_reason(&self) -> bool {
+        let Some(deciding) = self.diagnosis.deciding(self.decision) else { return false };
+        match deciding.basis {
+            // The reason compares the traffic with the limit, which the notice only names.
+            Basis::Limit => false,
+            Basis::ErroredBalancer => true,
+            basis => {
+                let concerns = self.diagnosis.concerns(self.decision);
+                concerns.iter().any(|it| it.basis == basis) && self.describe(basis).is_some()
+            }
+        }
     }
 
     /// Describes a suspected outage, whether or not it keeps any droplets.

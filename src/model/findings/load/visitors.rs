@@ -32,7 +32,8 @@ impl LoadText<'_> {
             }
         };
 
-        Description::new(evidence, effect)
+        let description = Description::new(evidence, effect);
+        if harm.has_ended { description } else { description.following_harm(None) }
     }
 
     fn describe_harm(&self, harm: &RecentTrouble) -> String {
@@ -62,18 +63,20 @@ impl LoadText<'_> {
 
     pub(super) fn describe_overload(&self) -> Option<Description> {
         let harm = self.diagnosis.visitors.harm.as_ref()?;
+        let effect = "Autoscaling returns to a load that was fine, whatever the CPU says.";
         let evidence = match harm.symptom {
             _ if self.diagnosis.visitors.has_probe_failed => {
-                "visitors suffer, which ends the test of the learned limit".to_owned()
+                "visitors suffer, which ends the test of the learned limit"
             }
-            _ if !self.diagnosis.visitors.overload?.is_taken_back => self.describe_harm(harm),
-            TroubleSign::Errors => "requests fail, perhaps because of the last removal".to_owned(),
-            TroubleSign::SlowResponses => {
-                "responses are slow, perhaps because of the last removal".to_owned()
+            _ if !self.diagnosis.visitors.overload?.is_taken_back => {
+                return Some(
+                    Description::new(self.describe_harm(harm), effect).following_harm(None),
+                );
             }
+            TroubleSign::Errors => "requests fail, perhaps because of the last removal",
+            TroubleSign::SlowResponses => "responses are slow, perhaps because of the last removal",
         };
-        let effect = "Autoscaling returns to a load that was fine, whatever the CPU says.";
-        Some(Description::new(evidence, effect))
+        Some(Description::new(evidence, effect).following_harm(Some(evidence)))
     }
 
     pub(super) fn describe_visitor_trial(&self) -> Option<Description> {
@@ -87,46 +90,49 @@ impl LoadText<'_> {
         };
         let has_other_cause =
             self.cause.is_some_and(|it| it.is_beyond_scaling() || it.mark().is_some());
-        let (outcome, effect) = match trial {
+        let (conjunction, outcome, effect) = match trial {
             VisitorTrial::Due { .. } => {
-                ("so one more droplet is tried", "More follow only if it helps.")
+                ("so", "one more droplet is tried", "More follow only if it helps.")
             }
             VisitorTrial::Running => {
-                ("and a new droplet is on trial", "More follow only if it helps.")
+                ("and", "a new droplet is on trial", "More follow only if it helps.")
             }
             VisitorTrial::Unclear { .. }
             | VisitorTrial::Helped { .. }
             | VisitorTrial::Overrun { .. }
                 if has_other_cause =>
             {
-                ("so more droplets are tried", "They may not end the cause.")
+                ("so", "more droplets are tried", "They may not end the cause.")
             }
             VisitorTrial::Unclear { .. } => {
-                ("but the last droplets may have helped", "Autoscaling tries more to find out.")
+                ("but", "the last droplets may have helped", "Autoscaling tries more to find out.")
             }
             VisitorTrial::Helped { .. } => {
-                ("but the last droplets helped", "Autoscaling adds more while they help.")
+                ("but", "the last droplets helped", "Autoscaling adds more while they help.")
             }
             VisitorTrial::Overrun { .. } => (
-                "and droplets fail their check in turns",
+                "and",
+                "droplets fail their check in turns",
                 "That looks like overload, so autoscaling adds more.",
             ),
             VisitorTrial::Halted { why: Halt::DidNotHelp, .. } => {
-                ("and another droplet did not help", NEXT_TRIAL)
+                ("and", "another droplet did not help", NEXT_TRIAL)
             }
             VisitorTrial::Halted { why: Halt::CpuStillOverloaded, .. } => {
-                ("and the CPU was still overloaded with more droplets", NEXT_TRIAL)
+                ("and", "the CPU was still overloaded with more droplets", NEXT_TRIAL)
             }
             VisitorTrial::Halted { why: Halt::TriedEarlier, .. } => {
-                ("but a clone was useless for an earlier problem", NEXT_TRIAL)
+                ("but", "a clone was useless for an earlier problem", NEXT_TRIAL)
             }
             VisitorTrial::Halted { why: Halt::AtCeiling, .. } => (
-                "but the cluster has grown several times over",
+                "but",
+                "the cluster has grown several times over",
                 "Autoscaling adds more once more requests succeed.",
             ),
         };
 
-        Some(Description::new(format!("{symptom}, {outcome}"), effect).with_brief(symptom))
+        let description = Description::new(format!("{symptom}, {conjunction} {outcome}"), effect);
+        Some(description.with_brief(symptom).following_harm(Some(outcome)))
     }
 
     pub(super) fn describe_bottleneck(&self) -> Option<Description> {
@@ -146,7 +152,8 @@ impl LoadText<'_> {
             }
             _ => (describe_plateau(self.diagnosis.visitors.plateau?), NEXT_TRIAL),
         };
-        Some(Description::new(evidence, effect).with_brief("more droplets did not help"))
+        let description = Description::new(&evidence, effect).following_harm(Some(&evidence));
+        Some(description.with_brief("more droplets did not help"))
     }
 
     pub(super) fn describe_limit(&self, limit: &Limit) -> Description {
