@@ -1,5 +1,7 @@
 //! Draws a frame: header, page, overlay and footer.
 
+use std::cell::RefCell;
+
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::Line;
@@ -60,23 +62,21 @@ impl App {
             body.height = body.height.saturating_sub(1);
         }
         let last = self.pages.len() - 1;
-        let location = self.location();
+        let mut location = self.location();
         let mut hints = self.page_hints();
         let now = self.server_time();
         let Page { tab, view, filter } = &mut self.pages[last];
         let context = self.shared.context(filter);
 
+        // Behind an overlay, the header cannot be clicked.
+        let hidden_targets = RefCell::default();
         let latest = Context {
             now,
             state: &self.latest,
             cluster: self.latest.cluster(context.settings.cluster),
+            targets: if self.overlay.is_some() { &hidden_targets } else { context.targets },
             ..context
         };
-        let overflow = draw_header(frame, header, &latest, &location);
-        if !overflow.has_tab_keys {
-            // The footer has to show these keys instead.
-            move_navigation_to_front(&mut hints);
-        }
         draw_page(frame, body, *tab, view.as_mut(), &context, &latest);
         let mut keys = KeyContext::Page;
         if let Some(overlay) = &mut self.overlay {
@@ -88,6 +88,13 @@ impl App {
             overlay.draw(frame, body, &context);
             keys = overlay.key_context();
             hints = overlay.hints(&context);
+            location.has_current_headline &= !headline::is_covered(body, &context);
+        }
+
+        let overflow = draw_header(frame, header, &latest, &location);
+        if !overflow.has_tab_keys && self.overlay.is_none() {
+            // The footer has to show these keys instead.
+            move_navigation_to_front(&mut hints);
         }
 
         let hint_area = match self.toasts.last() {

@@ -151,10 +151,7 @@ struct States {
 fn fit_states(context: &Context, location: &Location, room: usize, is_narrow: bool) -> States {
     let theme = context.theme();
     let indented = |span: Span<'static>| Span::styled(format!(" {}", span.content), span.style);
-    let mut status = Status::of_cluster(context);
-    if status.has_figure && !context.is_paused {
-        status = status.shortened();
-    }
+    let status = Status::of_cluster(context);
     let long = indented(status.span(theme));
     let short = indented(status.shortened().span(theme));
     let symbol = indented(Span::styled(status.symbol, long.style));
@@ -164,9 +161,9 @@ fn fit_states(context: &Context, location: &Location, room: usize, is_narrow: bo
     let tight_usual = without_padding(&usual);
     let tight = without_padding(&bare);
 
-    // If all is well, the headline usually says so, and a symbol without its word would be a riddle.
+    // Good news and what the headline says can go, but a symbol without its word would be a riddle.
     let nothing = Span::default();
-    let forms = if status.level == Level::Done {
+    let forms = if location.has_current_headline || status.level == Level::Done {
         [
             [if location.has_current_headline { &nothing } else { &long }, &usual],
             [&nothing, &usual],

@@ -30,7 +30,7 @@ use ratatui::widgets::Paragraph;
 use self::action::Action;
 use self::row::{Part, Priority, Row};
 use super::tab::Tab;
-use super::view::Context;
+use super::view::{Context, Target};
 use super::widgets::indented;
 use crate::config::keymap::KeyContext;
 use crate::model::cluster::DropletId;
@@ -55,6 +55,12 @@ pub struct Viewpoint<'a> {
 pub fn split(area: Rect) -> [Rect; 2] {
     let [top, page] = Layout::vertical([Constraint::Length(ROWS), Constraint::Fill(1)]).areas(area);
     [indented(top), page]
+}
+
+/// Returns true if the overlay that has just been drawn reaches into the headline of this area.
+pub fn is_covered(area: Rect, context: &Context) -> bool {
+    let [top, _] = split(area);
+    top.positions().any(|at| context.targets.borrow().at(at.x, at.y) == Some(Target::Nothing))
 }
 
 pub fn draw(frame: &mut Frame, area: Rect, viewpoint: Viewpoint<'_>) {

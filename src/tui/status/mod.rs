@@ -34,8 +34,6 @@ pub struct Status {
     pub text: String,
     /// The same in about eight columns, if the text is longer.
     short_text: Option<String>,
-    /// Whether the text has a figure that the headline has, too.
-    pub(super) has_figure: bool,
     /// The severity, which decides the colour.
     pub level: Level,
 }
@@ -48,7 +46,7 @@ impl Status {
             Level::Warning => "!",
             Level::Error => "✗",
         };
-        Self { symbol, text: text.into(), short_text: None, has_figure: false, level }
+        Self { symbol, text: text.into(), short_text: None, level }
     }
 
     fn or_short(self, text: impl Into<String>) -> Self {
@@ -72,7 +70,7 @@ impl Status {
             Harm::Down => status,
             Harm::Errors { .. } | Harm::UnusualErrors { .. } => {
                 let level = if harm.is_severe() { Level::Error } else { Level::Warning };
-                Self { has_figure: true, ..Self::new(level, harm.evidence()).or_short("errors") }
+                Self::new(level, harm.evidence()).or_short("errors")
             }
             Harm::Overloaded { .. } => status.or_short("overload"),
             Harm::Slow { .. } => status.or_short("slow"),
