@@ -438,25 +438,28 @@ pub enum Target {
     Nothing,
 }
 
-/// The areas that can be clicked.
+/// The areas that can be clicked, and the events that are in sight.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Targets(Vec<(Rect, Target)>);
+pub struct Targets {
+    areas: Vec<(Rect, Target)>,
+    pub(super) events: Vec<u64>,
+}
 
 impl Targets {
     fn add(&mut self, area: Rect, target: Target) {
         if !area.is_empty() {
-            self.0.push((area, target));
+            self.areas.push((area, target));
         }
     }
 
     /// Returns what is at this place.
     pub fn at(&self, column: u16, row: u16) -> Option<Target> {
         let position = Position::new(column, row);
-        self.0.iter().rev().find(|(area, _)| area.contains(position)).map(|(_, target)| *target)
+        self.areas.iter().rev().find(|(area, _)| area.contains(position)).map(|(_, target)| *target)
     }
 
     /// Removes everything that can be clicked.
     pub fn clear(&mut self) {
-        self.0.clear();
+        *self = Self::default();
     }
 }

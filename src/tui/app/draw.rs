@@ -97,8 +97,10 @@ impl App {
             move_navigation_to_front(&mut hints);
         }
 
+        let listed = context.targets.borrow().events.clone();
+        self.toasts.retain(|toast| toast.event.is_none_or(|id| !listed.contains(&id)));
         let hint_area = match self.toasts.last() {
-            Some(toast) if has_long_toast => {
+            Some(toast) if frame::needs_own_row(toast, area.width) => {
                 let row_above = Rect { y: footer.y.saturating_sub(1), ..footer };
                 frame.render_widget(Clear, row_above);
                 frame::draw_toast(frame, row_above, &context, toast);

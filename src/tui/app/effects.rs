@@ -56,7 +56,7 @@ impl App {
                 Effect::ToggleColumn(column) => self.shared.settings.toggle_column(column),
                 // A hint about the next key is outdated once that key has opened a dialog.
                 Effect::Toast(level, text) => {
-                    self.add_toast(level, text, is_of_dialog || level == Level::Info);
+                    self.add_toast(level, text, is_of_dialog || level == Level::Info, None);
                 }
                 Effect::Run(task) => {
                     self.remember_resize(&task);

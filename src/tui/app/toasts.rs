@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use super::App;
 use crate::control::scaling::{Kind, Outcome};
-use crate::control::worker::{AppState, ClusterState, Event, EventKind};
+use crate::control::worker::{AppState, ClusterState, Event, EventKind, Topic, Witness};
 use crate::model::findings::Level;
 use crate::tui::frame::Toast;
+use crate::tui::tab::Tab;
 use crate::tui::view::View;
 
 const TOAST_DURATION: Duration = Duration::from_secs(6);
@@ -34,9 +35,26 @@ fn describe(event: &Event) -> String {
     }
 }
 
-/// Returns true for an event about a problem that the headline has, although it is no finding.
-fn is_notice(event: &Event, cluster: &ClusterState) -> bool {
-    let EventKind::Finding { level, droplet, .. } = event.kind else { return false };
+/// Returns true if an event can be the answer to a key.
+fn is_answer(event: &Event) -> bool {
+    matches!(
+        event.kind,
+        EventKind::Autoscaling { .. }
+            | EventKind::AutoscalingRefused(_)
+            | EventKind::OperationRefused { .. }
+            | EventKind::OperationEnded { outcome: Outcome::Refused(_), .. }
+    )
+}
+
+/// Returns true for an event that the headline or the Release tab tells in its own words.
+fn is_told(event: &Event, cluster: &ClusterState, tab: Tab) -> bool {
+    let is_release_step = cluster.witness(event) == Some(Witness::Actor);
+    if cluster.is_ongoing(event) || (is_release_step && tab == Tab::Release) {
+        return true;
+    }
+    let EventKind::Finding { level, droplet, .. } = event.kind else {
+        return cluster.topic(event) == Some(Topic::ReleaseFailure);
+    };
     if let Some(cause) = cluster.cause()
         && droplet.is_none_or(|id| cause.suspects.contains(&id))
     {
@@ -49,29 +67,24 @@ impl App {
     /// Shows a message for every new event that matters.
     pub(super) fn report_events(&mut self, before: &AppState) {
         let latest = Arc::clone(&self.latest);
-        // The overview lists the events and the problems itself, unless it is paused.
-        let is_overview = self.is_home();
-        let lists_problems = is_overview && !self.shared.is_paused;
-        let min_level = if is_overview { Level::Warning } else { Level::Done };
+        // The overview shows the effect of good news itself.
+        let min_level = if self.is_home() { Level::Warning } else { Level::Done };
 
         for (index, (cluster, before)) in latest.clusters.iter().zip(&before.clusters).enumerate() {
             let last_known = before.events.last().map(|event| event.id);
             for event in cluster.events.iter() {
                 let is_new = last_known.is_none_or(|id| event.id > id);
-
                 if !is_new || !matters(event, min_level) || has_made_way(event) {
                     continue;
                 }
 
-                let is_listed =
-                    lists_problems && (cluster.is_ongoing(event) || is_notice(event, cluster));
                 if index != self.shared.settings.cluster {
-                    self.toast(
-                        event.level(),
-                        format!("{}: {}", cluster.spec.name, describe(event)),
-                    );
-                } else if !is_listed {
-                    self.toast(event.level(), self.page_context().complete(&describe(event)));
+                    let text = format!("{}: {}", cluster.spec.name, describe(event));
+                    self.toast(event.level(), text);
+                } else if self.shared.is_paused || !is_told(event, cluster, self.tab()) {
+                    let text = self.page_context().complete(&describe(event));
+                    let id = if is_answer(event) { None } else { Some(event.id) };
+                    self.add_toast(event.level(), text, false, id);
                 }
             }
         }
@@ -79,13 +92,19 @@ impl App {
 
     /// Shows a short message.
     pub fn toast(&mut self, level: Level, text: impl Into<String>) {
-        self.add_toast(level, text.into(), false);
+        self.add_toast(level, text.into(), false, None);
     }
 
-    pub(super) fn add_toast(&mut self, level: Level, text: String, is_of_dialog: bool) {
+    pub(super) fn add_toast(
+        &mut self,
+        level: Level,
+        text: String,
+        is_of_dialog: bool,
+        event: Option<u64>,
+    ) {
         let until = self.instant() + TOAST_DURATION;
         self.dismiss_toast(&text);
-        self.toasts.push(Toast { level, text, until, is_of_dialog });
+        self.toasts.push(Toast { level, text, until, is_of_dialog, event });
     }
 
     pub(in crate::tui) fn dismiss_toast(&mut self, text: &str) {

@@ -37,6 +37,8 @@ pub struct Toast {
     pub until: std::time::Instant,
     /// Whether the message is removed when an overlay opens or closes, which makes it outdated.
     pub is_of_dialog: bool,
+    /// The event that the message reports. The message is removed once a page lists that event.
+    pub event: Option<u64>,
 }
 
 /// Draws the keys that are useful here. Those that do not fit are left out, except for help and

@@ -315,6 +315,25 @@ fn important_events_are_shown_as_messages_once() {
     screen.expect("Autoscaling is on");
 }
 
+#[test]
+fn a_message_does_not_repeat_what_the_open_page_shows() {
+    let cases = [("e", (120, 36)), ("", (120, 36)), ("", (80, 14)), ("R", (120, 36))];
+    for (keys, size) in cases {
+        let mut screen = Screen::with(Fixture::new(4).build(), fixtures::options(), size);
+        screen.keys(keys);
+        screen.update(|state| {
+            let kind =
+                EventKind::DropletsRemoved { droplets: vec![clone(9)], names: "web009".into() };
+            let event = dropscale::worker::Event { id: 99, at: fixtures::now(), kind, count: 1 };
+            Arc::make_mut(&mut state.clusters[0].events).push(event);
+        });
+        assert_eq!(screen.text().matches("web009 left").count(), 1, "{}", screen.text());
+        screen.keys(if keys == "e" { "" } else { "e" });
+        screen.resize(120, 36);
+        assert_eq!(screen.text().matches("web009 left").count(), 1, "{}", screen.text());
+    }
+}
+
 pub fn snapshot(name: &str, screen: &Screen) {
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(name, screen.text());

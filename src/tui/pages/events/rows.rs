@@ -94,9 +94,11 @@ impl EventRow {
         }
     }
 
-    /// Returns the row's time, symbol and text in at most `width` columns.
+    /// Returns the row's time, symbol and text in at most `width` columns, and notes that its events
+    /// are in sight.
     pub fn line(&self, context: &Context, width: u16) -> Line<'static> {
         let theme = context.theme();
+        context.targets.borrow_mut().events.extend(self.events().map(|event| event.id));
         let Wording { marked_by, text, extra } = self.wording(context);
         let mut line = self.prefix(marked_by, context);
 
