@@ -46,7 +46,7 @@ impl Action {
 
     /// Adds a rejection whose rollback has ended. It takes the place of plans that can wait.
     pub(super) fn with_rejection(mut self, rejection: &News, viewpoint: Viewpoint<'_>) -> Self {
-        if self.is_idle() {
+        if self.is_calm {
             return Self::calm(describe_news(rejection, viewpoint.of_second_row()));
         }
         let brief = Line::styled(rejection.brief.clone(), viewpoint.context.theme().warning);

@@ -98,7 +98,9 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
 
     let lead = health::describe_trouble(viewpoint, &mut news);
     let mut action = Action::describe(viewpoint, lead.as_ref());
+    // A key at the end of the row would seem to act on the release, which is then only counted.
     if lead.is_none()
+        && !action.row.has_right()
         && let Some(index) = news.iter().position(News::is_past_rejection)
     {
         action = action.with_rejection(&news.remove(index), viewpoint);

@@ -252,3 +252,24 @@ fn no_release_is_denied_or_offered_before_the_cluster_has_been_read() {
     screen.expect("Connecting");
     screen.expect_absent("Press N");
 }
+
+#[test]
+fn a_rejection_does_not_stand_beside_the_keys_for_a_clone() {
+    let mut screen = after_release(ReleaseState::Rejected, "5xx-10-670");
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        seen.members[0].droplet.image = seen.snapshot.clone();
+        let tags = [dropscale::cluster::DETACHED_TAG, dropscale::cluster::PROTECT_TAG];
+        seen.members[2].droplet.tags.extend(tags.map(str::to_owned));
+        seen.members[2].attached = false;
+        seen.load_balancer.as_mut().unwrap().members.retain(|id| *id != super::clone(2));
+        let findings = dropscale::findings::findings(seen, &cluster.spec, &cluster.policy);
+        cluster.findings = Arc::new(findings);
+    });
+    screen.resize(200, 60);
+    let text = screen.text();
+    let row = text.lines().nth(2).unwrap();
+    assert!(row.contains("web002 is still out") && row.contains("1 more in Why"), "{text}");
+    assert!(!row.contains("rejected"), "{text}");
+}
