@@ -2,15 +2,18 @@
 //! result of the first. A detached clone that the cluster does not need is only removed.
 
 use super::operations::first_tags;
-use super::{Change, Plan, PlanOptions, Selection};
+use super::{
+    Change, OperationKind, Plan, PlanLine, PlanOptions, PlanText, PlannedDroplets, Selection,
+};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{
     Advice, ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member,
-    Observation, PROTECT_TAG, Remedy, Role,
+    Observation, PROTECT_TAG, Remedy, Role, format_duration,
 };
 use crate::model::policy::{
     LoadEstimate, NotRemovable, Policy, Refusal, RemainingLoad, Warning, WarningKind,
 };
+use crate::util::amount::dollars;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ReplacementPlan {
@@ -188,6 +191,55 @@ impl ReplacementPlan {
 
     fn old_name(&self) -> &str {
         self.removal.existing().first().map_or("the clone", |clone| &clone.name)
+    }
+
+    /// Describes both steps for a dialog: a sentence, the change of the price, and the time.
+    pub fn outline(&self, observation: &Observation, spec: &ClusterSpec) -> PlanText {
+        let droplets = observation.members.iter().map(|member| &member.droplet);
+        let old = self.removal.existing().first().and_then(|it| observation.droplet(it.droplet));
+        let name = old.map_or_else(|| self.old_name().to_owned(), |it| it.name_among(droplets));
+        let new_name = self.addition.iter().flat_map(Plan::new_names).next();
+        let sentence = match new_name {
+            Some(_) if self.removes_first() => {
+                format!("Delete {name} with its disk, and then add a new clone.")
+            }
+            Some(new) => format!("Add {new}, and once it works, delete {name} with its disk."),
+            None => format!("Delete {name} with its disk, because the other droplets are enough."),
+        };
+
+        let price = PlanLine::Price(self.describe_price());
+        let time = PlanLine::Time(self.describe_time(observation, spec));
+        vec![sentence.into(), price, time].into()
+    }
+
+    fn describe_price(&self) -> String {
+        let removed = self.removal.existing().first().and_then(|clone| clone.price);
+        let added = match self.addition.as_ref().map(|plan| &plan.droplets) {
+            Some(PlannedDroplets::New { price, .. }) => price.map(|price| price.monthly),
+            _ => Some(0.0),
+        };
+        let (Some(added), Some(removed)) = (added, removed) else { return "unknown".to_owned() };
+
+        let change = added - removed.monthly;
+        if change.abs() < 0.005 {
+            return "unchanged".to_owned();
+        }
+        format!("{}/mo {}", dollars(change.abs()), if change > 0.0 { "more" } else { "less" })
+    }
+
+    fn describe_time(&self, observation: &Observation, spec: &ClusterSpec) -> String {
+        let mut usual = OperationKind::DOWN.expected_duration(&spec.timing);
+        let mut hooks = Vec::new();
+        if self.addition.is_some() {
+            usual += OperationKind::UP.expected_duration(&spec.timing);
+            if observation.preparation_tag(spec).is_some() {
+                hooks.push(", plus `clone.prepare`");
+            }
+        }
+        if !spec.clone.drain.is_empty() {
+            hooks.push(", plus `clone.drain`");
+        }
+        format!("about {}{}", format_duration(usual), hooks.concat())
     }
 
     /// Describes both steps as one plan, for a single confirmation. Its droplet is the old clone.

@@ -219,6 +219,15 @@ impl Droplet {
         droplets.any(|other| other.name == self.name && other.id != self.id)
     }
 
+    /// Returns the name, with the ID if another one of those droplets has the same name.
+    pub(crate) fn name_among<'a>(&self, droplets: impl Iterator<Item = &'a Self>) -> String {
+        if self.shares_name(droplets) { self.name_with_id() } else { self.name.clone() }
+    }
+
+    pub(crate) fn name_with_id(&self) -> String {
+        format!("{} (id {})", self.name, self.id)
+    }
+
     /// Returns the argument that selects this droplet among those, whose names need not be unique.
     pub(crate) fn argument_among<'a>(&self, droplets: impl Iterator<Item = &'a Self>) -> String {
         if self.shares_name(droplets) {
