@@ -128,6 +128,11 @@ struct Dialog {
 }
 
 impl Dialog {
+    /// Returns a dialog without a button.
+    fn explaining(title: impl Into<String>, text: String) -> Self {
+        Self { title: title.into(), text, ..Self::default() }
+    }
+
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
         let theme = context.theme();
         let plain = |text: &str| Line::from(text.to_owned());
@@ -257,8 +262,7 @@ impl Confirm {
 
         let mut dialog = match &self.question {
             Question::Withdraw => {
-                let text = "No change is waiting any more.".to_owned();
-                Dialog { title: "Withdraw".to_owned(), text, ..Dialog::default() }
+                Dialog::explaining("Withdraw", "No change is waiting any more.".to_owned())
             }
             Question::Operate(change) => explain_operation(context, change),
             Question::InterruptJobs(change) => interrupt_jobs(context, change),

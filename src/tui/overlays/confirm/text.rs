@@ -7,7 +7,7 @@ use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
 use crate::io::cloud::ApiRequest;
-use crate::model::cluster::{Advice, DropletId, PROTECT_TAG, Urgency};
+use crate::model::cluster::{DropletId, PROTECT_TAG, Urgency};
 use crate::model::findings::Place;
 use crate::model::policy::{ScalingAction, Warning};
 use crate::model::release::{UnneededSnapshot, droplet_names};
@@ -32,15 +32,27 @@ fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     plan.map_err(|refusal| context.advise(&context.cluster.explain(&refusal)))
 }
 
-fn plan_replacement(context: &Context, id: DropletId) -> Result<ReplacementPlan, String> {
+/// Returns the plan with its outline.
+fn plan_replacement(context: &Context, id: DropletId) -> Result<(ReplacementPlan, String), String> {
     let situation = context.cluster.situation().ok_or(STILL_READING)?;
     let plan = situation.plan_replacement_in_turn(id);
-    plan.map_err(|why| context.advise(&why.explanation(situation.observation)))
+    let plan = plan.map_err(|why| context.advise(&why.explanation(situation.observation)))?;
+    let outline = plan.outline(situation.observation, situation.spec).to_string();
+    Ok((plan, outline))
+}
+
+/// Writes the effect of a change. A plan names its droplets with their ID, which a person who has
+/// selected one only needs if its name is ambiguous.
+fn describe_effect(plan: &Plan, context: &Context) -> String {
+    let mut effect = context.advise(&plan.text.effect());
+    for droplet in plan.existing().iter().filter_map(|it| context.unambiguous_droplet(it.droplet)) {
+        effect = effect.replace(&droplet.name_with_id(), &droplet.name);
+    }
+    effect
 }
 
 /// Adds to the effect of a change what it would wait for.
-fn with_wait(effect: &Advice, urgency: Urgency, context: &Context) -> String {
-    let effect = context.advise(effect);
+fn with_wait(effect: String, urgency: Urgency, context: &Context) -> String {
     match describe_wait(urgency, context) {
         Some(wait) => format!("{effect}\n\n{wait}"),
         None => effect,
@@ -71,20 +83,13 @@ pub(super) fn explain_waiting(context: &Context) -> Option<Dialog> {
     if !key.is_empty() {
         lines.push(format!("Press `{key}` to withdraw it."));
     }
-    Some(Dialog {
-        title: "A change is waiting".to_owned(),
-        text: lines.join("\n\n"),
-        ..Dialog::default()
-    })
+    Some(Dialog::explaining("A change is waiting", lines.join("\n\n")))
 }
 
 pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
-    let plan = match plan_replacement(context, id) {
-        Ok(plan) => plan,
-        Err(why) => {
-            let text = context.sentence(&why);
-            return Dialog { title: "Replace".to_owned(), text, ..Dialog::default() };
-        }
+    let (plan, outline) = match plan_replacement(context, id) {
+        Ok(planned) => planned,
+        Err(why) => return Dialog::explaining("Replace", context.sentence(&why)),
     };
 
     let mut summary = plan.summary();
@@ -101,7 +106,7 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
     let verb = if plan.only_deletes() { "delete" } else { "replace" };
     Dialog {
         title: format!("{}?", capitalize(verb)),
-        text: with_wait(&summary.text.effect(), Urgency::Next, context),
+        text: with_wait(outline, Urgency::Next, context),
         remarks: String::new(),
         warnings: warnings(context, summary.warnings.texts()),
         requests: summary.requests.iter().map(describe_request).collect(),
@@ -116,7 +121,8 @@ pub(super) fn explain_replacement(context: &Context, id: DropletId) -> Dialog {
 
 pub(super) fn end_protection(context: &Context, id: DropletId) -> Dialog {
     let dialog = explain_replacement(context, id);
-    let Some(plan) = plan_replacement(context, id).ok().filter(|plan| plan.ends_protection) else {
+    let Some((plan, _)) = plan_replacement(context, id).ok().filter(|(it, _)| it.ends_protection)
+    else {
         return dialog;
     };
     Dialog {
@@ -152,7 +158,7 @@ pub(super) fn advise_protection(id: DropletId, context: &Context) -> Option<Stri
 }
 
 pub(super) fn explain_put_back(context: &Context, ids: &[DropletId]) -> Dialog {
-    let refuse = |text| Dialog { title: "Put back".to_owned(), text, ..Dialog::default() };
+    let refuse = |text| Dialog::explaining("Put back", text);
     if let [id] = ids
         && let Some(advice) = advise_protection(*id, context)
     {
@@ -248,13 +254,7 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
     let kind = change.kind();
     let mut plan = match plan(context, change) {
         Ok(plan) => plan,
-        Err(why) => {
-            return Dialog {
-                title: change.title(),
-                text: context.sentence(&why),
-                ..Dialog::default()
-            };
-        }
+        Err(why) => return Dialog::explaining(change.title(), context.sentence(&why)),
     };
 
     if let Some(id) = change.absent_droplet() {
@@ -275,9 +275,9 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         title: format!("{}?", change.title()),
         // A plan that needs new clones says itself that it waits for them.
         text: if kind.id().needs_no_lock() || name_needed_clones(change, context).is_some() {
-            context.advise(&plan.text.effect())
+            describe_effect(&plan, context)
         } else {
-            with_wait(&plan.text.effect(), change.urgency(), context)
+            with_wait(describe_effect(&plan, context), change.urgency(), context)
         },
         remarks: context.advise(&remarks),
         warnings: warnings(

@@ -303,7 +303,9 @@ impl<'a> Text<'a> {
                 let members = &self.proposal.start.expected.observation.members;
                 let removed: Vec<&Member> =
                     members.iter().filter(|member| self.proposal.removes(member)).collect();
-                let names: Vec<String> = removed.iter().map(|clone| name(clone, members)).collect();
+                let all = members.iter().map(|member| &member.droplet);
+                let names: Vec<String> =
+                    removed.iter().map(|it| it.droplet.name_among(all.clone())).collect();
 
                 let disks = if clones.len() == 1 { "with its disk" } else { "with their disks" };
                 let drains = !self.context.cluster.spec.lacks_drain()
@@ -478,15 +480,4 @@ impl<'a> Text<'a> {
 
 pub fn warning(text: String, context: &Context) -> Line<'static> {
     context.highlight(vec![Span::styled("! ", context.theme().warning), text.into()])
-}
-
-/// Returns the name of a clone, with its ID if another droplet has the same name.
-fn name(clone: &Member, members: &[Member]) -> String {
-    let droplet = &clone.droplet;
-    let namesakes = members.iter().filter(|member| member.droplet.name == droplet.name).count();
-    if namesakes > 1 {
-        format!("{} (id {})", droplet.name, droplet.id)
-    } else {
-        droplet.name.clone()
-    }
 }
