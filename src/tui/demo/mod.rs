@@ -132,6 +132,7 @@ impl App {
         };
         let id = droplet.id;
         let name = droplet.name.clone();
+        self.demo.tour.disturbed_at = Some(self.page_context().now);
 
         match action {
             KeyAction::BreakDroplet => {

@@ -7,14 +7,16 @@ use jiff::Timestamp;
 
 use super::Demo;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
-use crate::control::worker::ConnectionState;
-use crate::model::cluster::{Member, elapsed};
+use crate::model::cluster::{Member, Observation, elapsed};
 use crate::tui::headline::{self, Viewpoint};
 use crate::tui::tab::Tab;
 use crate::tui::view::Context;
 
 /// How long the visitor watches the cluster follow the traffic before the tour starts.
 const FIRST_INVITATION_AFTER: Duration = Duration::from_secs(60);
+
+/// A crash or a broken application shows in the droplet's status within this time.
+const TIME_TO_SHOW: Duration = Duration::from_secs(15);
 
 const FAREWELL_SHOWN_FOR: Duration = Duration::from_secs(30);
 
@@ -24,6 +26,8 @@ pub struct Tour {
     started_at: Option<Timestamp>,
     /// When the last step was first seen to be over.
     ended_at: Option<Timestamp>,
+    /// When a key has last changed a droplet.
+    pub(super) disturbed_at: Option<Timestamp>,
     /// Whether the visitor has let a droplet fail, and has released the bad version.
     pub(super) has_failed: bool,
     pub(super) has_released: bool,
@@ -53,6 +57,19 @@ impl Demo {
         None
     }
 
+    /// Returns true while a fault runs, even if the visitors do not feel it.
+    fn has_fault(&self, observation: &Observation, now: Timestamp) -> bool {
+        let is_disturbed = |member: &Member| {
+            let is_sound = member.serves() && !self.runaways.contains(&member.droplet.id);
+            member.is_off() || (member.is_in_rotation() && !is_sound)
+        };
+        self.has_outage
+            || self.is_database_stalled
+            || self.has_crawler
+            || self.tour.disturbed_at.is_some_and(|at| elapsed(at, now) < TIME_TO_SHOW)
+            || observation.members.iter().any(is_disturbed)
+    }
+
     fn next_step(&mut self, viewpoint: Viewpoint<'_>) -> Option<Invitation> {
         let context = viewpoint.context;
         let cluster = context.cluster;
@@ -70,10 +87,8 @@ impl Demo {
             return remedy(failing, viewpoint);
         }
 
-        let is_calm = cluster.connection == ConnectionState::Live
-            && context.harm().is_none()
-            && observation.releasing.is_none();
-        if !is_calm {
+        let is_calm = context.harm().is_none() && observation.releasing.is_none();
+        if !is_calm || self.has_fault(observation, context.now) {
             return None;
         }
         if !self.tour.has_failed {
