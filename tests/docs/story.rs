@@ -327,3 +327,29 @@ async fn errors_from_before_a_take_out_send_nobody_to_the_logs() {
         assert!(!screen.contains("No cause is known"), "{screen}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn no_fault_is_invited_while_another_one_runs() {
+    for key in ["K", "B", "X", "W", "%", "!"] {
+        let screens = play(DEFAULT_SEED, &[(FIRST_KEY_S, key)], FIRST_KEY_S + 15).await;
+        let (before, after) = screens.split_at(usize::try_from(FIRST_KEY_S).unwrap() - 1);
+        assert!(before.last().unwrap().contains("Press F"));
+        assert_eq!(after.iter().find(|screen| screen.contains("Press F")), None, "{key}");
+    }
+
+    let keys = [(FIRST_KEY_S, "W"), (FIRST_KEY_S + 2, "W")];
+    let screens = play(DEFAULT_SEED, &keys, FIRST_KEY_S + 30).await;
+    assert!(screens.last().unwrap().contains("Press F"));
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
+async fn no_label_of_a_chart_touches_a_line() {
+    let touches = Regex::new("[⠁-⣿╌]([0-9]|capacity)|([0-9]|capacity)[⠁-⣿╌]").unwrap();
+    for keys in ["B", "+++"] {
+        for screen in play(DEFAULT_SEED, &[(3, keys)], 90).await {
+            assert!(!touches.is_match(&screen), "{screen}");
+        }
+    }
+}

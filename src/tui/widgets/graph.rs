@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use ratatui::buffer::Buffer;
-use ratatui::layout::{Position, Rect};
+use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
 use ratatui::text::Span;
 
@@ -245,6 +245,13 @@ impl Graph {
         }
     }
 
+    /// Returns true if a label at this place would touch nothing that is drawn.
+    fn has_room(self, buffer: &Buffer, place: Rect) -> bool {
+        let with_margin = Rect::new(place.x.saturating_sub(1), place.y, place.width + 2, 1);
+        let mut cells = with_margin.intersection(self.area).positions();
+        self.area.intersection(place) == place && cells.all(|at| buffer[at].symbol() == " ")
+    }
+
     /// Writes the count of each step beside its line. If two counts would touch, the one that says more is shown.
     pub fn label_counts(self, buffer: &mut Buffer, counts: &[Option<f64>], top: f64, style: Style) {
         let mut steps = Step::find_all(counts);
@@ -270,25 +277,21 @@ impl Graph {
             let line_y = self.y_of(step.count / top);
             let (above, below) = (line_y.saturating_sub(1), line_y + 1);
             let rows: &[u16] = match step.shape {
-                _ if is_long(step) => &[above, below, line_y],
-                Shape::Peak => &[above, below],
-                Shape::Dip => &[below, above],
+                Shape::Dip if !is_long(step) => &[below, above],
                 // Below its line, the count would seem to be that of a lower neighbour.
-                Shape::Slope => &[above],
+                Shape::Slope if !is_long(step) => &[above],
+                _ => &[above, below],
             };
-            let is_free = |place: &Rect| {
-                self.area.intersection(*place) == *place
-                    && (place.y == line_y || place.positions().all(|at| buffer[at].symbol() == " "))
-            };
-            if let Some(place) = rows.iter().map(|y| Rect::new(x, *y, width, 1)).find(is_free) {
+            let mut places = rows.iter().map(|y| Rect::new(x, *y, width, 1));
+            if let Some(place) = places.find(|place| self.has_room(buffer, *place)) {
                 buffer.set_span(place.x, place.y, &Span::styled(step.label(), style), width);
                 taken.push(place);
             }
         }
     }
 
-    /// Writes a name beside a line of steps, at the first place that is free. Above the line is best,
-    /// below it is next, and else the name interrupts it.
+    /// Writes a name beside a line of steps, at the first place that is free: above the line, or else
+    /// below it.
     pub fn label_steps(self, buffer: &mut Buffer, values: &[Option<f64>], top: f64, name: &Span) {
         const GAP_TO_SCALE: u16 = 4;
 
@@ -300,20 +303,13 @@ impl Graph {
             }
         }
 
-        for offset in [-1, 1, 0] {
+        for offset in [-1, 1] {
             // Right beside the scale, the name would seem to belong to its number.
             for (&x, &line_y) in line_rows.range(self.area.x + GAP_TO_SCALE..) {
                 let place = Rect::new(x, line_y.saturating_add_signed(offset), width, 1);
                 let is_level =
                     place.columns().all(|column| line_rows.get(&column.x) == Some(&line_y));
-                let is_free = |at: Position| {
-                    let cell = &buffer[at];
-                    cell.symbol() == " " || (offset == 0 && Some(cell.fg) == name.style.fg)
-                };
-                if is_level
-                    && self.area.intersection(place) == place
-                    && place.positions().all(is_free)
-                {
+                if is_level && self.has_room(buffer, place) {
                     buffer.set_span(place.x, place.y, name, width);
                     return;
                 }
@@ -427,7 +423,7 @@ mod tests {
         graph.label_counts(&mut buffer, &counts, 10.0, Style::new());
 
         let symbols = area.columns().flat_map(Rect::positions).map(|at| buffer[at].symbol());
-        assert_eq!(symbols.filter(|it| it.is_ascii() && *it != " ").collect::<String>(), "69639");
+        assert_eq!(symbols.filter(|it| it.is_ascii() && *it != " ").collect::<String>(), "6639");
     }
 
     #[test]
