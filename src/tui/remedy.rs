@@ -22,12 +22,27 @@ pub struct RemedyKey<'a> {
 impl<'a> Context<'a> {
     /// Writes advice with what works here. What only works in a shell gets the flags that it needs.
     pub(crate) fn advise(&self, advice: &Advice) -> String {
-        self.complete(&advice.render(|remedy| self.instruct(remedy)))
+        self.advise_within_reach(advice, |_| None)
     }
 
-    fn instruct(&self, remedy: &Remedy) -> Instruction {
-        if let Some(RemedyKey { key, droplet, .. }) = self.key_for(remedy) {
-            let remark = droplet.map(|it| format!(" (select {})", it.name)).unwrap_or_default();
+    /// Like [`Self::advise`]. `target_of` returns the droplet on which a key acts without a selection.
+    pub(super) fn advise_within_reach(
+        &self,
+        advice: &Advice,
+        target_of: impl Fn(KeyAction) -> Option<DropletId>,
+    ) -> String {
+        let advice = self.cluster.without_second_substitute(advice);
+        self.complete(&advice.render(|remedy| self.instruct(remedy, &target_of)))
+    }
+
+    fn instruct(
+        &self,
+        remedy: &Remedy,
+        target_of: impl Fn(KeyAction) -> Option<DropletId>,
+    ) -> Instruction {
+        if let Some(RemedyKey { action, key, droplet }) = self.key_for(remedy) {
+            let unreached = droplet.filter(|it| target_of(action) != Some(it.id));
+            let remark = unreached.map(|it| format!(" (select {})", it.name)).unwrap_or_default();
             return Instruction { verb: "press", input: key, remark };
         }
         match self.palette_line(remedy) {
@@ -131,6 +146,7 @@ impl<'a> Context<'a> {
             Remedy::ChangeLimits | Remedy::RaiseMaximum => (KeyAction::Limits, None),
             Remedy::Detach(id) => (KeyAction::Operate(KeyOperation::Detach), Some(*id)),
             Remedy::Replace(id) => (KeyAction::Replace, Some(*id)),
+            Remedy::Remove(id) => (KeyAction::Operate(KeyOperation::Down), Some(*id)),
             Remedy::PowerOn { droplet, .. } if self.manages(*droplet) => {
                 (KeyAction::Operate(KeyOperation::PowerOn), Some(*droplet))
             }

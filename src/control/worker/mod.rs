@@ -31,6 +31,7 @@ mod review;
 mod shared_cache;
 mod start;
 mod state;
+mod substitute;
 mod upgrade;
 mod upkeep;
 

@@ -13,9 +13,10 @@ pub enum Remedy {
     AddDroplet,
     ChangeLimits,
     RaiseMaximum,
-    /// `Detach` and `Replace` name a clone by its ID, because a later clone can get its name.
+    /// `Detach`, `Replace` and `Remove` name a clone by its ID, because a later clone can get its name.
     Detach(DropletId),
     Replace(DropletId),
+    Remove(DropletId),
     /// `line` names the droplet as a shell needs it, and uses `doctl` for one that dropscale does not manage.
     PowerOn {
         droplet: DropletId,
@@ -70,6 +71,7 @@ impl fmt::Display for Remedy {
             Self::RaiseMaximum => f.write_str("dropscale limits --max NUMBER --until 4h"),
             Self::Detach(id) => write!(f, "dropscale detach {id}"),
             Self::Replace(id) => write!(f, "dropscale replace {id}"),
+            Self::Remove(id) => write!(f, "dropscale down {id}"),
             Self::LogInAnywhere => f.write_str("dropscale ssh"),
             Self::Release => f.write_str("dropscale deploy"),
             Self::PowerOn { line, .. }
@@ -92,6 +94,11 @@ enum Part {
     Name(Remedy),
     /// A remedy after the verb that fits it.
     Run(Remedy),
+    /// Another way to deal with a droplet: ", or replace it with", and the remedy.
+    Alternative {
+        verb: &'static str,
+        remedy: Remedy,
+    },
 }
 
 /// How an output lets a person carry out a remedy: "press" and "u", or "run" and "dropscale up".
@@ -141,6 +148,23 @@ impl Advice {
         self
     }
 
+    /// Appends another way to deal with a droplet: ", or replace it with `dropscale replace 7`".
+    #[must_use]
+    pub fn or(mut self, verb: &'static str, remedy: Remedy) -> Self {
+        self.0.push(Part::Alternative { verb, remedy });
+        self
+    }
+
+    /// Returns the words before the alternative, and the remedy of that alternative.
+    pub fn split_alternative(&self) -> Option<(Self, &Remedy)> {
+        for (index, part) in self.0.iter().enumerate() {
+            if let Part::Alternative { remedy, .. } = part {
+                return Some((Self(self.0[..index].to_vec()), remedy));
+            }
+        }
+        None
+    }
+
     /// Capitalizes the first word. The advice must not start with a remedy, whose verb is unknown.
     #[must_use]
     pub fn capitalized(mut self) -> Self {
@@ -152,7 +176,9 @@ impl Advice {
 
     pub fn first_remedy(&self) -> Option<&Remedy> {
         self.0.iter().find_map(|part| match part {
-            Part::Name(remedy) | Part::Run(remedy) => Some(remedy),
+            Part::Name(remedy) | Part::Run(remedy) | Part::Alternative { remedy, .. } => {
+                Some(remedy)
+            }
             Part::Words(_) => None,
         })
     }
@@ -176,10 +202,12 @@ impl Advice {
         for part in &self.0 {
             match part {
                 Part::Words(words) => text.push_str(words),
-                Part::Name(remedy) | Part::Run(remedy) => {
+                Part::Name(remedy) | Part::Run(remedy) | Part::Alternative { remedy, .. } => {
                     let Instruction { verb, input, remark } = instruct(remedy);
-                    if matches!(part, Part::Run(_)) {
-                        text.extend([verb, " "]);
+                    match part {
+                        Part::Run(_) => text.extend([verb, " "]),
+                        Part::Alternative { verb, .. } => text.extend([", or ", verb, " it with "]),
+                        Part::Words(_) | Part::Name(_) => {}
                     }
                     text.extend(["`", &input, "`", &remark]);
                 }

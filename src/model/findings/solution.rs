@@ -185,12 +185,17 @@ impl FindingGroup<'_> {
         self.or_else(solution.into(), "replace", Remedy::Replace)
     }
 
-    fn or_else(&self, solution: Advice, verb: &str, remedy: fn(DropletId) -> Remedy) -> Advice {
+    fn or_else(
+        &self,
+        solution: Advice,
+        verb: &'static str,
+        remedy: fn(DropletId) -> Remedy,
+    ) -> Advice {
         if !self.first().is_removable {
             return solution;
         }
         match self.only_droplet() {
-            Some(id) => solution.then(format!(", or {verb} it with ")).name(remedy(id)),
+            Some(id) => solution.or(verb, remedy(id)),
             None => solution.then(format!(", or {verb} them")),
         }
     }

@@ -37,7 +37,8 @@ impl App {
         let context = self.page_context();
         let cluster = context.settings.cluster;
         let view = self.pages[self.pages.len() - 1].view.as_ref();
-        let selected = self.target_of(action, view);
+        let named = self.read_headline();
+        let selected = named.target(action, view, &context);
         match action {
             KeyAction::Operate(KeyOperation::Down) => {
                 // Only clones can be removed. If another droplet is selected, dropscale chooses.
@@ -49,14 +50,14 @@ impl App {
                 vec![Effect::overlay(Confirm::new(Question::Withdraw))]
             }
             KeyAction::Operate(operation) => confirm(operation, selected),
-            KeyAction::Replace => match self.read_headline().droplet_for(action) {
+            KeyAction::Replace => match named.droplet_for(action) {
                 Some(id) if view.shown_selection().is_none() => {
                     select_for_replacement(id, &context)
                 }
                 _ => vec![confirm_replacement(selected)],
             },
             KeyAction::ToggleAuto => toggle_auto(&context),
-            KeyAction::Limits if self.read_headline().advises(action) => {
+            KeyAction::Limits if named.advises(action) => {
                 vec![Effect::overlay(LimitsDialog::raising(&context))]
             }
             KeyAction::Limits => vec![Effect::overlay(LimitsDialog::new(&context))],
@@ -96,21 +97,6 @@ impl App {
             KeyAction::Quit => vec![Task::Quit.into()],
             _ => self.change_demo(action, view.selection()),
         }
-    }
-
-    /// Returns the droplet on which a key acts. The headline's droplet is never selected for that,
-    /// because the keys that delete or reboot would then hit it too.
-    fn target_of(&self, action: KeyAction, view: &dyn View) -> Option<DropletId> {
-        let context = self.page_context();
-        if view.shown_selection().is_some() || !context.follows_headline(action) {
-            return view.droplet();
-        }
-
-        let named = self.read_headline();
-        if let Some(id) = named.droplet_for(action).or(named.subject) {
-            return Some(id);
-        }
-        view.droplet().or_else(|| view.suspect(&context))
     }
 
     fn read_headline(&self) -> Named {

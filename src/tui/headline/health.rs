@@ -1,9 +1,7 @@
 //! The first row: the worst news about a cluster, or else how much it has to do.
 
-use ratatui::text::Span;
-
 use super::news::News;
-use super::row::{Part, Priority, Row, title};
+use super::row::{Part, Priority, Row};
 use super::{Viewpoint, harm};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Advice, Metric};
@@ -55,12 +53,7 @@ pub fn start(level: Level, words: &str, context: &Context) -> Row {
 
 pub fn describe_news(news: &News, viewpoint: Viewpoint<'_>) -> Row {
     let context = viewpoint.context;
-    let (symbol, style) = context.theme().level(news.level);
-    let line = |text: &Advice| {
-        let mut line = news.words(text, context);
-        line.spans.splice(..0, [title(symbol.to_string(), style), Span::from(" ")]);
-        line
-    };
+    let line = |text: &Advice| news.line(text, context, |_| None);
 
     let what = Part::new(Priority::Always, line(&Advice::new(&news.brief)));
     let mut row = Row::new(what.or_longer(Priority::High, line(&Advice::new(&news.what))));

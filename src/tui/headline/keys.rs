@@ -11,6 +11,7 @@ use crate::model::policy::Refusal;
 use crate::tui::overlays::ResizeDialog;
 use crate::tui::remedy::RemedyKey;
 use crate::tui::tab::Tab;
+use crate::tui::view::{Context, View};
 
 /// A key that the headline advises.
 #[derive(Clone, Copy)]
@@ -41,11 +42,36 @@ impl Named {
     pub fn droplet_for(&self, action: KeyAction) -> Option<DropletId> {
         self.keys.iter().find(|key| key.action == action)?.droplet
     }
+
+    /// Returns the droplet on which a key acts. The headline's droplet is never selected for that,
+    /// because the keys that delete or reboot would then hit it too.
+    pub fn target(
+        &self,
+        action: KeyAction,
+        view: &dyn View,
+        context: &Context,
+    ) -> Option<DropletId> {
+        if view.shown_selection().is_some() {
+            return view.droplet();
+        }
+        if context.follows_headline(action) {
+            let named = self.droplet_for(action).or(self.subject);
+            return named.or(view.droplet()).or_else(|| view.suspect(context));
+        }
+        let advised = if is_deletion(action) { self.droplet_for(action) } else { None };
+        advised.or(view.droplet())
+    }
+}
+
+/// Returns true for a key that only follows the headline if that advises this very key.
+fn is_deletion(action: KeyAction) -> bool {
+    matches!(action, KeyAction::Replace | KeyAction::Operate(KeyOperation::Down))
 }
 
 impl Viewpoint<'_> {
     /// Returns the key for the first remedy of some advice, if that has one.
     pub(super) fn key_of_advice(&self, advice: &Advice, row: &Row) -> Option<Part> {
+        let advice = self.context.cluster.without_second_substitute(advice);
         self.key_of_remedy(advice.first_remedy()?, row)
     }
 
@@ -138,7 +164,7 @@ impl Viewpoint<'_> {
     fn reaches(&self, action: KeyAction, id: DropletId) -> bool {
         match self.selected {
             Some(selected) => selected == id,
-            None => self.context.follows_headline(action) || action == KeyAction::Replace,
+            None => self.context.follows_headline(action) || is_deletion(action),
         }
     }
 
@@ -151,6 +177,7 @@ impl Viewpoint<'_> {
     ) -> Option<String> {
         Some(match action {
             KeyAction::Operate(KeyOperation::Up) => "adds a droplet".to_owned(),
+            KeyAction::Operate(KeyOperation::Down) => format!("removes {object}"),
             KeyAction::Operate(KeyOperation::Detach) => format!("takes {object} out"),
             KeyAction::Operate(KeyOperation::Attach) => format!("puts {object} back"),
             KeyAction::Operate(KeyOperation::PowerOn) => format!("powers {object} on"),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ratatui::text::{Line, Span};
 
 use super::Viewpoint;
+use crate::config::keymap::KeyAction;
 use crate::control::scaling::{Kind, Outcome};
 use crate::control::worker::ClusterState;
 use crate::model::cluster::{Advice, DropletId, ReleaseState, elapsed};
@@ -33,7 +34,7 @@ pub struct News {
     pub(super) brief: String,
     pub(super) solution: Advice,
     /// The whole line, with what to do.
-    pub(super) message: Advice,
+    pub message: Advice,
     pub(super) is_reason: bool,
     /// What this adds to an earlier entry about the harm, if it is about the harm too.
     sequel: Option<Advice>,
@@ -112,19 +113,21 @@ impl News {
         self.subject == Subject::Rejection && self.level < Level::Error
     }
 
-    pub fn line(&self, context: &Context) -> Line<'static> {
+    /// Returns the symbol and a text of this news, with its keys highlighted. `target_of` returns the
+    /// droplet on which a key acts without a selection.
+    pub fn line(
+        &self,
+        text: &Advice,
+        context: &Context,
+        target_of: impl Fn(KeyAction) -> Option<DropletId>,
+    ) -> Line<'static> {
         let (symbol, style) = context.theme().level(self.level);
-        let mut line = self.words(&self.message, context);
-        line.spans.insert(0, Span::styled(format!("{symbol} "), style));
-        line
-    }
-
-    /// Highlights the keys in a text of this news. The names of programs are shown as they are.
-    pub(super) fn words(&self, text: &Advice, context: &Context) -> Line<'static> {
+        let symbol = Span::styled(format!("{symbol} "), style);
+        // The names of programs are shown as they are.
         if self.subject == Subject::Anomaly {
-            return text.to_string().into();
+            return vec![symbol, text.to_string().into()].into();
         }
-        context.highlight(context.advise(text))
+        context.highlight(vec![symbol, context.advise_within_reach(text, target_of).into()])
     }
 
     fn plain(level: Level, subject: Subject, brief: String, what: String) -> Self {

@@ -19,9 +19,10 @@ use crate::config::keymap::KeyAction;
 use crate::control::worker::{Event, EventKind};
 use crate::model::policy::{Rule, ScalingAction};
 use crate::tui::export::Records;
-use crate::tui::headline::{News, describe_reason};
+use crate::tui::headline::{self, News, Viewpoint, describe_reason};
 use crate::tui::overlays::auto_hint;
 use crate::tui::status::connection_problem;
+use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{
     ChartSubject, Charts, PAGE_ROWS, TimeCursor, draw_notes, indented, note, panel, rows_of,
@@ -83,14 +84,19 @@ fn chart_subject(context: &Context) -> ChartSubject {
     ChartSubject::traffic(context).unwrap_or(ChartSubject::Droplets)
 }
 
-fn problem_list(context: &Context) -> Panel {
+fn problem_list(page: &WhyPage, context: &Context) -> Panel {
     let mut lines = Vec::new();
     if let Some((level, error)) = connection_problem(context.cluster) {
         let (symbol, style) = context.theme().level(level);
         let symbol = Span::styled(format!("{symbol} "), style);
         lines.push(context.highlight(vec![symbol, context.complete(&error).into()]));
     }
-    lines.extend(News::all(context).iter().map(|news| news.line(context)));
+
+    let named =
+        headline::named(Viewpoint { context, tab: Tab::Why, selected: None, width: u16::MAX });
+    for news in News::all(context) {
+        lines.push(news.line(&news.message, context, |key| named.target(key, page, context)));
+    }
     Panel::new("Problems", lines)
 }
 
@@ -103,11 +109,11 @@ fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
 }
 
 /// Returns the panels below the chart, with their places on a page of any height.
-fn arrange(context: &Context, Rect { width, height, .. }: Rect) -> Vec<Panel> {
+fn arrange(page: &WhyPage, context: &Context, Rect { width, height, .. }: Rect) -> Vec<Panel> {
     let text_width = |width: u16| width.saturating_sub(AROUND_TEXT);
     let half = if width >= WIDE { width * 9 / 16 } else { (width / 2).saturating_sub(1) };
     let mut panels = Vec::new();
-    add_row(&mut panels, [problem_list(context), Panel::default()], width, width);
+    add_row(&mut panels, [problem_list(page, context), Panel::default()], width, width);
 
     if let Some(decision) = &context.cluster.decision {
         let ruler = ruler::panel(context, decision, text_width(width));
@@ -258,6 +264,6 @@ impl View for WhyPage {
             let values = Charts::new(context).draw(frame, chart, chart_subject(context));
             self.cursor.place(context, values);
         }
-        self.draw_panels(frame, rest, context, arrange(context, rest));
+        self.draw_panels(frame, rest, context, arrange(self, context, rest));
     }
 }
