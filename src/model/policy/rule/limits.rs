@@ -54,6 +54,18 @@ impl Policy {
         (room, refusal)
     }
 
+    /// Returns the limit that would allow no further clone even with a higher maximum.
+    pub(crate) fn limit_beyond_maximum(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Option<Refusal> {
+        let extra = observation.count().saturating_sub(self.max) + 1;
+        let price = observation.highest_clone_price(spec);
+        let (room, limit) = self.free_places(price, extra, observation);
+        if room == 0 { Some(limit) } else { None }
+    }
+
     fn room_for(
         &self,
         price: Option<Price>,
