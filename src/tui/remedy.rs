@@ -7,8 +7,9 @@ use super::view::Context;
 use super::widgets::RunningOperation;
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::is_spare;
-use crate::control::worker::WaitingChange;
+use crate::control::worker::{ExpectedCluster, WaitingChange};
 use crate::model::cluster::{Advice, Droplet, DropletId, Instruction, Remedy, Role, SeriesHold};
+use crate::model::policy::Refusal;
 use crate::model::release::lasting_rollback_command;
 
 /// A key that does the same as a remedy.
@@ -136,6 +137,10 @@ impl<'a> Context<'a> {
             Some(observation) if is_spare(id, observation, &self.cluster.policy) => "delete",
             _ => "replace",
         }
+    }
+
+    pub(super) fn limit_beyond_maximum(&self) -> Option<Refusal> {
+        ExpectedCluster::of(self.cluster)?.limit_beyond_maximum()
     }
 
     fn action_for(&self, remedy: &Remedy) -> Option<(KeyAction, Option<DropletId>)> {

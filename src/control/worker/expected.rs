@@ -59,6 +59,11 @@ impl<'a> ExpectedCluster<'a> {
         self.plan(&Change::Up(clones))
     }
 
+    /// Returns the limit that would allow no further clone even with a higher maximum.
+    pub fn limit_beyond_maximum(&self) -> Option<Refusal> {
+        self.policy.limit_beyond_maximum(&self.observation, self.spec)
+    }
+
     /// Plans to remove up to this many clones, starting with the preferred ones.
     pub fn plan_removal(&self, clones: usize, preferred: &[DropletId]) -> Result<Plan, Refusal> {
         let mut ids: Vec<DropletId> = preferred.iter().copied().take(clones).collect();

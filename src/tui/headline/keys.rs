@@ -81,6 +81,10 @@ impl Viewpoint<'_> {
             return Some(self.key_of_logs("shows the errors"));
         }
 
+        if *remedy == Remedy::RaiseMaximum && self.context.limit_beyond_maximum().is_some() {
+            return None;
+        }
+
         // At the maximum, the dialog for another droplet would only refuse.
         if *remedy == Remedy::AddDroplet
             && let Some(Refusal::AtMaximum { .. }) = ResizeDialog::refusal_of_addition(self.context)

@@ -90,6 +90,8 @@ pub fn describe(decision: &Decision, viewpoint: Viewpoint<'_>, lead: Option<&Lea
     {
         key = viewpoint.key_of_remedy(&Remedy::RaiseMaximum, &action.row);
         brief_obstacle = Part::new(Priority::High, format!("The maximum is {max}"));
+    } else if let [Refusal::LoadBalancerFull { .. }] = outlook.obstacles[..] {
+        brief_obstacle = Part::new(Priority::High, "The load balancer is full");
     }
 
     if let Some(obstacle) = describe_new_obstacles(&outlook.obstacles, context) {
@@ -136,6 +138,11 @@ impl Outlook {
         let explanation = context.cluster.explanation(decision);
         let mut obstacles = decision.blocked_by.clone();
         obstacles.retain(|refusal| !refusal.holds_only_autoscaling());
+        if let [maximum @ Refusal::AtMaximum { .. }] = &mut obstacles[..]
+            && let Some(limit) = context.limit_beyond_maximum()
+        {
+            *maximum = limit;
+        }
         let steady = Self {
             title: describe_rest(context),
             style: theme.label,

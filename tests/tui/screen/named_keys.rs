@@ -381,3 +381,134 @@ fn the_dialog_of_a_removal_says_that_another_command_works_on_its_clone() {
     screen.keys("d");
     screen.expect("command is working on web002");
 }
+
+/// Sets the minimum, and the CPU usage of each droplet.
+fn set_need(screen: &mut Screen, min: usize, cpu_percent: Option<f64>) {
+    screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = min);
+    observe(screen, |seen| {
+        for member in &mut seen.members {
+            member.readings.clear();
+            let reading = cpu_percent.map(|value| Reading { value, at: seen.at });
+            member.readings.extend(reading.map(|reading| (Metric::Cpu, reading)));
+        }
+    });
+}
+
+#[test]
+fn a_dead_clone_that_nobody_misses_is_removed_with_d() {
+    for tab in sample(3, TABS) {
+        let mut screen = after(fail_check);
+        screen.keys(tab);
+        screen.expect("d removes it");
+        screen.expect_absent("replace");
+        assert_eq!(screen.keys("dy"), [down_to(3, &[clone(2)])], "{tab}");
+    }
+
+    let mut screen = after(fail_check);
+    screen.keys("w");
+    screen.expect("or remove it with d");
+    screen.keys("iG");
+    screen.expect("select web002, then d removes it");
+}
+
+#[test]
+fn d_is_only_advised_if_the_others_are_known_to_be_enough_and_it_removes_that_clone() {
+    for (min, percent) in [(4, Some(20.0)), (1, Some(70.0)), (1, None)] {
+        let mut screen = after(fail_check);
+        set_need(&mut screen, min, percent);
+        screen.expect("C replaces it");
+    }
+
+    // A clone that is off would leave first.
+    let mut screen = after(fail_check);
+    observe(&mut screen, |seen| crash(&mut seen.members[3]));
+    set_need(&mut screen, 1, Some(20.0));
+    screen.keys("w");
+    screen.expect("or replace it with C");
+}
+
+#[test]
+fn a_dead_clone_is_not_replaced_while_a_droplet_is_being_added() {
+    let mut screen = Screen::new(Fixture::new(4).scaling_up());
+    observe(&mut screen, |seen| fail_check(&mut seen.members[2]));
+    set_need(&mut screen, 4, Some(70.0));
+    screen.keys("w");
+    screen.expect("web002 fails");
+    screen.expect_absent("replace");
+}
+
+#[test]
+fn why_only_asks_for_a_selection_if_the_key_needs_one() {
+    let mut screen = after(crash);
+    screen.resize(200, 60);
+    screen.keys("w");
+    screen.expect(" P");
+    screen.expect_absent("(select");
+
+    // The headline is about the first of two troubles.
+    observe(&mut screen, |seen| fail_check(&mut seen.members[1]));
+    assert_eq!(screen.text().matches("(select web00").count(), 1, "{}", screen.text());
+    let (_, reached) = screen.app.advised_keys().remove(0);
+    screen.expect_absent(&format!("(select web00{})", reached.unwrap().0 - BASE.0));
+}
+
+#[test]
+fn l_is_only_advised_if_the_load_balancer_takes_another_droplet() {
+    for (percent, max) in pairs([84.0, 100.0], [9, 10]) {
+        let state = with_targets(Fixture::new(max).max(max), &[(percent, 150.0); 8]);
+        let mut screen = Screen::with(state, fixtures::options(), (80, 24));
+        screen.expect("L raises the limit");
+        observe(&mut screen, |seen| {
+            seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
+        });
+
+        let is_full = max == 10;
+        assert_eq!(screen.text().contains("L raises"), !is_full, "{}", screen.text());
+        assert_eq!(screen.text().contains("load balancer is full"), is_full, "{}", screen.text());
+        screen.resize(200, 60);
+        screen.keys("wu");
+        let advises_l = screen.text().contains("with L") || screen.text().contains("press L");
+        assert_eq!(advises_l, !is_full, "{}", screen.text());
+    }
+}
+
+#[test]
+fn the_dialog_of_a_replacement_has_one_sentence_the_price_and_the_time() {
+    let mut screen = after(fail_check);
+    screen.keys(":replace web002");
+    screen.press(KeyCode::Enter);
+    screen.expect("│ Add web004, and once it works, delete web002 with its disk. ");
+    screen.expect("│ Price: unchanged ");
+    screen.expect("│ Time: about ");
+    screen.expect_absent("(id ");
+}
+
+#[test]
+fn a_dialog_only_has_the_id_of_a_droplet_whose_name_is_ambiguous() {
+    for (key, is_ambiguous) in pairs(["C", "D", "b"], [false, true]) {
+        let mut screen = Screen::new(Fixture::new(4));
+        if is_ambiguous {
+            observe(&mut screen, |seen| "web001".clone_into(&mut seen.members[2].droplet.name));
+        }
+        screen.keys(&format!("j{key}"));
+        screen.expect(" (y)");
+        assert_eq!(screen.text().contains("web001 (id 100"), is_ambiguous, "{}", screen.text());
+    }
+}
+
+#[test]
+fn the_header_only_names_the_trouble_while_the_headline_does_not_show_the_present() {
+    let has_word = |screen: &Screen| screen.text().lines().next().unwrap().contains("1 unhealthy");
+    for (keys, expected) in [("", false), ("w", false), ("chh", false), ("u", false), (" ", true)] {
+        let mut screen = after(fail_check);
+        screen.resize(120, 36);
+        screen.keys(keys);
+        assert_eq!(has_word(&screen), expected, "{}", screen.text());
+    }
+
+    let mut screen = after(fail_check);
+    screen.resize(120, 20);
+    screen.keys("?");
+    screen.expect_absent("web002 fails");
+    assert!(has_word(&screen), "{}", screen.text());
+}

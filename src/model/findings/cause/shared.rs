@@ -279,6 +279,7 @@ pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
     let summary = if is_certain { "Overloaded" } else { "Probably overloaded" };
     let detail = describe_load(signs);
     let room = policy.room_for_clones(observation, spec);
+    let further_limit = policy.limit_beyond_maximum(observation, spec);
 
     let coming = observation.members.iter().filter(|it| observation.is_expected(it)).count();
     if coming > 0 {
@@ -286,7 +287,7 @@ pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
         let mut step = Advice::new(format!("{} {are} way", plural(coming, "droplet")));
         // Mention the maximum now, because no further notification follows if the new droplets turn
         // out to be too few.
-        if matches!(room, (0, Refusal::AtMaximum { .. })) {
+        if matches!(room, (0, Refusal::AtMaximum { .. })) && further_limit.is_none() {
             step = step
                 .then(". If that is not enough, raise the maximum with ")
                 .name(Remedy::RaiseMaximum);
@@ -302,7 +303,12 @@ pub(super) fn overload(signs: &Signs<'_>) -> LikelyCause {
             };
             let full = if is_certain { "Full" } else { "Probably full" };
             let summary = format!("{full} at the maximum of {max}");
-            let step = Advice::new("raise it with ").name(Remedy::RaiseMaximum);
+            let step = match further_limit {
+                Some(limit) => {
+                    Advice::new("raising it would not help, because ").then(limit.message())
+                }
+                None => Advice::new("raise it with ").name(Remedy::RaiseMaximum),
+            };
             LikelyCause::of_cluster(CauseKind::AtLimit, &summary, detail, step)
         }
         (0, limit) => LikelyCause::of_cluster(CauseKind::AtLimit, summary, detail, limit.message()),

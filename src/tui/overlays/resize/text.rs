@@ -394,7 +394,11 @@ impl<'a> Text<'a> {
             let sentences = warnings(self.context, texts);
             lines.extend(sentences.into_iter().map(|text| warning(text, self.context)));
         }
-        if self.proposal.exceeds_limits() {
+        if let Some(Refusal::AtMaximum { .. }) = self.proposal.limit()
+            && let Some(limit) = self.proposal.start.expected.limit_beyond_maximum()
+        {
+            lines.push(format!("A higher maximum would not help, because {limit}.").into());
+        } else if self.proposal.exceeds_limits() {
             lines.push(format!("To change the limits, {}.", self.way_to_limits()).into());
         }
         lines
