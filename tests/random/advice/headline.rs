@@ -9,7 +9,7 @@ const NAME: &str = "web(?:[0-9]{3}|-base)";
 static DROPLET: LazyLock<Regex> = LazyLock::new(|| Regex::new(NAME).unwrap());
 
 static KEY: LazyLock<Regex> = LazyLock::new(|| {
-    let verbs = "takes|puts|powers|replaces|deletes|raises|rolls|adds|shows|logs";
+    let verbs = "takes|puts|powers|replaces|removes|deletes|raises|rolls|adds|shows|logs";
     Regex::new(&format!("(?:  |, |then )([A-Za-z]) ({verbs})(?: ({NAME}))?")).unwrap()
 });
 
@@ -23,7 +23,8 @@ static OPERATION: LazyLock<Regex> = LazyLock::new(|| {
 
 /// A key in a sentence of a page, which may be wrapped within a panel.
 static KEY_IN_TEXT: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(&format!(r"(?:[Pp]ress|with) ([DAPCLu])(?: \(select ({NAME})\)|[ ,.:;]|$)")).unwrap()
+    Regex::new(&format!(r"(?:[Pp]ress|with) ([DAPCLud])(?: \(select ({NAME})\)|[ ,.:;]|$)"))
+        .unwrap()
 });
 
 /// An event says what was right at its time.
@@ -44,7 +45,7 @@ pub struct Hint {
 
 impl Hint {
     fn acts_on_droplet(verb: &str) -> bool {
-        ["takes", "puts", "powers", "replaces", "deletes"].contains(&verb)
+        ["takes", "puts", "powers", "replaces", "removes", "deletes"].contains(&verb)
     }
 }
 
@@ -90,10 +91,16 @@ fn keys_of_page(screen: &str) -> Vec<(char, Option<String>)> {
     keys
 }
 
-/// Returns the advice that something else on the screen contradicts.
-pub fn find_conflict(screen: &str) -> Option<(char, Option<String>)> {
+/// Returns the keys that the headline and the page advise, each with its droplet.
+pub fn advice(screen: &str) -> Vec<(char, Option<String>)> {
     let mut advice: Vec<_> = hints(screen).into_iter().map(|it| (it.key, it.droplet)).collect();
     advice.extend(keys_of_page(screen));
+    advice
+}
+
+/// Returns the advice that something else on the screen contradicts.
+pub fn find_conflict(screen: &str) -> Option<(char, Option<String>)> {
+    let advice = advice(screen);
 
     // The second row says at its left end what is being done.
     let action = rows(screen)[1].trim_start();

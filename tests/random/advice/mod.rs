@@ -10,11 +10,17 @@
 //! 4. The README's promises.
 //! 5. A quantity that appears twice has one value, the counts match the rows, and no moment in which
 //!    requests failed is called healthy.
+//! 6. No two rows of the events state the same fact about the same droplet or release at the same
+//!    time (`events`).
+//! 7. The advice for a dead clone buys no second substitute, and `L` is only advised if it can add a
+//!    droplet (`purchases`).
 
+pub mod events;
 pub mod figures;
 mod headline;
 mod onlooker;
 mod person;
+mod purchases;
 mod story;
 
 use std::collections::BTreeMap;

@@ -6,16 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyModifiers};
-use dropscale::control::worker::AppState;
+use dropscale::control::worker::{AppState, Handle};
+use dropscale::recording::{Playback, RecordedPeriod, Recorder, find_incidents, record_state};
 use dropscale::simulator::SharedWorld;
-use dropscale::tui::{Options, fixtures};
+use dropscale::tui::{Options, RecordedPast, fixtures};
 use fastrand::Rng;
 use jiff::Timestamp;
+use tempfile::TempDir;
 use tokio::time::sleep;
 
-use super::{figures, headline};
+use super::purchases::Purchases;
+use super::{events, figures, headline};
 use crate::random::traffic::day::{Day, Kind, Trouble};
 use crate::random::traffic::run::{MINUTE, run_with};
+use crate::recording::cluster::{API, RETENTION};
 use crate::tui::screen::Screen;
 
 pub const SIZES: [(u16, u16); 3] = [(80, 24), (120, 36), (200, 60)];
@@ -28,7 +32,9 @@ const FAILING_SHARE: f64 = 0.1;
 const STEP: Duration = Duration::from_secs(120);
 
 /// The present is known after a whole step, its delay, and the next refresh.
-const TIME_TO_KNOW: Duration = Duration::from_secs(420);
+pub const TIME_TO_KNOW: Duration = Duration::from_secs(420);
+
+const RUN: &str = "interface";
 
 /// The simulator's totals at one glance.
 struct Totals {
@@ -37,19 +43,51 @@ struct Totals {
     failed_requests: f64,
 }
 
+/// What the interface records, as far as it has been read.
+struct Recording {
+    folder: TempDir,
+    recorder: Arc<Recorder>,
+    period: RecordedPeriod,
+}
+
+impl Recording {
+    fn start(interface: &Handle) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let recorder = Arc::new(Recorder::new(folder.path(), API, RUN, RETENTION));
+        tokio::spawn(record_state(Arc::clone(&recorder), interface.state.clone()));
+        Self { folder, recorder, period: RecordedPeriod::default() }
+    }
+
+    fn read(&mut self, state: &AppState, now: Timestamp) -> RecordedPast {
+        let cluster = &state.clusters[0];
+        let account = cluster.observation.as_ref().and_then(|seen| seen.account_id.as_deref());
+        self.recorder.flush(MINUTE);
+        let key = self.recorder.key("web", account);
+        self.period.read(self.folder.path(), key, [0, i64::MAX]).unwrap();
+
+        let replay = Arc::new(Playback::new(&self.period, &cluster.history, RUN));
+        let incidents = Arc::new(find_incidents(&self.period, &replay, &cluster.policy, now));
+        RecordedPast { replay, incidents, ..RecordedPast::default() }
+    }
+}
+
 pub struct Onlooker {
     screen: Screen,
     world: SharedWorld,
     rng: Rng,
     glances: usize,
     truth: Vec<Totals>,
+    recording: Recording,
+    purchases: Purchases,
 }
 
 impl Onlooker {
-    pub fn new(screen: Screen, world: SharedWorld, seed: u64) -> Self {
+    pub fn new(screen: Screen, interface: &Handle, world: SharedWorld, seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
         let glances = rng.usize(..TABS.len() * SIZES.len());
-        Self { screen, world, rng, glances, truth: Vec::new() }
+        let recording = Recording::start(interface);
+        let purchases = Purchases::default();
+        Self { screen, world, rng, glances, truth: Vec::new(), recording, purchases }
     }
 
     /// Returns what is wrong with the next screen, and its text.
@@ -62,11 +100,27 @@ impl Onlooker {
             failed_requests: totals.failed_requests,
         });
 
+        self.world.with(|world| self.purchases.observe(world, at));
+
+        self.screen.app.set_past(self.recording.read(&state, at));
         self.screen.app.show_state(state);
         self.show_next();
         let text = self.screen.text();
-        let fault = self.find_fault(&text, at)?;
-        Some(format!("{fault}:\n{text}"))
+        if let Some(fault) = self.find_fault(&text, at) {
+            return Some(format!("{fault}:\n{text}"));
+        }
+        self.read_all_events()
+    }
+
+    /// A short list can hide a repetition, so the longest one gets a turn after each round of tabs.
+    fn read_all_events(&mut self) -> Option<String> {
+        if self.glances % TABS.len() != 0 {
+            return None;
+        }
+        self.press(KeyCode::Char('e'));
+        self.screen.resize(200, 60);
+        let text = self.screen.text();
+        Some(format!("{}:\n{text}", events::find_repetition(&text)?))
     }
 
     /// The numbers of tabs and sizes share no factor, so every pair gets its turn.
@@ -101,6 +155,12 @@ impl Onlooker {
         }
         if let Some(disagreement) = figures::find_disagreement(screen) {
             return Some(disagreement);
+        }
+        if let Some(repetition) = events::find_repetition(screen) {
+            return Some(repetition);
+        }
+        if let Some(waste) = self.world.with(|it| self.purchases.find_waste(screen, it, now)) {
+            return Some(waste);
         }
 
         let period = match figures::shown_time(screen) {
@@ -146,7 +206,7 @@ fn a_screen_that_hides_an_outage_is_found() {
         let options = Options { clock: Arc::clone(world.clock()), ..fixtures::options() };
         let published = AppState::clone(&interface.state.borrow());
         let screen = Screen::of_published(published, options, SIZES[0]);
-        let mut onlooker = Onlooker::new(screen, world.clone(), 0);
+        let mut onlooker = Onlooker::new(screen, &interface, world.clone(), 0);
         for _ in 0..13 {
             sleep(MINUTE).await;
             let state = Arc::clone(&interface.state.borrow());

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::DropletId;
+use dropscale::control::scaling::{Change, Resize, Selection};
 use dropscale::control::worker::{AppState, Command, Handle};
 use dropscale::logs::Collector;
 use dropscale::scaling::Outcome;
@@ -73,7 +74,7 @@ impl<'a> Person<'a> {
         let published = AppState::clone(&interface.state.borrow());
         let options = Options { clock, ..fixtures::options() };
         let second_screen = Screen::of_published(published.clone(), options.clone(), SIZES[0]);
-        let onlooker = Onlooker::new(second_screen, stage.cloud.world().clone(), seed);
+        let onlooker = Onlooker::new(second_screen, &interface, stage.cloud.world().clone(), seed);
         let screen = Screen::of_published(published, options, rng.choice(SIZES).unwrap());
         Self {
             stage,
@@ -297,6 +298,10 @@ impl<'a> Person<'a> {
         let target = match command {
             Command::Run { operation, .. } => operation.change.droplet(),
             Command::Replace { confirmed, .. } => Some(confirmed.droplet),
+            Command::Resize {
+                resize: Some(Resize { change: Change::Down(Selection::Droplets(ids)), .. }),
+                ..
+            } if ids.len() == 1 => Some(ids[0]),
             _ => None,
         };
         let world = self.stage.cloud.world();

@@ -67,10 +67,15 @@ impl Story {
         let from = rng.u32(3..8);
         let until = from + rng.u32(15..30);
 
-        let droplets = rng.u32(3..=4);
+        // In every fourth rush, the maximum is also the most that the load balancer can list.
+        let fills_balancer = fault == Fault::Maximum && seed / FAULTS.len() as u64 % 4 == 1;
+        let droplets = if fills_balancer { 9 } else { rng.u32(3..=4) };
         let calm = Day::new(droplets, f64::from(rng.u32(42..56)), until + CALM_MINUTES);
         let mut day = Day { seed, min: rng.usize(1..=3), max: rng.usize(6..=9), ..calm };
         day.has_default_timing = true;
+        if fills_balancer {
+            day.balancer_tag = None;
+        }
         let during = |kind| Trouble::between(kind, from, until);
         match fault {
             Fault::FailingDroplet => day.troubles.push(during(Kind::Broken).on(VICTIM)),

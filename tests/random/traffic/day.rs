@@ -267,6 +267,8 @@ pub struct Day {
     pub reports: Reports,
     /// Otherwise, dropscale polls less often than by default, which makes a day cheaper.
     pub has_default_timing: bool,
+    /// The tag by which the load balancer selects its droplets. Without one, it lists them by ID.
+    pub balancer_tag: Option<&'static str>,
 }
 
 impl Day {
@@ -291,6 +293,7 @@ impl Day {
             history_minutes: 14,
             reports: Reports::default(),
             has_default_timing: false,
+            balancer_tag: Some("web"),
         }
     }
 
@@ -343,12 +346,13 @@ impl Day {
         let Self { size, rate, night, past_hours, history_minutes, .. } = self;
         let reports = self.reports.settings();
         let lag_s = self.reports.droplet_lag_s();
+        let tag = self.balancer_tag.map(|tag| format!("tag = '{tag}',")).unwrap_or_default();
         let mut text = format!(
             "description = 'a day'\n\
              history = '{history_minutes}m'\n\
              account.droplet_limit = 100\n\
              cluster = {{ size = '{size}', clones = {} }}\n\
-             load_balancer = {{ name = 'web-lb', tag = 'web', {reports} }}\n\
+             load_balancer = {{ name = 'web-lb', {tag} {reports} }}\n\
              boot = {{ time = '50s', ready_after = '20s' }}\n\
              metrics = {{ lag = '{lag_s}s', past = '{past_hours}h' }}\n\
              [workload]\nbase = {rate:?}\nnight = {night:?}\nnoise = 0.02\n",
