@@ -3,8 +3,7 @@
 use ratatui::text::Line;
 
 use super::Viewpoint;
-use super::health::{Lead, describe_news};
-use super::news::News;
+use super::health::Lead;
 use super::outlook::{self, Outlook};
 use super::row::{Part, Priority, Row, key_hint, title};
 use crate::control::worker::ConnectionState;
@@ -42,16 +41,6 @@ impl Action {
     /// Returns true if nothing happens, and nothing waits for the person.
     pub(super) fn is_idle(&self) -> bool {
         self.is_calm && self.row.named().keys.is_empty()
-    }
-
-    /// Adds a rejection whose rollback has ended. It takes the place of plans that can wait.
-    pub(super) fn with_rejection(mut self, rejection: &News, viewpoint: Viewpoint<'_>) -> Self {
-        if self.is_calm {
-            return Self::calm(describe_news(rejection, viewpoint.of_second_row()));
-        }
-        let brief = Line::styled(rejection.brief.clone(), viewpoint.context.theme().warning);
-        self.row.add(Part::new(Priority::Key, brief));
-        self
     }
 
     pub(super) fn busy(row: Row) -> Self {

@@ -98,12 +98,13 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
 
     let lead = health::describe_trouble(viewpoint, &mut news);
     let mut action = Action::describe(viewpoint, lead.as_ref());
-    // A key at the end of the row would seem to act on the release, which is then only counted.
+    // A row has one subject, so beside work or a key, a past rejection is only counted.
     if lead.is_none()
-        && !action.row.has_right()
+        && action.is_idle()
         && let Some(index) = news.iter().position(News::is_past_rejection)
     {
-        action = action.with_rejection(&news.remove(index), viewpoint);
+        action =
+            Action::calm(health::describe_news(&news.remove(index), viewpoint.of_second_row()));
     }
     let mut first = match lead {
         Some(lead) => lead.row,

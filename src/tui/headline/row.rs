@@ -122,10 +122,6 @@ impl Row {
         Named { keys: keys.collect(), subject: self.droplets.first().copied() }
     }
 
-    pub fn has_right(&self) -> bool {
-        self.parts.iter().any(|(side, part)| *side == Side::Right && !part.forms.is_empty())
-    }
-
     /// Takes away the parts at the right end if none of them fits, and returns them.
     pub fn take_unfitting_right(&mut self, width: usize) -> Vec<Part> {
         if !self.fit(width).right.spans.is_empty() {
