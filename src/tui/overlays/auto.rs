@@ -4,12 +4,12 @@
 use std::time::{Duration, Instant};
 
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Padding;
 
-use super::confirm::{FRAME_COLUMNS, FRAME_ROWS, NotConfirmed, TIME_TO_READ, WIDTH};
+use super::confirm::{NotConfirmed, TIME_TO_READ};
+use super::dialog::{WIDTH, draw_buttons, draw_frame, size_for};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Operation};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
@@ -17,8 +17,8 @@ use crate::model::cluster::{Pause, Presence, elapsed, format_duration};
 use crate::model::policy::{ScalingAction, ScalingMode};
 use crate::tui::format::age;
 use crate::tui::status::autoscaling::{Autoscaling, format_end, other_scaler};
-use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar, scrolled, scrolled_text, wrap};
+use crate::tui::view::{Context, Effect, Hint, View};
+use crate::tui::widgets::{boxed_panel, scrolled, scrolled_text};
 use crate::util::amount::plural;
 use crate::util::text::capitalize;
 
@@ -237,32 +237,6 @@ impl AutoDialog {
         lines
     }
 
-    fn draw_buttons(&self, frame: &mut Frame, area: Rect, context: &Context) {
-        let mut right = area.right();
-        for choice in self.drawn_choices().iter().rev().copied().map(Some).chain([None]) {
-            let label = self.button_label(choice, context);
-            // Brackets show the selected button where colours cannot.
-            let span = if choice == self.selected {
-                Span::styled(format!("[ {label} ]"), context.theme().selected).bold()
-            } else {
-                format!("  {label}  ").bold()
-            };
-
-            let width = u16::try_from(span.width()).unwrap_or(0).min(right - area.x);
-            let place = Rect { x: right - width, width, ..area };
-            frame.render_widget(span, place);
-            context.target(place, Target::Press(choice.map_or(KeyAction::Back, Choice::action)));
-            right = place.x;
-        }
-    }
-
-    fn button_label(&self, choice: Option<Choice>, context: &Context) -> String {
-        let Some(choice) = choice else { return capitalize(self.way_out()) };
-        let label = capitalize(choice.label());
-        let key = context.first_key(KeyContext::Dialog, choice.action());
-        if key.is_empty() { label } else { format!("{label} ({key})") }
-    }
-
     fn way_out(&self) -> &'static str {
         if self.drawn_choices().is_empty() || self.has_stopped { "close" } else { "cancel" }
     }
@@ -317,24 +291,17 @@ impl View for AutoDialog {
 
         let lines: Vec<Line> =
             self.lines(context).into_iter().map(|line| context.highlight(line)).collect();
-        let width = WIDTH.min(area.width.saturating_sub(2));
-        let text_width = width.saturating_sub(FRAME_COLUMNS);
-        let rows: usize = lines.iter().map(|line| wrap(line, text_width).len()).sum();
-        let height = u16::try_from(rows + FRAME_ROWS).unwrap_or(u16::MAX).min(area.height);
-
-        let theme = context.theme();
-        let area = overlay_area(frame, context, area, (width, height));
+        let size = size_for(&lines, WIDTH.min(area.width.saturating_sub(2)));
         let title = format!("Autoscaling of {}", context.cluster.spec.name);
-        let block = boxed_panel(theme, title.bold()).padding(Padding::new(1, 1, 1, 0));
-        let inner = block.inner(area);
-        frame.render_widget(block, area);
+        let border = boxed_panel(context.theme(), title.bold());
+        let [text, row] = draw_frame(frame, area, context, border, size);
+        scrolled_text(frame, text, context, &lines, &mut self.scroll);
 
-        let [text, _, buttons] =
-            Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)])
-                .areas(inner);
-        let total = scrolled_text(frame, text, &lines, &mut self.scroll);
-        scrollbar(frame, theme, text, self.scroll.into(), text.height.into(), total);
-        self.draw_buttons(frame, buttons, context);
+        let choices = self.drawn_choices().iter().rev();
+        let mut buttons: Vec<Hint> = choices.map(|it| (it.action(), it.label())).collect();
+        buttons.push((KeyAction::Back, self.way_out()));
+        let selected = self.selected.map_or(KeyAction::Back, Choice::action);
+        draw_buttons(frame, row, context, &buttons, Some(selected));
     }
 }
 

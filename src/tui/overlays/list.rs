@@ -208,7 +208,7 @@ impl List {
                 .lines()
                 .map(|line| context.highlight(Line::styled(line.to_owned(), theme.label)))
                 .collect();
-            scrolled_text(frame, indented(area), &lines, &mut 0);
+            scrolled_text(frame, indented(area), context, &lines, &mut 0);
         }
     }
 

@@ -3,6 +3,7 @@
 mod auto;
 mod choices;
 mod confirm;
+mod dialog;
 mod event;
 mod filter;
 mod help;

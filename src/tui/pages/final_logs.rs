@@ -12,7 +12,7 @@ use crate::control::recording::FinalLogs;
 use crate::tui::export::Records;
 use crate::tui::format::date;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{final_log_lines, heading, indented, scrollbar, scrolled, scrolled_text};
+use crate::tui::widgets::{final_log_lines, heading, indented, scrolled, scrolled_text};
 
 pub struct FinalLogsPage {
     logs: FinalLogs,
@@ -60,12 +60,7 @@ impl View for FinalLogsPage {
         frame.render_widget(block, indented(area));
 
         self.height = inner.height;
-        let total = scrolled_text(
-            frame,
-            inner,
-            &final_log_lines(&self.logs, usize::MAX, context),
-            &mut self.scroll,
-        );
-        scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);
+        let lines = final_log_lines(&self.logs, usize::MAX, context);
+        scrolled_text(frame, inner, context, &lines, &mut self.scroll);
     }
 }

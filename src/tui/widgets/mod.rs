@@ -177,18 +177,24 @@ pub fn text_overlay(
     let inner = block.inner(area);
     frame.render_widget(block, area);
 
-    let total = scrolled_text(frame, inner, lines, scroll);
-    scrollbar(frame, context.theme(), inner, usize::from(*scroll), inner.height.into(), total);
+    scrolled_text(frame, inner, context, lines, scroll);
 }
 
-/// Draws wrapped lines from `scroll` on, which is reduced to the last possible value. Returns their
-/// total number.
-pub fn scrolled_text(frame: &mut Frame, area: Rect, lines: &[Line], scroll: &mut u16) -> usize {
+/// Draws wrapped lines with their scrollbar from `scroll` on, which is reduced to the last possible
+/// value. Returns their total number.
+pub fn scrolled_text(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    lines: &[Line],
+    scroll: &mut u16,
+) -> usize {
     let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, area.width)).collect();
     let total = lines.len();
     *scroll =
         (*scroll).min(u16::try_from(total.saturating_sub(area.height.into())).unwrap_or(u16::MAX));
     frame.render_widget(Paragraph::new(lines).scroll((*scroll, 0)), area);
+    scrollbar(frame, context.theme(), area, usize::from(*scroll), area.height.into(), total);
     total
 }
 

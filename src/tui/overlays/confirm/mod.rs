@@ -7,10 +7,9 @@ mod text;
 use std::time::{Duration, Instant};
 
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Padding;
 
 use text::{
     advise_protection, end_protection, explain_operation, explain_put_back, explain_replacement,
@@ -19,6 +18,9 @@ use text::{
 pub(super) use text::{describe_request, opposite_advice, warnings};
 
 use super::ResizeDialog;
+use super::dialog::{
+    WIDTH, WIDTH_WITH_REQUESTS, draw_buttons, draw_frame, size_for, usual_buttons,
+};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
 use crate::control::scaling::{Change, Kind, PlannedDroplets};
 use crate::control::worker::{Command, WaitingChange};
@@ -26,23 +28,12 @@ use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
 use crate::tui::status::removal::OwnRemoval;
-use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
-use crate::tui::widgets::{
-    PAGE_ROWS, boxed_panel, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
-};
+use crate::tui::view::{Context, Effect, Hint, Task, View};
+use crate::tui::widgets::{PAGE_ROWS, boxed_panel, scrolled, scrolled_text};
 use crate::util::text::capitalize;
 
 /// After the plan has changed, it cannot be confirmed for this long.
 pub(super) const TIME_TO_READ: Duration = Duration::from_secs(1);
-
-pub(super) const WIDTH: u16 = 76;
-pub(super) const WIDTH_WITH_REQUESTS: u16 = 100;
-
-/// The columns of the border and the padding.
-pub(super) const FRAME_COLUMNS: u16 = 4;
-
-/// The rows of the border, the padding and the buttons.
-pub(super) const FRAME_ROWS: usize = 5;
 
 /// Why a confirmation does not count.
 #[derive(Clone, Copy)]
@@ -344,10 +335,7 @@ impl View for Confirm {
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        match self.button() {
-            Some(label) => vec![(KeyAction::Accept, label), (KeyAction::Back, "cancel")],
-            None => vec![(KeyAction::Back, "close")],
-        }
+        usual_buttons(self.button())
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
@@ -377,7 +365,6 @@ impl View for Confirm {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let theme = context.theme();
         let dialog = self.describe_effect(context);
         self.shown_at.get_or_insert(context.instant);
         if self.drawn.as_ref().is_some_and(|drawn| drawn.effect != dialog.effect) {
@@ -390,77 +377,13 @@ impl View for Confirm {
 
         let lines = dialog.lines(context);
         let full_width = if dialog.requests.is_empty() { WIDTH } else { WIDTH_WITH_REQUESTS };
-        let width = full_width.min(area.width.saturating_sub(2));
-        let text_width = width.saturating_sub(FRAME_COLUMNS);
-        let rows: usize = lines.iter().map(|line| wrap(line, text_width).len()).sum();
-        let height = u16::try_from(rows + FRAME_ROWS).unwrap_or(u16::MAX).min(area.height);
+        let size = size_for(&lines, full_width.min(area.width.saturating_sub(2)));
+        let border = boxed_panel(context.theme(), dialog.title.clone().bold());
+        let [text, buttons] = draw_frame(frame, area, context, border, size);
+        scrolled_text(frame, text, context, &lines, &mut self.scroll);
 
-        let area = overlay_area(frame, context, area, (width, height));
-        let block =
-            boxed_panel(theme, dialog.title.clone().bold()).padding(Padding::new(1, 1, 1, 0));
-        let inner = block.inner(area);
-        frame.render_widget(block, area);
-
-        let [text, _, buttons] =
-            Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)])
-                .areas(inner);
-        let total = scrolled_text(frame, text, &lines, &mut self.scroll);
-        scrollbar(frame, theme, text, self.scroll.into(), text.height.into(), total);
         self.drawn = Some(dialog);
-        let selected = if self.is_accept_selected { Button::Accept } else { Button::Cancel };
-        draw_buttons(frame, buttons, context, self.button(), Some(selected));
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Button {
-    Accept,
-    Cancel,
-}
-
-impl Button {
-    fn action(self) -> KeyAction {
-        match self {
-            Self::Accept => KeyAction::Accept,
-            Self::Cancel => KeyAction::Back,
-        }
-    }
-}
-
-/// Draws "Cancel" and the button that confirms, or only "Close" if there is none.
-pub(super) fn draw_buttons(
-    frame: &mut Frame,
-    area: Rect,
-    context: &Context,
-    button: Option<&str>,
-    selected: Option<Button>,
-) {
-    let theme = context.theme();
-    let buttons_from_right = match button {
-        Some(label) => {
-            let key = context.first_key(KeyContext::Dialog, KeyAction::Accept);
-            let label = capitalize(label);
-            let accept = if key.is_empty() { label } else { format!("{label} ({key})") };
-            vec![(KeyAction::Accept, accept), (KeyAction::Back, "Cancel".to_owned())]
-        }
-        None => vec![(KeyAction::Back, "Close".to_owned())],
-    };
-
-    let mut right = area.right();
-    for (action, label) in buttons_from_right {
-        let is_selected = selected.map(Button::action) == Some(action);
-        // Brackets show the selected button where colours cannot.
-        let text = if is_selected { format!("[ {label} ]") } else { format!("  {label}  ") };
-        let width = u16::try_from(text.len()).unwrap_or(0);
-        let place = Rect {
-            x: right.saturating_sub(width).max(area.x),
-            width: width.min(area.width),
-            ..area
-        };
-        let span =
-            if is_selected { Span::styled(text, theme.selected).bold() } else { text.bold() };
-        frame.render_widget(span, place);
-        context.target(place, Target::Press(action));
-        right = place.x.saturating_sub(1);
+        let selected = if self.is_accept_selected { KeyAction::Accept } else { KeyAction::Back };
+        draw_buttons(frame, buttons, context, &usual_buttons(self.button()), Some(selected));
     }
 }

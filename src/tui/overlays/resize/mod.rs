@@ -13,15 +13,15 @@ use choice::{Choice, Start, Wanted};
 use keep::Keep;
 use proposal::{Consent, Proposal};
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::layout::Rect;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, Padding};
+use ratatui::widgets::Block;
 use text::{Text, warning};
 
-use super::confirm::{
-    Button, FRAME_COLUMNS, FRAME_ROWS, NotConfirmed, TIME_TO_READ, WIDTH, WIDTH_WITH_REQUESTS,
-    draw_buttons,
+use super::confirm::{NotConfirmed, TIME_TO_READ};
+use super::dialog::{
+    WIDTH, WIDTH_WITH_REQUESTS, count_rows, draw_buttons, draw_frame, size_for, usual_buttons,
 };
 use super::{LimitsDialog, confirm_replacement};
 use crate::config::keymap::{KeyAction, KeyContext, KeyOperation};
@@ -30,9 +30,7 @@ use crate::control::worker::Command;
 use crate::model::cluster::DropletId;
 use crate::model::policy::Refusal;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{
-    boxed_panel, note, overlay_area, scrollbar, scrolled, scrolled_text, wrap,
-};
+use crate::tui::widgets::{boxed_panel, note, scrolled, scrolled_text};
 use crate::util::amount::plural;
 
 const MORE: KeyAction = KeyAction::Operate(KeyOperation::Up);
@@ -44,7 +42,8 @@ pub struct ResizeDialog {
     reason: Option<String>,
     /// The button that Enter presses. There is none after the user has changed the number, because
     /// Enter then ends the typing, and must neither confirm nor discard it.
-    selected: Option<Button>,
+    /// The action of the selected button.
+    selected: Option<KeyAction>,
     scroll: u16,
     /// The plan after the last frame or key, to notice changes that the user has not made.
     known: Option<Consent>,
@@ -75,7 +74,7 @@ impl ResizeDialog {
             taken_out: None,
             choice,
             reason: None,
-            selected: Some(Button::Cancel),
+            selected: Some(KeyAction::Back),
             scroll: 0,
             known: None,
             changed_at: None,
@@ -161,8 +160,8 @@ impl ResizeDialog {
     }
 
     fn deselect_accept(&mut self) {
-        if self.selected == Some(Button::Accept) {
-            self.selected = Some(Button::Cancel);
+        if self.selected == Some(KeyAction::Accept) {
+            self.selected = Some(KeyAction::Back);
         }
     }
 
@@ -233,9 +232,9 @@ impl ResizeDialog {
     fn press_selected(&mut self, context: &Context) -> Vec<Effect> {
         let button = Proposal::new(&self.choice, context).and_then(|proposal| proposal.button());
         match (self.selected, button) {
-            (Some(Button::Accept), _) => self.accept(context),
+            (Some(KeyAction::Accept), _) => self.accept(context),
             (None, Some(label)) => vec![Effect::info(explain_confirmation(label, context))],
-            (Some(Button::Cancel), _) | (None, None) => self.cancel(context),
+            (Some(_), _) | (None, None) => self.cancel(context),
         }
     }
 
@@ -327,8 +326,10 @@ impl View for ResizeDialog {
                 self.adjust(action, context);
             }
             KeyAction::SwitchButton => {
-                let selects_accept = self.selected != Some(Button::Accept) && self.drawn.is_some();
-                self.selected = Some(if selects_accept { Button::Accept } else { Button::Cancel });
+                let selects_accept =
+                    self.selected != Some(KeyAction::Accept) && self.drawn.is_some();
+                self.selected =
+                    Some(if selects_accept { KeyAction::Accept } else { KeyAction::Back });
             }
             _ => self.scroll = scrolled(self.scroll, action, page)?,
         }
@@ -355,24 +356,17 @@ impl View for ResizeDialog {
         let lines = [first_lines.clone(), text.map(Text::details).unwrap_or_default()].concat();
         let width =
             if text.is_some_and(Text::lists_requests) { WIDTH_WITH_REQUESTS } else { WIDTH };
-        let width = width.min(area.width);
-        let rows = count_rows(&lines, width.saturating_sub(FRAME_COLUMNS)) + FRAME_ROWS;
-        let height = u16::try_from(rows).unwrap_or(u16::MAX).max(min_height).min(area.height);
-
-        let area = overlay_area(frame, context, area, (width, height));
-        let block = border(text, context);
-        let [body, _, buttons] =
-            Layout::vertical([Constraint::Fill(1), Constraint::Length(1), Constraint::Length(1)])
-                .areas(block.inner(area));
-        frame.render_widget(block, area);
-        let total = scrolled_text(frame, body, &lines, &mut self.scroll);
-        scrollbar(frame, context.theme(), body, self.scroll.into(), body.height.into(), total);
+        let (width, height) = size_for(&lines, width.min(area.width));
+        let height = height.max(min_height).min(area.height);
+        let [body, buttons] =
+            draw_frame(frame, area, context, border(text, context), (width, height));
+        let total = scrolled_text(frame, body, context, &lines, &mut self.scroll);
 
         let button = proposal.and_then(Proposal::button);
         if button.is_none() {
-            self.selected = Some(Button::Cancel);
+            self.selected = Some(KeyAction::Back);
         }
-        draw_buttons(frame, buttons, context, button, self.selected);
+        draw_buttons(frame, buttons, context, &usual_buttons(button), self.selected);
 
         let last_row = usize::from(self.scroll) + usize::from(body.height);
         let hides_names = proposal.is_some_and(|proposal| proposal.removed() > 0)
@@ -400,10 +394,6 @@ fn explain_confirmation(label: &str, context: &Context) -> String {
     }
 }
 
-fn count_rows(lines: &[Line], width: u16) -> usize {
-    lines.iter().map(|line| wrap(line, width).len()).sum()
-}
-
 fn border(text: Option<&Text>, context: &Context) -> Block<'static> {
     let theme = context.theme();
     let cluster = context.cluster;
@@ -412,5 +402,4 @@ fn border(text: Option<&Text>, context: &Context) -> Block<'static> {
     boxed_panel(theme, format!("Scale {}", cluster.spec.name).bold())
         .title(note(Span::styled(limits, theme.label)))
         .border_style(style)
-        .padding(Padding::new(1, 1, 1, 0))
 }

@@ -23,7 +23,7 @@ use crate::tui::view::{Context, Effect, Hint, Settings, View};
 use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints};
 use crate::tui::widgets::{
     Charts, PAGE_ROWS, draw_notes_within, draw_programs, droplet_metrics, panel, public_address,
-    scrollbar, scrolled, scrolled_text, value,
+    scrolled, scrolled_text, value,
 };
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -173,8 +173,7 @@ impl DropletPage {
 
         let inner = block.inner(area);
         frame.render_widget(block, area);
-        let total = scrolled_text(frame, inner, lines, &mut self.scroll);
-        scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);
+        scrolled_text(frame, inner, context, lines, &mut self.scroll);
     }
 
     /// Draws the logs at the bottom, if they are shown. Returns the area above them.
