@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::mem;
 use std::time::Duration;
 
-use ratatui::text::{Line, Span};
+use ratatui::text::Line;
 
 use super::Viewpoint;
 use crate::config::keymap::KeyAction;
@@ -121,8 +121,7 @@ impl News {
         context: &Context,
         target_of: impl Fn(KeyAction) -> Option<DropletId>,
     ) -> Line<'static> {
-        let (symbol, style) = context.theme().level(self.level);
-        let symbol = Span::styled(format!("{symbol} "), style);
+        let symbol = context.theme().mark(self.level);
         // The names of programs are shown as they are.
         if self.subject == Subject::Anomaly {
             return vec![symbol, text.to_string().into()].into();

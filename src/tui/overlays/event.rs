@@ -42,7 +42,6 @@ impl EventDetails {
 
     fn lines(&self, context: &Context) -> Vec<Line<'static>> {
         let theme = context.theme();
-        let (symbol, style) = theme.level(self.event.level());
         let mut lines = vec![fact(theme, "Time", date(self.event.at, &context.options.zone))];
         if self.event.count > 1 {
             lines.push(fact(
@@ -59,7 +58,7 @@ impl EventDetails {
 
         lines.push(Line::default());
         let text = context.complete(&self.text);
-        lines.push(Line::from(vec![Span::styled(format!("{symbol} "), style), text.into()]));
+        lines.push(Line::from(vec![theme.mark(self.event.level()), text.into()]));
 
         if !self.related.is_empty() {
             lines.push(Line::default());

@@ -7,6 +7,7 @@ mod style;
 use std::path::Path;
 
 use ratatui::style::{Color, Style};
+use ratatui::text::Span;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -189,6 +190,12 @@ impl Theme {
             Level::Warning => ("!", self.warning),
             Level::Error => ("✗", self.error),
         }
+    }
+
+    /// Returns the symbol of a message with the space after it.
+    pub(crate) fn mark(&self, level: Level) -> Span<'static> {
+        let (symbol, style) = self.level(level);
+        Span::styled(format!("{symbol} "), style)
     }
 
     /// Returns the style of a number.

@@ -239,9 +239,8 @@ fn actions(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
                 (Level::Done, time.map_or_else(String::new, format_duration))
             }
         };
-        let (symbol, style) = theme.level(level);
         lines.push(Line::from(vec![
-            Span::styled(format!("{symbol} "), style),
+            theme.mark(level),
             format!("{} ", action.kind).into(),
             Span::styled(
                 format!("{result}  {}", date(action.started_at, &context.options.zone)),

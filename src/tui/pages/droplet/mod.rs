@@ -5,7 +5,7 @@ mod facts;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
-use ratatui::text::{Line, Span};
+use ratatui::text::Line;
 use serde_json::json;
 
 use super::logs::LogTail;
@@ -121,8 +121,7 @@ impl DropletPage {
             }
 
             for (level, text) in problems {
-                let (symbol, style) = context.theme().level(level);
-                let symbol = Span::styled(format!("{symbol} "), style);
+                let symbol = context.theme().mark(level);
                 lines.push(context.highlight(vec![symbol, context.advise(&text).into()]));
             }
         }

@@ -87,8 +87,7 @@ fn chart_subject(context: &Context) -> ChartSubject {
 fn problem_list(page: &WhyPage, context: &Context) -> Panel {
     let mut lines = Vec::new();
     if let Some((level, error)) = connection_problem(context.cluster) {
-        let (symbol, style) = context.theme().level(level);
-        let symbol = Span::styled(format!("{symbol} "), style);
+        let symbol = context.theme().mark(level);
         lines.push(context.highlight(vec![symbol, context.complete(&error).into()]));
     }
 
