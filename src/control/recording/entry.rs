@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::symptom::{Sighting, Symptom};
-use crate::control::worker::{Topic, Witness};
+use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::worker::{EventKind, Topic, Witness};
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::FetchedFinalLogs;
@@ -227,6 +228,30 @@ impl RecordedEvent {
             witness: None,
             topic: None,
         }
+    }
+
+    /// Returns the event as the process that recorded it has shown it, as far as that is known.
+    pub(crate) fn restore(&self) -> EventKind {
+        let find =
+            |(key, text): &(String, String)| Some((OperationKind::find_any(key)?, text.clone()));
+        let droplet = self.droplet.map(DropletId);
+        if let Some((kind, reason)) = self.operation.as_ref().and_then(find) {
+            return EventKind::OperationStarted { kind, droplet, reason };
+        }
+        let Some((kind, text)) = self.ended.as_ref().and_then(find) else {
+            return EventKind::Finding { level: self.level, droplet, text: self.text.clone() };
+        };
+
+        // The recording only keeps the level of an outcome.
+        let (kind, outcome) = match self.level {
+            Level::Info if kind.id().is_scale_down() => {
+                (OperationKind::START_DRAINING, Outcome::Done(text))
+            }
+            Level::Done => (kind, Outcome::Done(text)),
+            Level::Info | Level::Warning => (kind, Outcome::Refused(text)),
+            Level::Error => (kind, Outcome::Failed(text)),
+        };
+        EventKind::OperationEnded { kind, droplet, outcome }
     }
 }
 

@@ -19,6 +19,7 @@ mod traffic;
 mod watch;
 mod writer;
 
+pub(crate) use entry::time;
 pub use entry::{FinalLogs, LaneState, LastWords, RecordedDroplet, RecordedEvent};
 pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};

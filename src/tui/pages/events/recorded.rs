@@ -5,8 +5,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use crate::control::recording::{FinalLogs, Incident, IncidentStep, RecordedEvent};
-use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::recording::{FinalLogs, Incident, IncidentStep, RecordedEvent, time};
 use crate::control::worker::{Event, EventKind, Witness};
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
@@ -48,7 +47,7 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
 
     let newest = replay.events[replay.events.len().saturating_sub(count)..].iter();
     let distinct = newest.filter(|event| !repeats_step(event.witness, event.at, &steps));
-    let restored = distinct.map(|event| (time(event.at), restore(event)));
+    let restored = distinct.map(|event| (time(event.at), event.restore()));
     events.extend(assign_ids(RECORDED, restored));
     let final_logs =
         replay.last_words.iter().map(|logs| (time(logs.at), describe_final_logs(logs)));
@@ -129,33 +128,7 @@ fn id(source: u64, at: Timestamp, place: u64) -> u64 {
     source | (at.as_millisecond().unsigned_abs() + place)
 }
 
-fn time(second: i64) -> Timestamp {
-    Timestamp::from_second(second).unwrap_or_default()
-}
-
 fn describe_final_logs(logs: &FinalLogs) -> EventKind {
     let level = if logs.log.is_empty() { Level::Warning } else { Level::Info };
     EventKind::Finding { level, droplet: Some(DropletId(logs.droplet)), text: logs.summary() }
-}
-
-fn restore(event: &RecordedEvent) -> EventKind {
-    let find = |(key, text): &(String, String)| Some((OperationKind::find_any(key)?, text.clone()));
-    let droplet = event.droplet.map(DropletId);
-    if let Some((kind, reason)) = event.operation.as_ref().and_then(find) {
-        return EventKind::OperationStarted { kind, droplet, reason };
-    }
-    let Some((kind, text)) = event.ended.as_ref().and_then(find) else {
-        return EventKind::Finding { level: event.level, droplet, text: event.text.clone() };
-    };
-
-    // The recording only keeps the level of an outcome.
-    let (kind, outcome) = match event.level {
-        Level::Info if kind.id().is_scale_down() => {
-            (OperationKind::START_DRAINING, Outcome::Done(text))
-        }
-        Level::Done => (kind, Outcome::Done(text)),
-        Level::Info | Level::Warning => (kind, Outcome::Refused(text)),
-        Level::Error => (kind, Outcome::Failed(text)),
-    };
-    EventKind::OperationEnded { kind, droplet, outcome }
 }
