@@ -111,12 +111,7 @@ impl App {
         };
         let mut hint_area = draw_overflow(frame, hint_area, overflow.warnings);
         let mut invited = None;
-        let viewpoint = Viewpoint {
-            context: &context,
-            tab: *tab,
-            selected: view.shown_selection(),
-            width: area.width,
-        };
+        let viewpoint = Viewpoint::of_page(view.as_ref(), *tab, &context);
         if let Some(invitation) = self.demo.invitation(viewpoint, self.overlay.is_some()) {
             invited = invitation.action;
             hints.retain(|(action, _)| Some(*action) != invited);
@@ -141,7 +136,7 @@ fn draw_page(
     // Draw the page first, because the headline reports what the Logs tab finds while drawing.
     let [top, page] = headline::split(area);
     view.draw(frame, page, context);
-    let viewpoint = Viewpoint { context, tab, selected: view.shown_selection(), width: top.width };
+    let viewpoint = Viewpoint { width: top.width, ..Viewpoint::of_page(view, tab, context) };
     let present = Viewpoint { context: latest, ..viewpoint };
     match view.shown_moment(context) {
         Some(at) => headline::draw_past(frame, top, at, context, present),

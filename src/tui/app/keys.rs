@@ -104,8 +104,7 @@ impl App {
         let Some(page) = self.page().filter(|page| !page.view.shows_operation(context)) else {
             return Named::default();
         };
-        let selected = page.view.shown_selection();
-        headline::named(Viewpoint { context, tab: page.tab, selected, width: u16::MAX })
+        headline::named(Viewpoint::of_page(page.view.as_ref(), page.tab, context))
     }
 
     /// Returns each key that the headline advises, with its droplet. The most urgent comes first.

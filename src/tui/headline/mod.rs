@@ -30,7 +30,7 @@ use ratatui::widgets::Paragraph;
 use self::action::Action;
 use self::row::{Part, Priority, Row};
 use super::tab::Tab;
-use super::view::{Context, Target};
+use super::view::{Context, Target, View};
 use super::widgets::indented;
 use crate::config::keymap::KeyContext;
 use crate::model::cluster::DropletId;
@@ -139,7 +139,12 @@ pub fn rows(viewpoint: Viewpoint<'_>) -> [Line<'static>; 2] {
     [first.into_line(width, theme), second]
 }
 
-impl Viewpoint<'_> {
+impl<'a> Viewpoint<'a> {
+    /// Returns the viewpoint of an open page, with room for every word.
+    pub fn of_page(view: &dyn View, tab: Tab, context: &'a Context<'a>) -> Self {
+        Self { context, tab, selected: view.shown_selection(), width: u16::MAX }
+    }
+
     fn second_width(&self) -> usize {
         usize::from(self.width).saturating_sub(INDENT.len())
     }

@@ -91,8 +91,7 @@ fn problem_list(page: &WhyPage, context: &Context) -> Panel {
         lines.push(context.highlight(vec![symbol, context.complete(&error).into()]));
     }
 
-    let named =
-        headline::named(Viewpoint { context, tab: Tab::Why, selected: None, width: u16::MAX });
+    let named = headline::named(Viewpoint::of_page(page, Tab::Why, context));
     for news in News::all(context) {
         lines.push(news.line(&news.message, context, |key| named.target(key, page, context)));
     }
