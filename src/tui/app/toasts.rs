@@ -49,12 +49,12 @@ fn is_answer(event: &Event) -> bool {
 /// Returns true for an event that the headline or the Release tab tells in its own words.
 fn is_told(event: &Event, cluster: &ClusterState, tab: Tab) -> bool {
     let is_release_step = cluster.witness(event) == Some(Witness::Actor);
-    if cluster.is_ongoing(event) || (is_release_step && tab == Tab::Release) {
+    let is_in_headline =
+        matches!(cluster.topic(event), Some(Topic::Errors | Topic::ReleaseFailure));
+    if is_in_headline || cluster.is_ongoing(event) || (is_release_step && tab == Tab::Release) {
         return true;
     }
-    let EventKind::Finding { level, droplet, .. } = event.kind else {
-        return cluster.topic(event) == Some(Topic::ReleaseFailure);
-    };
+    let EventKind::Finding { level, droplet, .. } = event.kind else { return false };
     if let Some(cause) = cluster.cause()
         && droplet.is_none_or(|id| cause.suspects.contains(&id))
     {
