@@ -24,6 +24,9 @@ const MAX_EVENTS: usize = 1000;
 /// A scaling record explains the changes in the number of droplets within this time.
 const SAME_CHANGE: Duration = Duration::from_secs(600);
 
+/// The API may show the effect of an operation this long after its end.
+pub(super) const MAX_LAG: Duration = Duration::from_secs(120);
+
 /// Something that happened to a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Event {
@@ -160,7 +163,7 @@ pub enum Witness {
     Observer,
 }
 
-/// What an event is about, if a step of a recorded incident can state the same fact at another time.
+/// What an event is about, if an operation or a step of a recorded incident can state the same fact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Topic {
@@ -169,6 +172,10 @@ pub(crate) enum Topic {
     ReleaseStart,
     /// A step of a release has failed, which is how a rejection is reported.
     ReleaseFailure,
+    /// A droplet was taken out of the load balancer.
+    TakeOut,
+    /// A droplet is off, or on again.
+    Power,
     /// A topic that a later version of dropscale has recorded.
     #[serde(other)]
     Unknown,
@@ -179,6 +186,8 @@ impl Topic {
         match finding.kind {
             FindingKind::ServerErrors { .. } => Some(Self::Errors),
             FindingKind::Releasing { .. } => Some(Self::ReleaseStart),
+            FindingKind::TakenOut => Some(Self::TakeOut),
+            FindingKind::Off => Some(Self::Power),
             _ => None,
         }
     }
@@ -558,7 +567,12 @@ fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
 
 /// Adds an event to a cluster, and logs it. If it repeats the last one, only the count rises.
 pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into<NewEvent>) {
-    let NewEvent { kind, logged_text, topic } = event.into();
+    let event = event.into();
+    if is_effect_of_own_operation(&event, cluster, at) {
+        return;
+    }
+
+    let NewEvent { kind, logged_text, topic } = event;
     if cluster.events.last().is_none_or(|last| last.kind != kind) {
         kind.log(&cluster.spec.name, &logged_text);
     }
@@ -571,6 +585,27 @@ pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, event: impl Into
         topics.retain(|id, _| *id >= oldest.id);
         topics.insert(newest.id, topic);
     }
+}
+
+/// Returns true if a refresh has only seen what an operation of this process reports itself.
+fn is_effect_of_own_operation(event: &NewEvent, cluster: &ClusterState, now: Timestamp) -> bool {
+    let cause = match (event.topic, &event.kind) {
+        (Some(Topic::TakeOut), EventKind::Finding { .. }) => Kind::Detach,
+        (Some(Topic::Power), EventKind::FindingResolved { .. }) => Kind::PowerOn,
+        _ => return false,
+    };
+    let droplet = event.kind.droplet();
+    if cluster.running().is_some_and(|it| it.kind.id() == cause && it.droplet() == droplet) {
+        return true;
+    }
+
+    let mut recent = cluster.events.iter().rev().take_while(|it| elapsed(it.at, now) <= MAX_LAG);
+    recent.any(|earlier| match &earlier.kind {
+        EventKind::OperationEnded { kind, droplet: changed, outcome } => {
+            kind.id() == cause && *changed == droplet && outcome.is_done()
+        }
+        _ => false,
+    })
 }
 
 fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind) {

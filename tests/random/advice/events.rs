@@ -12,7 +12,7 @@ const WHO: &str = "(web[-a-z0-9]+(?:(?:, | and )web[-a-z0-9]+)*)";
 
 /// Each fact, with the ways in which a row states it. The title of an incident sums up its rows, and
 /// matches none of these.
-const FORMS: [(&str, &str); 16] = [
+const FORMS: [(&str, &str); 20] = [
     ("release", "Release started: trying WHO"),
     ("release", "The release of WHO started"),
     ("release", "WHO is being released"),
@@ -22,6 +22,10 @@ const FORMS: [(&str, &str); 16] = [
     ("failed check", "WHO failed (?:its|their) health checks?$"),
     ("power loss", "WHO (?:is|are) off"),
     ("power loss", "WHO went off$"),
+    ("power", "WHO is on(?:$|[.,:]|  )"),
+    ("power", "WHO (?:is|are) on again"),
+    ("take-out", "WHO no longer gets requests"),
+    ("take-out", "WHO was taken out of the load balancer"),
     ("recovery", "WHO (?:is|are) healthy again"),
     ("recovery", "WHO (?:was|were) healthy again"),
     ("errors", "[0-9.]+% of all (?:responses|requests) are"),

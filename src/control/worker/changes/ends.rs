@@ -1,16 +1,12 @@
 //! Reports when another process has ended a release, a pause or a detachment. These states are not
 //! problems, so no other event would report their end.
 
-use std::time::Duration;
-
 use crate::control::scaling::Kind;
+use crate::control::worker::event::MAX_LAG;
 use crate::control::worker::{ClusterState, Evaluation, EventKind};
 use crate::model::cluster::elapsed;
 use crate::model::findings::{Finding, FindingKind};
 use crate::model::release::describe_end_briefly;
-
-/// The API may show the effect of an operation this long after its end.
-const MAX_LAG: Duration = Duration::from_secs(120);
 
 /// Returns an event for each state that has ended. `previous` is from before this evaluation.
 pub fn find_ends(previous: &ClusterState, evaluation: &Evaluation) -> Vec<EventKind> {
