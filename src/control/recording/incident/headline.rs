@@ -71,6 +71,7 @@ impl Story<'_> {
         let unrecorded_s = self.facts.playback.unrecorded_s([start, end_so_far]);
         let (mut early_departures, mut late_departures): (Vec<&Departure>, Vec<&Departure>) =
             self.response.departures.iter().partition(|departure| self.came_first(departure));
+        late_departures.retain(|departure| !self.is_rolled_back(departure));
         if self.has_known_cause() {
             early_departures.retain(|departure| !self.is_bystander(departure));
         }
@@ -150,6 +151,14 @@ impl Story<'_> {
         unhealthy.len() == 1
             || self.group.rejected_releases().next().is_some()
             || !self.taken_out_at_end().is_empty()
+    }
+
+    /// Returns true for a droplet of a rejected version, whose end the rollback implies.
+    fn is_rolled_back(&self, departure: &Departure) -> bool {
+        let version = departure.lane.droplet.version.as_ref();
+        let mut rejected = self.group.rejected_releases();
+        rejected
+            .any(|release| release.version != release.in_use && version == Some(&release.version))
     }
 
     /// Returns true for an earlier removal, and for a droplet that left during the previous incident.
