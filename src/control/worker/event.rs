@@ -12,7 +12,7 @@ use super::{ClusterState, ConnectionState};
 use crate::control::scaling::{Kind, OperationKind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{DropletId, Role, Sample, ScalingRecord, elapsed, format_duration};
-use crate::model::findings::{Finding, FindingKind, Level, Notice};
+use crate::model::findings::{CauseKind, Finding, FindingKind, Level, Notice, NoticeKind};
 use crate::model::policy::{Decision, Refusal};
 use crate::util::amount::plural;
 use crate::util::sort::Sort;
@@ -51,10 +51,14 @@ impl NewEvent {
     /// Creates the event for a problem. Only the logged text includes the advice.
     pub fn of_problem(problem: &Notice) -> Self {
         let Notice { level, droplet, .. } = *problem;
+        let topic = match problem.kind {
+            NoticeKind::LikelyCause(CauseKind::Waiting) => Some(Topic::Stall),
+            _ => problem.findings.first().and_then(Topic::of),
+        };
         Self {
             kind: EventKind::Finding { level, droplet, text: problem.text_without_advice() },
             logged_text: problem.lasting_text(),
-            topic: problem.findings.first().and_then(Topic::of),
+            topic,
         }
     }
 }
@@ -176,6 +180,8 @@ pub(crate) enum Topic {
     TakeOut,
     /// A droplet is off, or on again.
     Power,
+    /// All droplets wait for something, such as a database.
+    Stall,
     /// A topic that a later version of dropscale has recorded.
     #[serde(other)]
     Unknown,

@@ -12,7 +12,7 @@ const WHO: &str = "(web[-a-z0-9]+(?:(?:, | and )web[-a-z0-9]+)*)";
 
 /// Each fact, with the ways in which a row states it. The title of an incident sums up its rows, and
 /// matches none of these.
-const FORMS: [(&str, &str); 20] = [
+const FORMS: [(&str, &str); 22] = [
     ("release", "Release started: trying WHO"),
     ("release", "The release of WHO started"),
     ("release", "WHO is being released"),
@@ -29,6 +29,8 @@ const FORMS: [(&str, &str); 20] = [
     ("recovery", "WHO (?:is|are) healthy again"),
     ("recovery", "WHO (?:was|were) healthy again"),
     ("errors", "[0-9.]+% of all (?:responses|requests) are"),
+    ("stall", "All droplets seem to wait for something"),
+    ("stall", "The droplets had CPU to spare"),
     ("errors", "Errors (?:started|were first seen)"),
     ("end of errors", "server errors are rare again"),
     ("end of errors", "requests are answered again"),

@@ -31,8 +31,9 @@ impl Retold {
         for episode in &group.episodes {
             if episode.symptom().is_some() {
                 retold.add_symptom(facts, episode);
-            } else if episode.start >= start {
-                retold.add_reports(facts, episode);
+            }
+            if episode.start >= start {
+                retold.add_reports(facts, episode, start);
             }
         }
         retold
@@ -50,13 +51,15 @@ impl Retold {
         }
     }
 
-    /// Errors, and the release of another process, are reported some time after they start.
-    fn add_reports(&mut self, facts: &RecordedFacts, episode: &Episode) {
+    /// Errors, and the release of another process, are reported some time after they start. A stall is
+    /// suspected before it is recorded, but not before the `start` of its incident.
+    fn add_reports(&mut self, facts: &RecordedFacts, episode: &Episode, start: i64) {
         let (topic, [from, to]) = match episode.kind {
             EpisodeKind::Harm { metric: Metric::Errors, .. } => {
                 (Topic::Errors, [episode.start, episode.end + facts.join_s()])
             }
             EpisodeKind::Release(_) => (Topic::ReleaseStart, facts.time_to_report(episode.start)),
+            EpisodeKind::Symptom(Symptom::Stall) => (Topic::Stall, [start, episode.end]),
             _ => return,
         };
 
