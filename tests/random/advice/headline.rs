@@ -64,6 +64,10 @@ pub fn hints(screen: &str) -> Vec<Hint> {
             // "It" is the droplet that was named last, or else the subject of the row or of the first one.
             named = found.get(3).or(named).or(DROPLET.find(row)).or(DROPLET.find(rows[0]));
             let verb = found[2].to_owned();
+            // During the person's own removal, this key only offers to change one's mind.
+            if verb == "puts" && row.contains("Removing ") {
+                continue;
+            }
             let droplet = if Hint::acts_on_droplet(&verb) { named } else { None };
             hints.push(Hint {
                 key: found[1].chars().next().unwrap(),

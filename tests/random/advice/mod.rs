@@ -38,15 +38,16 @@ fn play_with_person(story: &Story) -> (Outcome, Diary) {
     let mut diary = Diary::default();
     let outcome = run_with(&story.day, async |stage| {
         let person = Person::new(stage, story.day.seed, &mut diary);
-        tokio::join!(Box::pin(story.unfold(stage)), Box::pin(person.watch()));
+        let commands = person.interface.commands.clone();
+        tokio::join!(Box::pin(story.unfold(stage, &commands)), Box::pin(person.watch()));
     });
     (outcome, diary)
 }
 
 fn play_alone(story: &Story) -> Outcome {
     run_with(&story.day, async |stage| {
-        let _interface = stage.start_interface(true);
-        Box::pin(story.unfold(stage)).await;
+        let interface = stage.start_interface(true);
+        Box::pin(story.unfold(stage, &interface.commands)).await;
         pending::<()>().await;
     })
 }

@@ -114,7 +114,7 @@ impl Onlooker {
 
     /// A short list can hide a repetition, so the longest one gets a turn after each round of tabs.
     fn read_all_events(&mut self) -> Option<String> {
-        if self.glances % TABS.len() != 0 {
+        if !self.glances.is_multiple_of(TABS.len()) {
             return None;
         }
         self.press(KeyCode::Char('e'));
@@ -212,6 +212,11 @@ fn a_screen_that_hides_an_outage_is_found() {
             let state = Arc::clone(&interface.state.borrow());
             assert_eq!(onlooker.glance(state), None);
         }
+
+        onlooker.press(KeyCode::Char('i'));
+        onlooker.press(KeyCode::Char('e'));
+        onlooker.screen.resize(200, 60);
+        onlooker.screen.expect("│ ✗ Errors started");
 
         let now = world.clock().now();
         let earlier = (now - MINUTE * 8).strftime("%T");

@@ -52,7 +52,7 @@ pub struct Diary {
 pub struct Person<'a> {
     stage: &'a Stage,
     diary: &'a mut Diary,
-    interface: Handle,
+    pub interface: Handle,
     screen: Screen,
     onlooker: Onlooker,
     rng: Rng,

@@ -3,9 +3,12 @@
 use std::future::pending;
 use std::sync::Arc;
 
+use dropscale::control::scaling::{Change, Operation};
+use dropscale::control::worker::Command;
 use dropscale::scaling::Deployment;
 use dropscale::simulator::Flaw;
 use fastrand::Rng;
+use tokio::sync::mpsc::Sender;
 use tokio::time::sleep;
 
 use crate::random::traffic::day::{Day, Kind, Trouble};
@@ -101,8 +104,8 @@ impl Story {
     }
 
     /// Does what the day's scenario cannot describe.
-    pub async fn unfold(&self, stage: &Stage) {
-        tokio::join!(self.cut_power(stage), Box::pin(self.release(stage)));
+    pub async fn unfold(&self, stage: &Stage, interface: &Sender<Command>) {
+        tokio::join!(self.cut_power(stage), Box::pin(self.release(stage, interface)));
     }
 
     pub async fn cut_power(&self, stage: &Stage) {
@@ -118,8 +121,9 @@ impl Story {
         });
     }
 
-    /// Releases a version from another machine, as a colleague or a pipeline would.
-    async fn release(&self, stage: &Stage) {
+    /// Releases a version from another machine, as a colleague or a pipeline would. Every second bad
+    /// version is released from the interface instead, which then reports each step itself.
+    async fn release(&self, stage: &Stage, interface: &Sender<Command>) {
         let Some((minute, flaw)) = self.release else { return };
         sleep(MINUTE * minute).await;
 
@@ -128,6 +132,10 @@ impl Story {
         let seen = controller.read_for_release().await.unwrap();
         let image = seen.snapshots.iter().find(|image| image.id == id).unwrap();
         let deployment = Deployment::of(image, None, &seen, &stage.setup.spec).unwrap();
+        if self.fault == Fault::BadRelease && self.day.seed % 2 == 1 {
+            let operation = Operation::requested(Change::Deploy(deployment));
+            return interface.send(Command::Run { cluster: 0, operation }).await.unwrap();
+        }
         Box::pin(controller.release(&deployment, &|_| {}, Arc::new(|_| {}), pending())).await;
     }
 }

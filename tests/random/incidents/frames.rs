@@ -39,6 +39,7 @@ static DIALOG_CPU: LazyLock<Regex> = LazyLock::new(|| pattern("CPU +([0-9]+)% �
 static HARM: LazyLock<Regex> = LazyLock::new(|| {
     pattern("^[✗!] (Down|[0-9.]+% (of requests )?(fail|unanswered)|Overloaded|Slow,)")
 });
+static CHART_ERRORS: LazyLock<Regex> = LazyLock::new(|| pattern("╭ Server errors ([0-9.]+)% ─"));
 static RELEASE: LazyLock<Regex> = LazyLock::new(|| pattern("(?i)releasing|rolling back"));
 
 /// A tab at one size, and where its parts were in the first frame.
@@ -121,7 +122,8 @@ fn check_order(cluster: &ClusterState, headline: &[&str], text: &str) {
     let is_current = cluster.connection == ConnectionState::Live && !text.contains("data from");
     let is_full = find(&CHART_CPU, text).is_some_and(|cpu| cpu.parse::<u8>().unwrap() > 95);
     let is_down = seen.serving().next().is_none();
-    if is_current && (is_full || is_down || header.contains("✗ errors")) {
+    let is_failing = find(&CHART_ERRORS, text).is_some_and(|it| it.parse::<f64>().unwrap() > 20.0);
+    if is_current && (is_full || is_down || is_failing) {
         assert!(HARM.is_match(headline[0]), "the visitors are not first:\n{text}");
     }
 

@@ -303,7 +303,7 @@ async fn every_tab_tells_why_a_stall_keeps_the_droplets() {
         screen.keys(key);
         screen.expect("seem to wait for something");
     }
-    screen.expect("40% of the requests fail; each droplet gets 35 requests a second");
+    screen.expect("Autoscaling removes no droplet until that is over");
     screen.expect("kept during trouble");
     screen.expect("not while visitors suffer, until");
 }

@@ -11,10 +11,14 @@ impl Night {
         DropletId(self.world.with(|world| world.droplets().find(|it| it.name == name).unwrap().id))
     }
 
-    /// Starts with two droplets more than the minimum, which autoscaling has no reason to remove.
-    async fn with_spare_clones() -> Self {
+    /// Starts with a load that needs all four droplets, and with limits that allow fewer and more.
+    async fn with_wide_limits() -> Self {
         let scenario = SCENARIO.replace("base = 170.0", "base = 215.0");
-        let night = Self::new(&scenario, &CONFIG.replace("min = 4", "min = 2"), 1);
+        let night = Self::new(
+            &scenario,
+            &CONFIG.replace("min = 4", "min = 2").replace("max = 6", "max = 9"),
+            1,
+        );
         night.pass(6).await;
         night
     }
@@ -62,7 +66,7 @@ async fn a_recovery_is_told_once_and_the_return_of_the_power_is_not_lost() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_release_after_the_errors_have_ended_opens_its_own_incident() {
-    let night = Night::with_spare_clones().await;
+    let night = Night::with_wide_limits().await;
     night.change("web002", 8, |world, id| world.set_errors(id, true)).await;
     night.request(Change::Detach(night.id_of("web002"))).await;
     night.pass(8).await;
@@ -71,7 +75,7 @@ async fn a_release_after_the_errors_have_ended_opens_its_own_incident() {
 
     let mut present = night.present();
     let headlines = present.headlines();
-    let [first, second] = &present.incidents[..] else { panic!("{headlines}") };
+    let [first, second] = &present.incidents[..] else { panic!("{}", present.screen.text()) };
     assert!(first.story.contains("The errors ended after web002 was taken out"), "{headlines}");
     assert!(!first.story.contains("web-v3") && !headlines.contains("bursts"), "{headlines}");
     assert!(second.story.contains("rejected web-v3"), "{headlines}");
@@ -104,7 +108,7 @@ async fn a_removal_is_only_blamed_while_no_other_cause_is_known() {
         (|world, _| world.set_load_factor(1.8), true),
     ];
     for (trouble, is_blamed) in cases {
-        let night = Night::with_spare_clones().await;
+        let night = Night::with_wide_limits().await;
         night.request(Change::Down(Selection::Droplets(vec![night.id_of("web003")]))).await;
         night.pass(6).await;
         night.change("web001", 14, trouble).await;

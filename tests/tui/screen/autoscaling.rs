@@ -140,7 +140,7 @@ fn a_machine_that_does_not_add_what_is_due_is_not_on() {
     let mut screen = after_samples(&[50.0, 100.0, 100.0, 100.0, 100.0], |_| {});
     screen.expect("AUTO OVERDUE");
     screen.expect("Needs 6 more droplets, but bastion has not acted");
-    screen.expect("! overloaded");
+    screen.expect("! Overloaded");
     screen.keys("w");
     screen.expect("a scale-up has been due for 5m");
 }
@@ -186,8 +186,9 @@ fn a_substitute_is_only_due_once_its_clone_is_late() {
 fn a_cluster_that_needs_droplets_is_neither_healthy_nor_a_number_of_problems() {
     let header = |fixture: Fixture| {
         let state = with_targets(fixture.max(30), &[(100.0, 100.0); 2]);
-        let text = Screen::with(state, fixtures::options(), (160, 36)).text();
-        text.lines().next().unwrap().to_owned()
+        let mut screen = Screen::with(state, fixtures::options(), (160, 36));
+        screen.keys(" ");
+        screen.text().lines().next().unwrap().to_owned()
     };
     for fixture in [Fixture::new(6), Fixture::new(6).cooldown(), Fixture::new(6).scaling_up()] {
         let header = header(fixture);

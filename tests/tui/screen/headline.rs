@@ -168,7 +168,6 @@ fn one_sample_with_errors_ends_healthy() {
             Responses { at: seen.at, all: 1000.0, server_errors: 417.0, ..Responses::default() };
         seen.responses = Some(vec![failing]);
     });
-    assert!(row(&screen, 0).contains("✗ errors"), "{}", screen.text());
     let first = row(&screen, 1);
     assert!(
         first.starts_with("✗ 42% of requests fail    ") && first.ends_with("T shows what fails"),
@@ -181,7 +180,7 @@ fn a_refresh_that_does_not_return_ends_healthy() {
     let mut screen = small(Fixture::new(3));
     let overdue = fixtures::now() - Duration::from_secs(6);
     screen.update(|state| state.clusters[0].next_refresh = Some(overdue));
-    assert!(row(&screen, 0).contains("! outdated"), "{}", screen.text());
+    assert!(row(&screen, 1).starts_with("! Outdated"), "{}", screen.text());
 }
 
 #[test]
@@ -259,7 +258,8 @@ fn what_has_no_room_beside_the_tabs_is_in_the_footer() {
 #[test]
 fn a_long_health_stands_apart_from_autoscaling_that_is_off() {
     let state = with_targets(Fixture::new(3).max(3).manual(), &[(100.0, 150.0); 8]);
-    let screen = Screen::with(state, fixtures::options(), SMALL);
+    let mut screen = Screen::with(state, fixtures::options(), SMALL);
+    screen.keys(" ");
     assert!(row(&screen, 0).ends_with("  no auto"), "{}", screen.text());
     screen.expect("! overloaded");
 }
@@ -268,7 +268,6 @@ fn a_long_health_stands_apart_from_autoscaling_that_is_off() {
 fn full_cpus_come_before_what_holds_autoscaling_back() {
     let state = with_targets(Fixture::new(3).max(3), &[(100.0, 150.0); 8]);
     let screen = Screen::with(state, fixtures::options(), SMALL);
-    assert!(row(&screen, 0).contains("! overload "), "{}", screen.text());
     assert_eq!(row(&screen, 1), "! Overloaded, CPU 100%");
     assert!(row(&screen, 2).starts_with("Needs more droplets"), "{}", screen.text());
 }

@@ -84,7 +84,7 @@ fn what_the_logs_have_found_is_on_every_tab_until_the_droplet_is_out() {
     for tab in ["i", "e", "w"] {
         screen.keys(tab);
         screen.expect("web002 fails 80% of its requests");
-        screen.expect("✗ errors");
+        screen.expect("✗ Requests fail");
     }
     screen.keys("i");
     screen.expect("web002    ! failing");

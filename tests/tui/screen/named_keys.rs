@@ -281,7 +281,7 @@ fn a_clone_that_nobody_misses_is_only_deleted_after_two_separate_answers() {
     screen.expect("A puts it back, C deletes it");
 
     screen.keys("CC");
-    screen.expect("No clone is added");
+    screen.expect("because the other droplets are enough");
     assert_eq!(screen.keys("yy"), []);
     screen.expect("Not confirmed: this is a second question");
     wait(&mut screen);
@@ -346,7 +346,7 @@ fn d_names_the_key_that_deletes_a_clone_that_is_out() {
     screen.expect("because it was taken out");
     screen.expect("press C");
     screen.keys("C");
-    screen.expect("Remove clone web002");
+    screen.expect("Delete web002 with its disk");
 
     // A person's own protection is never ours to end.
     let mut screen = after(|member| member.droplet.tags.push(PROTECT_TAG.to_owned()));
@@ -382,6 +382,12 @@ fn the_dialog_of_a_removal_says_that_another_command_works_on_its_clone() {
     screen.expect("command is working on web002");
 }
 
+/// Lets a clone fail for long enough that a scale-down would choose it first.
+fn die(member: &mut Member) {
+    fail_check(member);
+    member.failing_since = Some(fixtures::now() - Duration::from_secs(300));
+}
+
 /// Sets the minimum, and the CPU usage of each droplet.
 fn set_need(screen: &mut Screen, min: usize, cpu_percent: Option<f64>) {
     screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = min);
@@ -397,16 +403,17 @@ fn set_need(screen: &mut Screen, min: usize, cpu_percent: Option<f64>) {
 #[test]
 fn a_dead_clone_that_nobody_misses_is_removed_with_d() {
     for tab in sample(3, TABS) {
-        let mut screen = after(fail_check);
+        let mut screen = after(die);
         screen.keys(tab);
         screen.expect("d removes it");
         screen.expect_absent("replace");
         assert_eq!(screen.keys("dy"), [down_to(3, &[clone(2)])], "{tab}");
     }
 
-    let mut screen = after(fail_check);
+    let mut screen = after(die);
+    screen.resize(200, 60);
     screen.keys("w");
-    screen.expect("or remove it with d");
+    screen.expect("or remove it with d ");
     screen.keys("iG");
     screen.expect("select web002, then d removes it");
 }
@@ -414,15 +421,16 @@ fn a_dead_clone_that_nobody_misses_is_removed_with_d() {
 #[test]
 fn d_is_only_advised_if_the_others_are_known_to_be_enough_and_it_removes_that_clone() {
     for (min, percent) in [(4, Some(20.0)), (1, Some(70.0)), (1, None)] {
-        let mut screen = after(fail_check);
+        let mut screen = after(die);
         set_need(&mut screen, min, percent);
         screen.expect("C replaces it");
     }
 
     // A clone that is off would leave first.
-    let mut screen = after(fail_check);
+    let mut screen = after(die);
     observe(&mut screen, |seen| crash(&mut seen.members[3]));
     set_need(&mut screen, 1, Some(20.0));
+    screen.resize(200, 60);
     screen.keys("w");
     screen.expect("or replace it with C");
 }
@@ -430,7 +438,7 @@ fn d_is_only_advised_if_the_others_are_known_to_be_enough_and_it_removes_that_cl
 #[test]
 fn a_dead_clone_is_not_replaced_while_a_droplet_is_being_added() {
     let mut screen = Screen::new(Fixture::new(4).scaling_up());
-    observe(&mut screen, |seen| fail_check(&mut seen.members[2]));
+    observe(&mut screen, |seen| die(&mut seen.members[2]));
     set_need(&mut screen, 4, Some(70.0));
     screen.keys("w");
     screen.expect("web002 fails");
@@ -509,6 +517,6 @@ fn the_header_only_names_the_trouble_while_the_headline_does_not_show_the_presen
     let mut screen = after(fail_check);
     screen.resize(120, 20);
     screen.keys("?");
-    screen.expect_absent("web002 fails");
+    screen.expect_absent("health check");
     assert!(has_word(&screen), "{}", screen.text());
 }

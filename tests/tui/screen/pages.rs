@@ -144,14 +144,9 @@ fn late_data_says_how_old_it_is() {
 #[test]
 fn an_outage_of_the_api_keeps_the_last_data_and_says_so() {
     let screen = Screen::new(Fixture::new(3).api_down());
-    for text in [
-        "✗ API failing",
-        "data from 2m ago",
-        "No connection",
-        "HTTP 503",
-        "Next attempt at 12:00:25",
-        "web001",
-    ] {
+    for text in
+        ["data from 2m ago", "✗ No connection", "HTTP 503", "Next attempt at 12:00:25", "web001"]
+    {
         screen.expect(text);
     }
 }
@@ -211,6 +206,8 @@ fn a_cluster_that_serves_nobody_is_down() {
     screen.update_observation(|observation| {
         observation.members.iter_mut().for_each(|member| member.health = Health::Unhealthy);
     });
+    screen.expect("✗ Down");
+    screen.keys(" ");
     screen.expect("✗ down: 0 of 3 serving");
 }
 

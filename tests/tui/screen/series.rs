@@ -33,7 +33,7 @@ fn screen(fixture: Fixture, percent: f64) -> Screen {
 fn the_key_and_the_palette_ask_before_they_replace_a_clone() {
     let mut screen = screen(Fixture::new(3), 20.0);
     assert_eq!(screen.keys("C"), []);
-    screen.expect("web002 is only removed once the new clone works");
+    screen.expect("Add web003, and once it works, delete web002");
     assert_eq!(screen.keys("y"), replace(false));
 
     screen.keys("g:replace web002");
@@ -45,7 +45,7 @@ fn the_key_and_the_palette_ask_before_they_replace_a_clone() {
 fn without_room_the_dialog_says_that_it_removes_first() {
     let mut screen = screen(Fixture::new(3).max(3), 20.0);
     screen.keys("C");
-    screen.expect("web002 is removed first");
+    screen.expect("Delete web002 with its disk, and then add a new clone");
     assert_eq!(screen.keys("y"), replace(true));
 }
 

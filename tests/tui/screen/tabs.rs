@@ -191,12 +191,12 @@ fn a_narrow_header_shortens_its_words_and_keeps_its_gaps() {
     let busy = || Fixture::new(6).max(30).findings();
     let overloaded = |fixture| super::headline::with_targets(fixture, &[(100.0, 100.0); 2]);
     for (state, end) in [
-        (Fixture::new(3).build(), "w Why            AUTO ON"),
         (overloaded(busy()), "w Why  ✗ too few  AUTO ON"),
         (overloaded(busy().manual()), "w Why  ✗ too few  no auto"),
     ] {
-        let text = Screen::with(state, fixtures::options(), (80, 24)).text();
-        assert!(text.lines().next().unwrap().ends_with(end), "{text}");
+        let mut screen = Screen::with(state, fixtures::options(), (80, 24));
+        screen.keys(" ");
+        assert!(screen.text().lines().next().unwrap().ends_with(end), "{}", screen.text());
     }
 
     for (state, width) in pairs(fixtures(), [50, 60, 70, 80, 90, 100]) {
@@ -209,7 +209,9 @@ fn a_narrow_header_shortens_its_words_and_keeps_its_gaps() {
 fn a_state_without_room_in_the_header_moves_to_the_footer() {
     let mut state = Fixture::new(3).api_down().build();
     "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
-    let text = Screen::with(state, fixtures::options(), (80, 24)).text();
+    let mut screen = Screen::with(state, fixtures::options(), (80, 24));
+    screen.keys(" ");
+    let text = screen.text();
     assert!(text.lines().last().unwrap().contains("✗ API"), "{text}");
 }
 

@@ -185,7 +185,7 @@ fn an_outage_is_reported_and_the_last_data_stays() {
     pty.expect("503");
     pty.expect("base");
     pty.keys("!r");
-    pty.wait_for("the API to answer again", |pty| !pty.text().contains("API failing"));
+    pty.wait_for("the API to answer again", |pty| !pty.text().contains("No connection"));
 }
 
 #[test]
