@@ -11,12 +11,12 @@ impl Night {
         DropletId(self.world.with(|world| world.droplets().find(|it| it.name == name).unwrap().id))
     }
 
-    /// Starts with a load that needs all four droplets, and with limits that allow fewer and more.
-    async fn with_wide_limits() -> Self {
+    /// Starts with a load that needs all four droplets, and a minimum that allows fewer.
+    async fn with_maximum(max: usize) -> Self {
         let scenario = SCENARIO.replace("base = 170.0", "base = 215.0");
         let night = Self::new(
             &scenario,
-            &CONFIG.replace("min = 4", "min = 2").replace("max = 6", "max = 9"),
+            &CONFIG.replace("min = 4", "min = 2").replace("max = 6", &format!("max = {max}")),
             1,
         );
         night.pass(6).await;
@@ -66,7 +66,7 @@ async fn a_recovery_is_told_once_and_the_return_of_the_power_is_not_lost() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/run runs it"]
 async fn a_release_after_the_errors_have_ended_opens_its_own_incident() {
-    let night = Night::with_wide_limits().await;
+    let night = Night::with_maximum(9).await;
     night.change("web002", 8, |world, id| world.set_errors(id, true)).await;
     night.request(Change::Detach(night.id_of("web002"))).await;
     night.pass(8).await;
@@ -108,7 +108,7 @@ async fn a_removal_is_only_blamed_while_no_other_cause_is_known() {
         (|world, _| world.set_load_factor(1.8), true),
     ];
     for (trouble, is_blamed) in cases {
-        let night = Night::with_wide_limits().await;
+        let night = Night::with_maximum(6).await;
         night.request(Change::Down(Selection::Droplets(vec![night.id_of("web003")]))).await;
         night.pass(6).await;
         night.change("web001", 14, trouble).await;

@@ -420,7 +420,7 @@ fn a_dead_clone_that_nobody_misses_is_removed_with_d() {
 
 #[test]
 fn d_is_only_advised_if_the_others_are_known_to_be_enough_and_it_removes_that_clone() {
-    for (min, percent) in [(4, Some(20.0)), (1, Some(70.0)), (1, None)] {
+    for (min, percent) in [(4, Some(20.0)), (1, Some(95.0)), (1, None)] {
         let mut screen = after(die);
         set_need(&mut screen, min, percent);
         screen.expect("C replaces it");
