@@ -406,7 +406,7 @@ fn a_dead_clone_that_nobody_misses_is_removed_with_d() {
         let mut screen = after(die);
         screen.keys(tab);
         screen.expect("d removes it");
-        screen.expect_absent("replace");
+        screen.expect_absent("replaces it");
         assert_eq!(screen.keys("dy"), [down_to(3, &[clone(2)])], "{tab}");
     }
 
