@@ -199,7 +199,7 @@ impl<'a> Operator<'a> {
     pub async fn retry_set_aside(&mut self, required_count: Option<usize>) {
         let console = self.console;
         console.board(|board| board.begin(REPAIR, "an earlier operation".to_owned(), None));
-        let goal = Goal::Request(Operation { required_count, ..Operation::retry() });
+        let goal = Goal::Request(Operation::retry(required_count));
         let ended = match self.pursue(&goal, None, ABANDONED).await {
             Ok(mut operations) => operations.pop().and_then(|retry| retry.outcome),
             Err(failure) => failure.message.map(Outcome::Failed),

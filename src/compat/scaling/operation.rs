@@ -119,8 +119,11 @@ pub struct Operation {
 
 impl From<Operation> for program::Operation {
     fn from(Operation { change, decision }: Operation) -> Self {
-        let awaits_confirmation = decision.is_none();
-        Self { decision, awaits_confirmation, ..Self::requested(change.into()) }
+        let origin = match decision {
+            Some(decision) => program::Origin::Autoscaling { decision, why: None },
+            None => program::Origin::Program,
+        };
+        Self { change: change.into(), origin }
     }
 }
 
@@ -131,7 +134,8 @@ impl Operation {
     }
 
     pub(crate) fn describing(operation: program::Operation) -> Option<Self> {
-        Some(Self { change: Change::describing(operation.change)?, decision: operation.decision })
+        let decision = operation.decision().cloned();
+        Some(Self { change: Change::describing(operation.change)?, decision })
     }
 
     pub fn is_requested(&self) -> bool {

@@ -26,7 +26,7 @@ use steps::Steps;
 pub use writer::JournalWriter;
 
 use crate::control::scaling::{
-    Operation, OperationKind, OperationState, Outcome, OutputRecorder, Reporter,
+    Operation, OperationKind, OperationState, Origin, Outcome, OutputRecorder, Reporter,
 };
 use crate::io::cloud::{RecentRequests, ServerClock};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
@@ -143,7 +143,7 @@ impl Journal {
         let Self { cluster, account, clock, writer } = self.clone();
         let Some(writer) = writer else { return report };
 
-        if let Some(decision) = &operation.decision
+        if let Some(decision) = operation.decision()
             && let Some(why) = operation.explanation()
         {
             let record = Record::from_decision(&cluster, decision, why, operation.kind());
@@ -151,7 +151,10 @@ impl Journal {
         }
 
         let steps = Mutex::new(Steps::default());
-        let shortfall = operation.shortfall.clone();
+        let shortfall = match &operation.origin {
+            Origin::Command { shortfall, .. } => shortfall.clone(),
+            _ => None,
+        };
         Arc::new(move |state: &OperationState| {
             let mut steps = steps.lock().unwrap_or_else(PoisonError::into_inner);
             for mut record in steps.new_records(&cluster, state, clock.now(), &recent) {

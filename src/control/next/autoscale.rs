@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::finish::{self, ask_queue_workers, clones_to_drain, recovery};
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation, release};
-use crate::control::scaling::{Change, Operation, Plan, Selection};
+use crate::control::scaling::{Change, Operation, Origin, Plan, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, Member, OperationTag, Work, short_list};
 use crate::model::policy::{Decision, Explanation, Refusal, ScalingAction, ScalingMode};
@@ -22,8 +22,10 @@ pub(super) fn next(
     }
 
     if let Some(mut operation) = due_operation(decision, situation) {
-        if operation.why.is_some() && why.is_some() {
-            operation.why = why.cloned();
+        if let Origin::Autoscaling { why: Some(own), .. } = &mut operation.origin
+            && let Some(why) = why
+        {
+            own.clone_from(why);
         }
         let is_removal = operation.kind().direction == ScalingAction::Down;
         if is_removal && let Some(wait) = situation.wait_for_checks() {
@@ -122,18 +124,8 @@ pub(crate) fn due_operation(
     }
 
     let change = due_change(decision, situation)?;
-    Some(Operation {
-        change,
-        decision: Some(Arc::clone(decision)),
-        why: Some(decision.explain(Some(observation))),
-        shortfall: None,
-        resize: None,
-        required_count: None,
-        is_retry: false,
-        awaits_confirmation: false,
-        ends_additions: false,
-        approved_snapshots: Vec::new(),
-    })
+    let why = Some(decision.explain(Some(observation)));
+    Some(Operation { change, origin: Origin::Autoscaling { decision: Arc::clone(decision), why } })
 }
 
 /// Returns true if a scale-up is due, or a step of a release that waits for no stuck droplet.

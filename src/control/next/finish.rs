@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation};
-use crate::control::scaling::{Change, Operation, OperationState, has_unfinished};
+use crate::control::scaling::{Change, Operation, OperationState, Origin, has_unfinished};
 use crate::model::cluster::{
     Arrival, ClusterSpec, DropletId, Handover, Member, Observation, Stage,
 };
@@ -24,7 +24,11 @@ pub(super) fn recovery(
         |clone: &Member| clone.stage() == Stage::Leaving && clone.droplet.finishing().is_some();
     let are_idle = observation.next_to_recover().into_iter().all(is_idle);
     let change = if are_idle { Change::RemoveIdle } else { Change::Recover };
-    Some(Operation { decision: decision.cloned(), ..Operation::requested(change) })
+    let origin = match decision {
+        Some(decision) => Origin::Autoscaling { decision: Arc::clone(decision), why: None },
+        None => Origin::Person,
+    };
+    Some(Operation { change, origin })
 }
 
 /// Like [`recovery`], before another operation that a person has asked for.
@@ -79,10 +83,10 @@ pub(super) fn next(droplets: &[DropletId], situation: Situation<'_>) -> Next {
     }
     if !unfinished.is_empty() {
         return match recovery(observation, None) {
-            Some(operation) => {
-                let ends_additions = observation.is_arrival_due();
-                situation.attempt(Operation { ends_additions, ..operation })
+            Some(operation) if observation.is_arrival_due() => {
+                situation.attempt(Operation { origin: Origin::Continuation, ..operation })
             }
+            Some(operation) => situation.attempt(operation),
             None => situation.wait_for_lock().unwrap_or(Next::Done),
         };
     }

@@ -39,7 +39,7 @@ pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &A
         && attempts.operations.is_empty()
         && situation.retry().comes_first(&operation.change)
     {
-        return Next::Do(Operation::retry().into());
+        return Next::Do(Operation::retry(None).into());
     }
 
     let replaces_recovery = matches!(&operation.change, Change::Down(Selection::Droplets(ids))

@@ -36,8 +36,8 @@ pub(crate) use housekeeping::delete_each_tag;
 pub use housekeeping::{expired_tags, has_recent_unused_tags, unused_tags};
 pub(crate) use kind::Kind;
 pub use kind::OperationKind;
-pub(crate) use operation::ConfirmedRelease;
 pub use operation::Operation;
+pub(crate) use operation::{ConfirmedRelease, Origin};
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::detach::{Shortage, advise_addition};
 pub use operations::{

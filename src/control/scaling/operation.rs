@@ -10,56 +10,70 @@ use crate::model::policy::{Decision, Explanation};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Operation {
     pub change: Change,
-    /// The autoscaling decision that led to the operation. `None` if a person requested it.
-    pub decision: Option<Arc<Decision>>,
-    /// The reason of that decision, with the droplets that are its cause.
-    pub(crate) why: Option<Explanation>,
-    /// The limit that allows only this part of what a person has asked for.
-    pub(crate) shortfall: Option<String>,
-    /// The snapshots that the confirmed plan of a release has named for deletion.
-    pub(crate) approved_snapshots: Vec<SnapshotProof>,
-    /// The confirmed number of droplets that the operation was started for.
-    pub(crate) resize: Option<Box<Resize>>,
-    /// The size that the cluster must have afterwards, if a command has asked for one.
-    pub(crate) required_count: Option<usize>,
-    /// Whether the operation gives up within seconds, even though a person requested it.
-    pub(crate) is_retry: bool,
-    /// Whether the operation keeps the lock until the load balancer has confirmed its clones.
-    /// Programs that use the library take the outcome of a requested operation as final.
-    pub(crate) awaits_confirmation: bool,
-    /// Whether the operation only finishes additions that were handed over, and so can give way.
-    pub(crate) ends_additions: bool,
+    pub(crate) origin: Origin,
+}
+
+/// How an operation has come about.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Origin {
+    Autoscaling {
+        decision: Arc<Decision>,
+        /// The reason of the decision, with the droplets that are its cause. A recovery has none.
+        why: Option<Explanation>,
+    },
+    /// A person has confirmed exactly this change.
+    Person,
+    /// A person has confirmed the plan of a command that scales.
+    Command {
+        /// The size that the cluster must have afterwards, if the command has asked for one.
+        required_count: Option<usize>,
+        /// The limit that allows only this part of what the person has asked for.
+        shortfall: Option<String>,
+    },
+    /// A person has confirmed a number of droplets, and can change it until the cluster is locked.
+    Resize(Box<Resize>),
+    /// A person has confirmed a release, whose plan has named these snapshots for deletion.
+    Release { approved_snapshots: Vec<SnapshotProof> },
+    /// Another attempt on the droplets that are set aside, after a person has scaled to this size. It
+    /// gives up within seconds.
+    Retry { required_count: Option<usize> },
+    /// Finishes additions that were handed over.
+    Continuation,
+    /// A rehearsal or a program that uses the library has asked. Both take the outcome as final, so
+    /// the operation keeps the lock until the load balancer has confirmed its clones.
+    Program,
 }
 
 impl Operation {
     /// An operation that a person has confirmed. It ignores the cooldown and a pause.
     pub fn requested(change: Change) -> Self {
-        Self {
-            change,
-            decision: None,
-            why: None,
-            shortfall: None,
-            resize: None,
-            required_count: None,
-            is_retry: false,
-            awaits_confirmation: false,
-            ends_additions: false,
-            approved_snapshots: Vec::new(),
+        Self { change, origin: Origin::Person }
+    }
+
+    pub(crate) fn retry(required_count: Option<usize>) -> Self {
+        Self { change: Change::Recover, origin: Origin::Retry { required_count } }
+    }
+
+    pub(crate) fn decision(&self) -> Option<&Arc<Decision>> {
+        if let Origin::Autoscaling { decision, .. } = &self.origin { Some(decision) } else { None }
+    }
+
+    pub(crate) fn required_count(&self) -> Option<usize> {
+        match self.origin {
+            Origin::Command { required_count, .. } | Origin::Retry { required_count } => {
+                required_count
+            }
+            _ => None,
         }
     }
 
-    /// Another attempt on the droplets that are set aside, after a person has scaled.
-    pub(crate) fn retry() -> Self {
-        Self { is_retry: true, ..Self::requested(Change::Recover) }
-    }
-
     pub(crate) fn is_requested(&self) -> bool {
-        self.decision.is_none()
+        self.decision().is_none()
     }
 
     /// Returns true if a person who waits for the lock goes first.
     pub(crate) fn gives_way(&self) -> bool {
-        !self.is_requested() || self.ends_additions
+        matches!(self.origin, Origin::Autoscaling { .. } | Origin::Continuation)
     }
 
     pub(crate) fn kind(&self) -> &'static OperationKind {
@@ -67,10 +81,8 @@ impl Operation {
     }
 
     pub(crate) fn explanation(&self) -> Option<Explanation> {
-        if let Some(why) = &self.why {
-            return Some(why.clone());
-        }
-        self.decision.as_ref().map(|decision| decision.explain(None))
+        let Origin::Autoscaling { decision, why } = &self.origin else { return None };
+        Some(why.clone().unwrap_or_else(|| decision.explain(None)))
     }
 
     /// Returns the cause, after the counts if autoscaling has decided on them.
@@ -112,7 +124,7 @@ pub(crate) struct ConfirmedRelease {
 
 impl From<ConfirmedRelease> for Operation {
     fn from(ConfirmedRelease { deployment, approved_snapshots }: ConfirmedRelease) -> Self {
-        Self { approved_snapshots, ..Self::requested(Change::Deploy(deployment)) }
+        Self { change: Change::Deploy(deployment), origin: Origin::Release { approved_snapshots } }
     }
 }
 

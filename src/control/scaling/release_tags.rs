@@ -1,5 +1,6 @@
 //! Writes and deletes the tags of a release. The cluster is locked.
 
+use super::Origin;
 use super::result::OperationError;
 use super::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
@@ -119,7 +120,8 @@ pub async fn approve_deletions(
     work: &DropletWork<'_>,
     record: &ReleaseRecord,
 ) -> Result<(), OperationError> {
-    for proof in &work.run.operation.approved_snapshots {
+    let Origin::Release { approved_snapshots } = &work.run.operation.origin else { return Ok(()) };
+    for proof in approved_snapshots {
         let tag = proof.approval_tag(&work.run.spec.clone_prefix, record.id, record.at);
         work.change(|| work.run.cloud.create_tag(&tag)).await?;
     }

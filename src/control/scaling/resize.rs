@@ -5,7 +5,7 @@ use tokio::sync::watch;
 
 use super::result::{OperationError, Outdated};
 use super::run::Run;
-use super::{Change, Operation, Plan, PlanOptions, Selection};
+use super::{Change, Operation, Origin, Plan, PlanOptions, Selection};
 use crate::model::cluster::{Observation, TemporaryLimits};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,10 +20,7 @@ pub struct Resize {
 
 impl Resize {
     pub(crate) fn operation(&self) -> Operation {
-        Operation {
-            resize: Some(Box::new(self.clone())),
-            ..Operation::requested(self.change.clone())
-        }
+        Operation { change: self.change.clone(), origin: Origin::Resize(Box::new(self.clone())) }
     }
 
     pub(crate) fn is_addition(&self) -> bool {
@@ -115,12 +112,12 @@ impl Run {
         plan: Plan,
         observation: &Observation,
     ) -> Result<Plan, OperationError> {
-        if let Some(count) = self.operation.required_count {
+        if let Some(count) = self.operation.required_count() {
             let resize = Resize { count, change: self.operation.change.clone(), keep: None };
             return self.plan_resize(&resize, observation);
         }
 
-        let Some(resize) = &self.operation.resize else { return Ok(plan) };
+        let Origin::Resize(resize) = &self.operation.origin else { return Ok(plan) };
         let plan = self.plan_resize(resize, observation)?;
         if !self.waiting.take(resize) {
             return Err(OperationError::Outdated(Outdated::Withdrawn));

@@ -15,7 +15,9 @@ use super::result::{
 };
 use super::run::aside::{Aside, UrgentChange};
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationState, ReversibleRemovals, WaitingResize, backoff};
+use super::{
+    CloneProgress, Operation, OperationState, Origin, ReversibleRemovals, WaitingResize, backoff,
+};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
@@ -156,7 +158,7 @@ impl ClusterScaler {
             aside: Aside::default(),
             unlocked: self.unlocked.clone(),
             options: operation.options(),
-            is_retry: AtomicBool::new(operation.is_retry),
+            is_retry: AtomicBool::new(matches!(operation.origin, Origin::Retry { .. })),
             operation,
             nonce,
             health_checks: AsyncMutex::default(),

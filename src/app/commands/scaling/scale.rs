@@ -16,8 +16,8 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, Kind, Operation, OperationState, Outcome, Plan, PlanLine, PlanOptions, Selection, Wish,
-    change_to_count, has_unfinished,
+    Change, Kind, Operation, OperationState, Origin, Outcome, Plan, PlanLine, PlanOptions,
+    Selection, Wish, change_to_count, has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
@@ -292,9 +292,7 @@ async fn scale_to(
         }
 
         let count = (size + plan.new_names().len()).saturating_sub(plan.existing().len());
-        let operation =
-            Operation { required_count: Some(count), ..Operation::requested(plan.change.clone()) };
-        return run_planned(operation, &plan, awaited, &evaluation, controller, session, console)
+        return run_planned(Some(count), &plan, awaited, &evaluation, controller, session, console)
             .await;
     }
 }
@@ -457,14 +455,13 @@ pub async fn execute(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let operation = Operation::requested(plan.change.clone());
-    run_planned(operation, plan, Vec::new(), evaluation, controller, session, console).await
+    run_planned(None, plan, Vec::new(), evaluation, controller, session, console).await
 }
 
 /// Runs a planned operation. `awaited` holds clones of earlier additions, and the command only succeeds if
 /// they get into service too.
 async fn run_planned(
-    operation: Operation,
+    required_count: Option<usize>,
     plan: &Plan,
     awaited: Vec<DropletId>,
     evaluation: &Evaluation,
@@ -473,8 +470,8 @@ async fn run_planned(
     console: Console,
 ) -> Result<Exit, Failure> {
     let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
-    let operation = Operation { shortfall: shortfall.clone(), ..operation };
-    let required_count = operation.required_count;
+    let origin = Origin::Command { required_count, shortfall: shortfall.clone() };
+    let operation = Operation { change: plan.change.clone(), origin };
     let mut operator = Operator::new(controller, session, console)?;
     steps::begin(plan, &evaluation.observation, session.spec(), console);
     let mut state = operator.scale(operation, evaluation).await?;

@@ -12,9 +12,9 @@ use tokio::time::Instant;
 use super::check::{IfUnrunnable, run_check};
 use super::health::{HealthReading, HealthResults, HealthWait, wait_for_health};
 use super::{balancer, join};
-use crate::control::scaling::Phase;
 use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Meanwhile, lock};
+use crate::control::scaling::{Origin, Phase};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     Droplet, DropletId, FailureClass, LoadBalancer, Membership, Motive, Observation, OperationTag,
@@ -125,7 +125,7 @@ impl<'a> Patience<'a> {
     /// Returns true if a later operation may take over the wait. A shortened `timing.health` rules
     /// that out, because only a running operation can enforce it.
     fn may_hand_over(&self) -> bool {
-        !self.work.run.operation.awaits_confirmation
+        self.work.run.operation.origin != Origin::Program
             && !self.timing.is_health_shortened()
             && !self.time_left().is_zero()
     }

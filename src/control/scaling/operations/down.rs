@@ -314,7 +314,7 @@ impl Run {
 
     /// Refuses to scale down for a decision that was made before a series started.
     fn check_series_hold(&self, observation: &Observation) -> Result<(), OperationError> {
-        if let Some(decision) = &self.operation.decision
+        if let Some(decision) = self.operation.decision()
             && decision.reason.can_be_low_load()
             && let Some(hold) = observation.series_hold(&self.spec)
         {

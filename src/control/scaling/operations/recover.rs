@@ -138,7 +138,8 @@ impl Run {
         plan: &Plan,
         observation: &'a Observation,
     ) -> Unfinished<'a> {
-        let is_count_confirmed = self.operation.required_count == Some(observation.count_planned());
+        let is_count_confirmed =
+            self.operation.required_count() == Some(observation.count_planned());
         let mut unfinished = Unfinished::default();
         for (work, member) in self.work_on_planned(plan, observation) {
             let Some(clone) = self.tagged(&member.droplet, observation) else {

@@ -20,8 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::lease::host_name;
 use super::{DropletWork, Run, lock};
-use crate::control::scaling::Kind;
 use crate::control::scaling::result::{OperationError, Outdated};
+use crate::control::scaling::{Kind, Origin};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
     DropletId, Observation, SeriesHold, Urgency, WaitingPerson, elapsed, parse_replaces,
@@ -163,7 +163,7 @@ impl Run {
 
         if is_of_release {
             // The steps of a rollback never step aside.
-            if observation.is_trying_version() && !self.operation.awaits_confirmation {
+            if observation.is_trying_version() && self.operation.origin != Origin::Program {
                 self.give_turn(Urgency::Rollback, base_tags)?;
                 let _ = self.aside.needed_urgency.set(Urgency::Rollback);
             }

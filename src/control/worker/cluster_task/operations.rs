@@ -11,7 +11,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next, may_follow};
 use crate::control::scaling::{
-    Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState,
+    Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState, Origin,
     Outcome, Outdated, Reporter, ReversibleRemovals,
 };
 use crate::control::worker::operation::Cancellation;
@@ -67,9 +67,13 @@ impl ClusterTask<'_> {
         if let Change::Deploy(deployment) = &operation.change
             && deployment.lacks_snapshot()
         {
+            let approved_snapshots = match operation.origin {
+                Origin::Release { approved_snapshots } => approved_snapshots,
+                _ => Vec::new(),
+            };
             self.request_snapshot(ConfirmedRelease {
                 deployment: deployment.clone(),
-                approved_snapshots: operation.approved_snapshots,
+                approved_snapshots,
             });
             return;
         }
@@ -324,7 +328,7 @@ impl ClusterTask<'_> {
             goals.push(Goal::Finish(unfinished));
 
             if has_scaled(last_operation) && observation.is_only_stuck() {
-                goals.push(Goal::Request(Operation::retry()));
+                goals.push(Goal::Request(Operation::retry(None)));
             }
         }
 

@@ -2,7 +2,9 @@
 
 use super::{ConfirmedEffect, Dialog, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{Change, Operation, OperationKind, Plan, ReplacementPlan, Selection};
+use crate::control::scaling::{
+    Change, ConfirmedRelease, Operation, OperationKind, Plan, ReplacementPlan, Selection,
+};
 use crate::control::worker::{
     ClusterState, Command, ConfirmedReplacement, ConnectionState, WaitingChange,
 };
@@ -264,7 +266,10 @@ pub(super) fn explain_operation(context: &Context, change: &Change) -> Dialog {
         plan.warn_of_sticky_sessions();
     }
     let approved_snapshots = UnneededSnapshot::proofs(&add_deleted_snapshots(&mut plan, context));
-    let operation = Operation { approved_snapshots, ..Operation::requested(plan.change.clone()) };
+    let operation = match plan.change.clone() {
+        Change::Deploy(deployment) => ConfirmedRelease { deployment, approved_snapshots }.into(),
+        change => Operation::requested(change),
+    };
 
     let remarks = plan.text.remarks.clone().unwrap_or_default();
     let run = Command::Run { cluster: context.settings.cluster, operation };

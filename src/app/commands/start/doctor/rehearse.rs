@@ -26,7 +26,7 @@ use crate::control::doctor::rehearse::{
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
 use crate::control::scaling::{
-    Change, Operation, OperationKind, OperationState, Phase, PhaseState, removal_requests,
+    Change, Operation, OperationKind, OperationState, Origin, Phase, PhaseState, removal_requests,
 };
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{DropletAction, DynCloud};
@@ -165,7 +165,7 @@ async fn rehearse(
         board.begin("Add", "one clone".to_owned(), expected(OperationKind::UP));
     });
     // After a handover, the time that the load balancer takes would be in none of the phases.
-    let addition = Operation { awaits_confirmation: true, ..Operation::requested(Change::Up(1)) };
+    let addition = Operation { change: Change::Up(1), origin: Origin::Program };
     let added = operator.scale(addition, evaluation).await?;
     console.board(|board| {
         board.conclude_step(steps::end_of(added.outcome.as_ref()), outcome(&added).to_owned());
