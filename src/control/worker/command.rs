@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::ClusterSetup;
-use crate::control::scaling::{Operation, OperationKind, ReplacementPlan, Resize};
+use crate::control::scaling::{
+    Change, Deployment, Kind, Operation, OperationKind, Origin, ReplacementPlan, Resize,
+};
 use crate::model::cluster::{DropletId, Urgency};
 
 /// A command from the user. `cluster` is an index into [`AppState::clusters`](super::AppState).
@@ -114,7 +116,36 @@ pub(crate) enum WaitingChange {
     Replacement(ConfirmedReplacement),
 }
 
+impl From<Operation> for WaitingChange {
+    fn from(operation: Operation) -> Self {
+        Self::Operation(Box::new(operation))
+    }
+}
+
 impl WaitingChange {
+    pub fn operation(&self) -> Option<&Operation> {
+        if let Self::Operation(operation) = self { Some(operation) } else { None }
+    }
+
+    pub fn resize(&self) -> Option<&Resize> {
+        if let Origin::Resize(resize) = &self.operation()?.origin { Some(resize) } else { None }
+    }
+
+    /// Returns the release, if its snapshot has not been taken yet.
+    pub fn awaited_snapshot(&self) -> Option<&Deployment> {
+        match &self.operation()?.change {
+            Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
+            _ => None,
+        }
+    }
+
+    /// Returns false for a scaling, which the service's URL can ask for and which is then refused while
+    /// the cluster is busy. A person's number of droplets waits by the rules of a resize.
+    pub fn may_wait(&self) -> bool {
+        let kind = self.operation().map(|operation| operation.kind().id());
+        !matches!(kind, Some(Kind::Up | Kind::Down | Kind::Recover | Kind::Limit))
+    }
+
     /// Returns the kind of its first operation.
     pub fn kind(&self) -> &'static OperationKind {
         match self {

@@ -16,15 +16,18 @@ use crate::model::cluster::{ClusterSpec, Droplet};
 use crate::model::policy::Policy;
 
 /// Why a confirmed change does not start.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cancellation {
     Exit,
     Withdrawn,
     Superseded,
     /// The change's plan has gained a warning while it waited.
     Unconfirmed,
-    /// The preceding operation has failed.
+    /// The preceding operation or snapshot has failed.
     Obstacle,
+    /// The task of the cluster has crashed.
+    Crash,
+    Reconfigured,
 }
 
 /// Runs the operations of one cluster, and records them in the journal.
@@ -73,6 +76,8 @@ impl OperationRunner {
             Cancellation::Superseded => "another change took its place",
             Cancellation::Unconfirmed => "it has to be confirmed again",
             Cancellation::Obstacle => "an earlier operation did not finish",
+            Cancellation::Crash => "an internal error has occurred",
+            Cancellation::Reconfigured => "the configuration has changed",
         };
         self.journal.cancelled(kind, droplet, &(self.nonces)(), why);
     }

@@ -12,13 +12,14 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::AccountTask;
-use super::cluster_task::{ChangeQueue, ClusterTask, Inbox, ResizeQueue};
+use super::cluster_task::{ClusterTask, Inbox};
+use super::operation::Cancellation;
 use super::{
     AccountOverview, AccountSetup, AppState, ClusterState, Command, ConnectionState, DemoCommand,
     EventKind, SharedCache, event,
 };
 use crate::control::journal::JournalWriter;
-use crate::control::scaling::{Nonces, OperationKind};
+use crate::control::scaling::Nonces;
 use crate::io::cloud::{Cloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
 use crate::io::live::LiveSource;
@@ -227,18 +228,7 @@ fn spawn_cluster_task(
 ) -> mpsc::UnboundedSender<Command> {
     // The channel has no limit, because a confirmed command must not be lost.
     let (sender, commands) = mpsc::unbounded_channel();
-    let inbox = Inbox {
-        commands,
-        policy: Arc::clone(&cluster.policy),
-        is_focused: focus == Some(index),
-        inspected: None,
-        queued: None,
-        changes: ChangeQueue::default(),
-        resize: ResizeQueue::default(),
-        pending_additions: Vec::new(),
-        replacement: None,
-        has_requested_release: false,
-    };
+    let inbox = Inbox::new(commands, Arc::clone(&cluster.policy), focus == Some(index));
     tokio::spawn(run_cluster(Arc::clone(shared), index, inbox));
     sender
 }
@@ -284,10 +274,12 @@ fn initial_state(
 
 /// Runs the task of a cluster, and restarts it after a crash or with a new configuration.
 async fn run_cluster(shared: Arc<Shared>, index: usize, mut inbox: Inbox) {
-    let mut delay = Duration::ZERO;
+    let mut restart = None;
     loop {
+        let delay =
+            if restart == Some(Cancellation::Crash) { RESTART_DELAY } else { Duration::ZERO };
         let task = ClusterTask::new(Arc::clone(&shared), index, &mut inbox, delay);
-        match AssertUnwindSafe(task.run()).catch_unwind().await {
+        match AssertUnwindSafe(task.run(restart)).catch_unwind().await {
             Ok(None) => return,
             Ok(Some(ClusterSetup { spec, policy, .. })) => {
                 inbox.policy = Arc::clone(&policy);
@@ -295,32 +287,16 @@ async fn run_cluster(shared: Arc<Shared>, index: usize, mut inbox: Inbox) {
                     cluster.spec = spec;
                     cluster.policy = policy;
                 });
-                delay = Duration::ZERO;
+                restart = Some(Cancellation::Reconfigured);
             }
             Err(panic) => {
-                report_crash(&shared, index, &mut inbox, panic_message(&*panic));
-                delay = RESTART_DELAY;
+                let crash = EventKind::TaskCrashed(panic_message(&*panic).to_owned());
+                let now = shared.cloud.clock().now();
+                shared.update(index, |cluster| event::record(cluster, now, crash));
+                restart = Some(Cancellation::Crash);
             }
         }
     }
-}
-
-/// Reports the crash of a task, and drops the operation that was waiting in it.
-fn report_crash(shared: &Shared, index: usize, inbox: &mut Inbox, error: &str) {
-    let now = shared.cloud.clock().now();
-    shared.update(index, |cluster| {
-        event::record(cluster, now, EventKind::TaskCrashed(error.to_owned()));
-
-        if let Some(operation) = inbox.queued.take() {
-            event::record(cluster, now, EventKind::OperationDropped(operation.kind()));
-        } else if cluster.awaited_snapshot().is_some() {
-            event::record(cluster, now, EventKind::OperationDropped(OperationKind::DEPLOY));
-        }
-        if let Some(resize) = inbox.resize.withdraw() {
-            event::record(cluster, now, EventKind::OperationDropped(resize.change.kind()));
-        }
-        cluster.queued = None;
-    });
 }
 
 fn panic_message(panic: &(dyn Any + Send)) -> &str {

@@ -5,8 +5,8 @@ mod arrivals;
 mod fast_path;
 mod operations;
 mod put_back;
+mod queue;
 mod replacement;
-mod resize;
 mod schedule;
 mod snapshot;
 mod waiting;
@@ -20,13 +20,12 @@ use arrivals::PendingAddition;
 use fast_path::FastPath;
 use futures::future::OptionFuture;
 use operations::{OperationControls, mark_crashed};
+use queue::{Lane, Queue};
 use replacement::RunningReplacement;
-pub(super) use resize::ResizeQueue;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
-pub(super) use waiting::ChangeQueue;
 
 use super::changes::{Changes, find_ends};
 use super::detail_schedule::DetailSchedule;
@@ -38,12 +37,12 @@ use super::{
     Evaluation, EventKind, Outage, PastMetrics, detail, event,
 };
 use crate::control::scaling::{
-    ConfirmedRelease, Operation, OperationEnd, OperationState, Reporter, UrgentChange,
+    OperationEnd, OperationState, Reporter, UrgentChange, WaitingResize,
 };
 use crate::io::cloud::CloudError;
 use crate::io::live::LoadWatch;
 use crate::model::cluster::{
-    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation,
+    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, Urgency,
 };
 use crate::model::findings::Level;
 use crate::model::policy::{Assessment, Policy, ScalingMode};
@@ -51,22 +50,46 @@ use crate::model::policy::{Assessment, Policy, ScalingMode};
 /// What survives a crash of the task: pending commands, the view state that they set, and the
 /// configured policy.
 pub(super) struct Inbox {
-    pub commands: mpsc::UnboundedReceiver<Command>,
+    commands: mpsc::UnboundedReceiver<Command>,
     /// The configured policy. The published one only has the limits that apply now.
     pub policy: Arc<Policy>,
     /// Whether this cluster is the one on the screen.
-    pub is_focused: bool,
+    is_focused: bool,
     /// The droplet whose details are shown.
-    pub inspected: Option<DropletId>,
-    /// A confirmed operation that follows the recovery which is running.
-    pub queued: Option<Operation>,
-    pub changes: ChangeQueue,
-    pub resize: ResizeQueue,
-    pub pending_additions: Vec<PendingAddition>,
-    pub replacement: Option<RunningReplacement>,
+    inspected: Option<DropletId>,
+    queue: Queue,
+    /// The queue's resize, where the running operation can take it.
+    resize: WaitingResize,
+    /// The tag that tells other machines of a waiting change, and its urgency. Dropping this deletes it.
+    waiting_tag: Option<(DropGuard, Urgency)>,
+    head_start_until: Option<Instant>,
+    pending_additions: Vec<PendingAddition>,
+    replacement: Option<RunningReplacement>,
     /// Whether a person has started or rolled back a release in this process. Such a release
     /// continues even if autoscaling is off.
-    pub has_requested_release: bool,
+    has_requested_release: bool,
+}
+
+impl Inbox {
+    pub fn new(
+        commands: mpsc::UnboundedReceiver<Command>,
+        policy: Arc<Policy>,
+        is_focused: bool,
+    ) -> Self {
+        Self {
+            commands,
+            policy,
+            is_focused,
+            inspected: None,
+            queue: Queue::default(),
+            resize: WaitingResize::default(),
+            waiting_tag: None,
+            head_start_until: None,
+            pending_additions: Vec::new(),
+            replacement: None,
+            has_requested_release: false,
+        }
+    }
 }
 
 enum ClusterJob {
@@ -114,8 +137,6 @@ pub(super) struct ClusterTask<'a> {
     /// What runs beside `operation`, because it needs no lock: pauses, changes of the limits, and the
     /// wait for a droplet's health check.
     beside: JoinSet<Result<OperationState, JoinError>>,
-    /// A confirmed release whose snapshot is being taken.
-    awaiting_snapshot: Option<ConfirmedRelease>,
     /// A changed configuration, which waits for the end of all operations.
     new_setup: Option<ClusterSetup>,
     reporter: Reporter,
@@ -129,7 +150,6 @@ impl<'a> ClusterTask<'a> {
     pub fn new(shared: Arc<Shared>, index: usize, inbox: &'a mut Inbox, delay: Duration) -> Self {
         let mut state = shared.state.borrow().clusters[index].clone();
         mark_crashed(&mut state, shared.cloud.clock().now());
-        snapshot::forget_release(&mut state, shared.cloud.clock().now());
 
         let range = state.history.range;
         let may_upgrade = shared.refusal.is_none();
@@ -181,7 +201,6 @@ impl<'a> ClusterTask<'a> {
             operation_ended_at: start,
             observed_at: start,
             beside: JoinSet::new(),
-            awaiting_snapshot: None,
             new_setup: None,
             reporter,
             progress,
@@ -194,8 +213,11 @@ impl<'a> ClusterTask<'a> {
     }
 
     /// Runs until all command senders are dropped, or until it can be restarted with the
-    /// configuration that it returns.
-    pub async fn run(mut self) -> Option<ClusterSetup> {
+    /// configuration that it returns. `restart` says why the previous task has ended.
+    pub async fn run(mut self, restart: Option<Cancellation>) -> Option<ClusterSetup> {
+        if let Some(why) = restart {
+            self.give_up_queue(why);
+        }
         loop {
             if mem::take(&mut self.needs_publish) {
                 self.announce_waiting();
@@ -218,7 +240,7 @@ impl<'a> ClusterTask<'a> {
                 biased;
                 command = self.inbox.commands.recv() => {
                     let Some(command) = command else {
-                        self.drop_queued(Cancellation::Exit);
+                        self.give_up_queue(Cancellation::Exit);
                         let announcement = self.announce(Autoscaling::Off);
                         tokio::join!(announcement, self.finish_brief_work());
                         return None;
@@ -254,8 +276,8 @@ impl<'a> ClusterTask<'a> {
             Command::Auto { on, .. } => self.set_autoscaling(on),
             Command::Run { operation, .. } => self.run_requested(operation),
             Command::Resize { resize: Some(resize), .. } => self.request_resize(resize),
-            Command::Resize { resize: None, .. } => self.withdraw_resize(),
-            Command::Withdraw { .. } => self.withdraw_change(),
+            Command::Resize { resize: None, .. } => self.withdraw(Lane::Resize),
+            Command::Withdraw { .. } => self.withdraw(Lane::Change),
             Command::Replace { confirmed, .. } => self.request_replacement(confirmed),
             Command::PutBack { droplets, .. } => self.put_back(&droplets),
             Command::Focus { cluster } => {
@@ -471,11 +493,11 @@ impl<'a> ClusterTask<'a> {
             controller.start_drains(observation);
         }
 
-        self.start_waiting_change();
-        self.start_resize();
-        let is_waiting = self.inbox.resize.waiting.get().is_some() || self.needs_lock();
+        self.start_due(Lane::Change);
+        self.start_due(Lane::Resize);
+        let is_waiting = self.inbox.queue.goes_before_autoscaling();
         let is_person_next =
-            (is_waiting && self.is_observation_outdated()) || self.inbox.changes.has_head_start();
+            (is_waiting && self.is_observation_outdated()) || self.has_head_start();
         if self.operation.is_some() || is_person_next {
             self.controller = Some(controller);
             return;

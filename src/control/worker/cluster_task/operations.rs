@@ -8,15 +8,16 @@ use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::queue::Lane;
 use super::{ClusterTask, resume_crash};
-use crate::control::next::{BlockReason, Goal, Next, may_follow};
+use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
-    Change, ConfirmedRelease, Kind, Operation, OperationEnd, OperationKind, OperationState, Origin,
-    Outcome, Outdated, Reporter, ReversibleRemovals,
+    Change, Kind, Operation, OperationEnd, OperationKind, OperationState, Outcome, Outdated,
+    Reporter, ReversibleRemovals,
 };
 use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{ClusterState, Evaluation, EventKind, WaitingChange, cancelled_by};
-use crate::model::cluster::{DropletId, Observation, Work};
+use crate::model::cluster::{Observation, Work};
 use crate::model::policy::Refusal;
 use crate::model::release::Deployment;
 
@@ -64,46 +65,15 @@ impl ClusterTask<'_> {
             self.run_beside(operation);
             return;
         }
-        if let Change::Deploy(deployment) = &operation.change
-            && deployment.lacks_snapshot()
-        {
-            let approved_snapshots = match operation.origin {
-                Origin::Release { approved_snapshots } => approved_snapshots,
-                _ => Vec::new(),
-            };
-            self.request_snapshot(ConfirmedRelease {
-                deployment: deployment.clone(),
-                approved_snapshots,
-            });
-            return;
-        }
 
-        // Scaling requests from the URL are refused while an operation runs. A person's number of
-        // droplets does not come this way: it waits as a resize.
-        let may_wait = !matches!(kind, Kind::Up | Kind::Down | Kind::Recover | Kind::Limit);
-        if !may_wait && self.operation.is_some() {
+        let change = WaitingChange::from(operation.clone());
+        if change.awaited_snapshot().is_some() {
+            self.request_snapshot(change);
+        } else if !change.may_wait() && self.operation.is_some() {
             self.log_refusal(&operation, Refusal::InFlight { host: None, lock_expires_in: None });
-            return;
-        }
-        if kind == Kind::Deploy {
-            self.cancel_snapshot();
-            self.inbox.has_requested_release = true;
-        }
-
-        if may_wait {
-            self.request_change(WaitingChange::Operation(Box::new(operation)));
         } else {
-            self.start_after_recovery(operation);
-        }
-    }
-
-    /// Finishes an interrupted operation first, if this one cannot go before it.
-    pub(super) fn start_after_recovery(&mut self, operation: Operation) {
-        if let Some(recovery) = self.recovery_before(&operation) {
-            self.queue(operation);
-            self.start(recovery);
-        } else {
-            self.start(operation);
+            self.inbox.has_requested_release |= kind == Kind::Deploy;
+            self.request_change(change);
         }
     }
 
@@ -127,7 +97,7 @@ impl ClusterTask<'_> {
     pub(super) fn continue_beside(&mut self) {
         let Some(running) = self.operation.take() else { return };
         self.beside.spawn(async move { Ok(running.await?.state) });
-        self.inbox.changes.forget_started();
+        self.inbox.queue.take(Lane::Started);
         self.operation_ended_at = Instant::now();
         self.refresh_soon();
     }
@@ -187,7 +157,7 @@ impl ClusterTask<'_> {
         report: Reporter,
     ) -> impl Future<Output = OperationEnd> + use<> {
         let mut runner = self.runner.fork();
-        runner.waiting = self.inbox.resize.waiting.clone();
+        runner.waiting = self.inbox.resize.clone();
         runner.reversible = self.controls.reversible.clone();
         runner.urgent = self.urgent.clone();
         runner.unlocked = self.controls.unlocked.clone();
@@ -204,78 +174,11 @@ impl ClusterTask<'_> {
         }
     }
 
-    pub(super) fn recovery_before(&self, operation: &Operation) -> Option<Operation> {
+    pub(super) fn recovery_before(&self, change: &WaitingChange) -> Option<Operation> {
+        let operation = change.operation()?;
         match self.state.next(&Goal::Request(operation.clone()))? {
             Next::Do(first) if first.operation != *operation => Some(first.operation),
             _ => None,
-        }
-    }
-
-    fn queue(&mut self, operation: Operation) {
-        if let Some(replaced) = self.inbox.queued.replace(operation) {
-            self.cancel(replaced.kind(), replaced.change.droplet(), Cancellation::Superseded);
-        }
-        self.publish_queue();
-    }
-
-    fn take_queued(&mut self) -> Option<Operation> {
-        let operation = self.inbox.queued.take()?;
-        self.publish_queue();
-        Some(operation)
-    }
-
-    pub(super) fn publish_queue(&mut self) {
-        let waiting = if let Some(operation) = &self.inbox.queued {
-            Some(operation.clone())
-        } else if let Some(WaitingChange::Operation(operation)) = self.inbox.changes.get() {
-            Some(Operation::clone(operation))
-        } else if let Some(release) = &self.awaiting_snapshot {
-            Some(release.clone().into())
-        } else {
-            self.inbox.resize.waiting.get().map(|resize| resize.operation())
-        };
-        self.state.set_queued(waiting);
-        self.state.waiting = self.inbox.changes.get().cloned();
-        self.state.being_replaced = self.inbox.replacement.as_ref().map(|it| it.droplet.id);
-        self.needs_publish = true;
-    }
-
-    /// Reports a confirmed change that will not start, and records it in the journal.
-    pub(super) fn cancel(
-        &mut self,
-        kind: &'static OperationKind,
-        droplet: Option<DropletId>,
-        why: Cancellation,
-    ) {
-        self.record_cancellation(kind, droplet, why);
-        self.log(EventKind::OperationDropped(kind));
-    }
-
-    pub(super) fn record_cancellation(
-        &self,
-        kind: &OperationKind,
-        droplet: Option<DropletId>,
-        why: Cancellation,
-    ) {
-        let droplet = droplet.and_then(|id| self.state.observation.as_ref()?.droplet(id));
-        self.runner.record_cancellation(kind, droplet, why);
-    }
-
-    /// Cancels all confirmed changes that wait.
-    pub(super) fn drop_queued(&mut self, why: Cancellation) {
-        if let Some(resize) = self.inbox.resize.waiting.get() {
-            self.record_cancellation(resize.change.kind(), resize.change.droplet(), why);
-        }
-        self.drop_resize();
-        if let Some(change) = self.inbox.changes.withdraw() {
-            self.cancel(change.kind(), change.droplet(), why);
-            self.publish_queue();
-        }
-        if let Some(operation) = self.take_queued() {
-            self.cancel(operation.kind(), operation.change.droplet(), why);
-        }
-        if self.needs_publish {
-            self.shared.update(self.index, |published| published.clone_from(&self.state));
         }
     }
 
@@ -391,7 +294,6 @@ impl ClusterTask<'_> {
         self.state.operation = Some(Arc::new(operation));
 
         // The operation may just have taken the waiting resize.
-        self.keep_started_resize();
         self.publish_queue();
     }
 
@@ -447,8 +349,7 @@ impl ClusterTask<'_> {
             Err(error) => {
                 mark_crashed(&mut self.state, self.shared.cloud.clock().now());
                 self.log(EventKind::OperationCrashed(error.to_string()));
-                self.drop_queued(Cancellation::Obstacle);
-                self.inbox.changes.forget_started();
+                self.give_up_queue(Cancellation::Obstacle);
                 self.refresh_soon();
             }
         }
@@ -460,25 +361,16 @@ impl ClusterTask<'_> {
         } else if end.outdated() != Some(&Outdated::Withdrawn) {
             self.record_end(&end.state, end.has_stepped_aside);
         }
-        let had_resize = self.inbox.resize.waiting.get().is_some();
-        self.review_resize(end);
-        self.review_change(end);
+        let had_resize = self.inbox.resize.get().is_some();
         self.handle_progress(end.state.clone());
-
-        if let Some(next) = self.take_queued() {
-            let is_allowed = next.kind().id().is_of_release() || may_follow(&next, &end.state);
-            if is_allowed && !self.shared.stopped.is_cancelled() {
-                self.start(next);
-                return;
-            }
-            let why = if is_allowed { Cancellation::Exit } else { Cancellation::Obstacle };
-            self.cancel(next.kind(), next.change.droplet(), why);
-            self.inbox.changes.forget_started();
+        self.review_queue(end);
+        if self.operation.is_some() {
+            return;
         }
 
         // After a refresh, a refused operation would immediately be started again.
         let was_refused = matches!(end.state.outcome, Some(Outcome::Refused(_)));
-        let is_person_waiting = had_resize || self.inbox.changes.get().is_some();
+        let is_person_waiting = had_resize || self.inbox.queue.get(Lane::Change).is_some();
         if !was_refused || (is_person_waiting && !end.was_locked_out()) {
             self.must_refresh = true;
         }

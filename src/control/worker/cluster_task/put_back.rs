@@ -1,6 +1,7 @@
 //! Passes a person's wish to keep a clone on to the scale-down that is removing it.
 
 use super::ClusterTask;
+use super::queue::Lane;
 use crate::control::scaling::{Change, OperationEnd, Reversal, Selection};
 use crate::control::worker::EventKind;
 use crate::model::cluster::DropletId;
@@ -8,12 +9,12 @@ use crate::model::findings::Level;
 
 impl ClusterTask<'_> {
     pub(super) fn put_back(&mut self, ids: &[DropletId]) {
-        let waiting = match self.inbox.resize.waiting.get().map(|resize| resize.change) {
+        let waiting = match self.inbox.resize.get().map(|resize| resize.change) {
             Some(Change::Down(Selection::Droplets(waiting))) => waiting,
             _ => Vec::new(),
         };
         if ids.iter().any(|id| waiting.contains(id)) {
-            self.withdraw_resize();
+            self.withdraw(Lane::Resize);
         }
         for id in ids.iter().filter(|id| !waiting.contains(id)) {
             self.reverse_removal(*id);

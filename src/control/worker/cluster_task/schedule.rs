@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::ClusterTask;
+use super::queue::Lane;
 use crate::control::worker::WaitingChange;
 use crate::model::cluster::{Timing, elapsed};
 
@@ -30,7 +31,7 @@ impl ClusterTask<'_> {
     /// Returns the time between two refreshes of a small cluster.
     fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
-        let awaits_lock = self.needs_lock();
+        let awaits_lock = self.inbox.queue.needs_lock();
         // Autoscaling goes on as soon as a person on another machine has had their turn.
         let observation = self.state.observation.as_ref();
         let awaits_person = self.state.auto
@@ -60,7 +61,7 @@ impl ClusterTask<'_> {
             .is_some_and(|observation| observation.releasing.is_some());
         let timing = &self.state.spec.timing;
 
-        let is_urgent = self.inbox.changes.get().is_some_and(WaitingChange::is_urgent);
+        let is_urgent = self.inbox.queue.get(Lane::Change).is_some_and(WaitingChange::is_urgent);
         let interval = if (is_releasing && !is_urgent) || self.is_operation_waiting() {
             timing.poll
         } else {

@@ -3,48 +3,37 @@
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
-
+use super::queue::Lane;
 use super::{ClusterJob, ClusterTask};
-use crate::control::scaling::{
-    ConfirmedRelease, Kind, OperationEnd, OperationError, OperationKind, Outcome,
-};
+use crate::control::scaling::{Change, OperationEnd, OperationError, OperationKind, Outcome};
 use crate::control::setup::{SNAPSHOT_TIME, SnapshotRelease, SnapshotTaker};
-use crate::control::worker::{ClusterState, EventKind, event};
+use crate::control::worker::operation::Cancellation;
+use crate::control::worker::{EventKind, WaitingChange};
 use crate::io::cloud::ConsistentCloud;
 use crate::model::cluster::{Droplet, Image, Observation};
 use crate::model::findings::Level;
+use crate::model::policy::Warnings;
 use crate::model::release::Deployment;
 
 impl ClusterTask<'_> {
-    /// Starts the snapshot, and replaces any release that waits here. A rollback only cancels the
-    /// release that waits for its snapshot.
-    pub(super) fn request_snapshot(&mut self, confirmed: ConfirmedRelease) {
-        let deployment = &confirmed.deployment;
-        self.cancel_snapshot();
-        if deployment.is_rollback() {
-            return;
-        }
-        if let Some(queued) = &self.inbox.queued
-            && queued.kind().id() == Kind::Deploy
-        {
-            self.inbox.queued = None;
-            self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
-        }
-        if self.inbox.changes.get().is_some_and(|change| change.kind().id() == Kind::Deploy) {
-            self.inbox.changes.withdraw();
-            self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
-        }
+    /// Starts the snapshot, and lets its release wait for it.
+    pub(super) fn request_snapshot(&mut self, change: WaitingChange) {
+        let actions = self.inbox.queue.wait(change, Warnings::default());
+        self.carry_out(actions);
+        let release = self.inbox.queue.get(Lane::Snapshot);
+        let Some(deployment) = release.and_then(WaitingChange::awaited_snapshot) else { return };
 
-        let Some(base) = self.state.observation.as_deref().and_then(Observation::base_member)
-        else {
-            self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
-            return;
-        };
-        self.start_snapshot(base.droplet.clone(), deployment.clone());
+        if let Some(base) = self.state.observation.as_deref().and_then(Observation::base_member) {
+            self.start_snapshot(base.droplet.clone(), deployment.clone());
+        } else {
+            self.fail_snapshot(EventKind::OperationDropped(OperationKind::DEPLOY));
+        }
+    }
 
-        self.awaiting_snapshot = Some(confirmed);
-        self.publish_queue();
+    fn fail_snapshot(&mut self, event: EventKind) {
+        let action = self.inbox.queue.cancel(Lane::Snapshot, Cancellation::Obstacle);
+        self.carry_out(action);
+        self.log(event);
     }
 
     fn start_snapshot(&mut self, base: Droplet, deployment: Deployment) {
@@ -68,40 +57,32 @@ impl ClusterTask<'_> {
         });
     }
 
-    pub(super) fn cancel_snapshot(&mut self) {
-        if let Some(ConfirmedRelease { deployment, .. }) = self.awaiting_snapshot.take() {
-            self.log(not_released(&deployment.snapshot));
-            self.publish_queue();
-        }
-    }
-
     /// Starts the release, unless another one has taken its place.
     pub(super) fn handle_snapshot(&mut self, name: &str, result: Result<Image, String>) {
-        let is_pending = self
-            .awaiting_snapshot
-            .as_ref()
-            .is_some_and(|pending| pending.deployment.snapshot == name);
-        if !is_pending {
+        let release = self.inbox.queue.get(Lane::Snapshot);
+        if release.and_then(WaitingChange::awaited_snapshot).is_none_or(|it| it.snapshot != name) {
             return;
         }
-        let Some(mut confirmed) = self.awaiting_snapshot.take() else { return };
-        self.publish_queue();
-
-        match result {
-            Ok(image) => {
-                confirmed.deployment.release.other.image = image.id;
-                self.must_clear_name_cache = true;
-                self.run_requested(confirmed.into());
-            }
+        let image = match result {
+            Ok(image) => image,
             Err(text) => {
-                let outcome = Outcome::Failed(text);
-                self.log(EventKind::OperationEnded {
-                    kind: OperationKind::DEPLOY,
+                let (kind, outcome) = (OperationKind::DEPLOY, Outcome::Failed(text));
+                return self.fail_snapshot(EventKind::OperationEnded {
+                    kind,
                     droplet: None,
                     outcome,
                 });
             }
+        };
+
+        if let Some(WaitingChange::Operation(mut operation)) = self.inbox.queue.take(Lane::Snapshot)
+            && let Change::Deploy(deployment) = &mut operation.change
+        {
+            deployment.release.other.image = image.id;
+            self.must_clear_name_cache = true;
+            self.run_requested(*operation);
         }
+        self.publish_queue();
     }
 
     /// If a release has failed to start, adds advice on how to release its snapshot later.
@@ -119,18 +100,4 @@ impl ClusterTask<'_> {
             _ => format!("{text}. {}", deployment.advise_release()),
         };
     }
-}
-
-/// Reports and drops a release that was waiting for its snapshot. Call this when a task starts,
-/// because the job that took the snapshot has ended with the previous task.
-pub(super) fn forget_release(state: &mut ClusterState, now: Timestamp) {
-    if let Some(event) = state.awaited_snapshot().map(not_released) {
-        state.queued = None;
-        event::record(state, now, event);
-    }
-}
-
-fn not_released(name: &str) -> EventKind {
-    let text = format!("Snapshot {name} is still taken and billed, but no longer released");
-    EventKind::Finding { level: Level::Warning, droplet: None, text }
 }
