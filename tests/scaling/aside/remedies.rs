@@ -837,6 +837,40 @@ async fn a_confirmed_change_that_is_cancelled_is_in_the_history() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_release_that_is_cancelled_during_its_snapshot_is_in_the_history() {
+    for (is_superseded, why) in
+        [(false, "dropscale exited"), (true, "another change took its place")]
+    {
+        let bench = calm(&format!("{BY_ID}\nsnapshot.time = '10m'")).await;
+        let folder = tempfile::tempdir().unwrap();
+        let writer = Arc::new(JournalWriter::new(folder.path(), Author::default()));
+        let cluster =
+            ClusterSetup { spec: bench.spec.clone(), policy: bench.policy.clone(), auto: false };
+        let mut setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
+        setup.journal_writer = Some(Arc::clone(&writer));
+        let laptop = start(bench.cloud(PERSON), Arc::new(Processes), SharedSettings::none(), setup);
+        sleep(SECOND * 20).await;
+
+        let existing = bench.request(NEW).await;
+        let mut fresh =
+            Deployment { is_fresh: true, snapshot: "next".to_owned(), ..existing.clone() };
+        // A snapshot that does not exist yet has this ID.
+        fresh.release.other.image = 0;
+        send(&laptop, Change::Deploy(fresh)).await;
+        sleep(SECOND * 20).await;
+        if is_superseded {
+            send(&laptop, Change::Deploy(existing)).await;
+            sleep(SECOND).await;
+        }
+        laptop.stop(SECOND * 5).await;
+
+        let [kind, _, text] = only_end(&writer);
+        assert_eq!(kind.as_deref(), Some("deploy"));
+        assert!(text.unwrap().ends_with(why));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_command_that_is_stopped_while_it_waits_is_in_the_history() {
     let bench = calm(BY_ID).await;
     bench.start(NEW).await;
