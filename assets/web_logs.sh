@@ -92,7 +92,7 @@ choose_rotated() {
   }
 }
 
-# Names the oldest rotated file that has lines of the period, for each of the given logs that lacks them.
+# Names the newest rotated file that has lines of the period, for each of the given logs that lacks them.
 report_rotated() {
   for log; do
     if first=$(time_at "$log" 1) && [ "$first" -le "$since" ]; then continue; fi
@@ -101,8 +101,7 @@ report_rotated() {
       advice="To see its older lines, name $rotated too"
       if is_compressed "$rotated"; then advice="Its older lines are in $rotated, which is compressed"; fi
       printf '%s\n' "${mark}note $log was rotated during the period. $advice"
-      break
-    done
+    done | tail -n 1
   done
 }
 

@@ -213,6 +213,7 @@ fn a_rotated_file_is_named_if_it_has_lines_of_the_period() {
         fleet.write(&format!("base/{log}.log"), &line(30));
         fleet.write(&format!("base/{log}.log.{rotated}"), &line(90));
     }
+    fleet.write("base/new.log.2.gz", &line(120));
     let quiet = File::options().write(true).open(fleet.path("base/quiet.log.1")).unwrap();
     quiet.set_modified(UNIX_EPOCH).unwrap();
 
