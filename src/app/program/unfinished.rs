@@ -3,7 +3,7 @@
 use crate::control::scaling::{Kind, OperationState, Outcome, Phase};
 use crate::control::worker::{AppState, ClusterState, Command, EventKind, cluster_flag};
 use crate::model::cluster::{Member, PROTECT_TAG, short_list};
-use crate::util::advice::add_flags;
+use crate::util::advice::{add_flags, tag_droplet};
 
 /// Describes the operations that were running or waiting when the control loop was stopped.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
@@ -36,9 +36,11 @@ fn warn_of_returning_clones(operation: &OperationState) -> Vec<String> {
         if operation.kind.id() == Kind::Down
             && was_returning
             && let Some(name) = &clone.name
+            && let Some(id) = clone.droplet
         {
+            let command = tag_droplet(id, PROTECT_TAG);
             lines.push(format!(
-                "That may still remove {name}. To keep it, first give it the tag {PROTECT_TAG}"
+                "That may still remove {name}. To keep it, first give it the tag {PROTECT_TAG}: `{command}`"
             ));
         }
     }

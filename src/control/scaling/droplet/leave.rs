@@ -16,6 +16,7 @@ use crate::model::cluster::{
     Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
     PROTECT_TAG,
 };
+use crate::util::advice;
 
 pub const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
 /// A later operation removes the clone.
@@ -194,8 +195,9 @@ impl<'a> Removal<'a> {
             }
             stop.and(&format!(
                 "{} could not be put back, so the next scaling operation may still remove it. To \
-                 keep it, give it the tag {PROTECT_TAG}",
-                clone.name
+                 keep it, give it the tag {PROTECT_TAG}: `{}`",
+                clone.name,
+                advice::tag_droplet(clone.id, PROTECT_TAG)
             ))
         };
 
