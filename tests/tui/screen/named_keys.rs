@@ -17,7 +17,7 @@ use super::*;
 const TABS: [&str; 8] = ["", "p", "T", "e", "R", "w", "c", "f"];
 
 /// Changes what is observed, and what follows from that.
-fn observe(screen: &mut Screen, change: impl FnOnce(&mut Observation)) {
+pub(super) fn observe(screen: &mut Screen, change: impl FnOnce(&mut Observation)) {
     screen.update(|state| {
         let cluster = &mut state.clusters[0];
         let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());

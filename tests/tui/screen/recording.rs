@@ -10,6 +10,7 @@ use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
 
+use super::named_keys::observe;
 use super::{Screen, snapshot};
 use crate::recording::cluster::{RETENTION, RecordedCluster};
 use crate::recording::{key, read};
@@ -320,6 +321,13 @@ fn on_an_incident_that_is_over_the_key_for_the_logs_shows_the_lines_that_were_ke
         screen.keys(keys);
         screen.expect_absent("Final logs of web002");
     }
+}
+
+#[test]
+fn a_droplet_that_fails_now_takes_the_key_for_the_logs_from_a_past_incident() {
+    let mut screen = night(3, (80, 24));
+    observe(&mut screen, |seen| seen.members[1].health = dropscale::cluster::Health::Unhealthy);
+    assert!(matches!(screen.keys("T")[..], [Task::ReadLogs(Some(_))]), "{}", screen.text());
 }
 
 #[test]

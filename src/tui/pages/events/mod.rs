@@ -293,7 +293,8 @@ impl EventsPage {
     /// While anything is still wrong, the logs of the present matter more.
     fn kept_droplet(&self, context: &Context) -> Option<DropletId> {
         self.opening_incident(context)?;
-        if self.incident(context)?.is_ongoing || context.harm().is_some() {
+        let has_suspect = context.problems().iter().any(|problem| problem.droplet.is_some());
+        if self.incident(context)?.is_ongoing || context.harm().is_some() || has_suspect {
             return None;
         }
         let (id, _) = self.subject(context)?;
@@ -314,7 +315,7 @@ impl EventsPage {
         let rest = draw_notes(frame, area, context, rows, &text);
 
         let cursor = self.cursor(context);
-        self.timeline.show(context, cursor);
+        self.timeline.show(context, self.shown_moment(context));
         let max_timeline_height = Self::max_timeline_height(area.height, rows);
         let heights = [
             Constraint::Length(self.timeline.height(context, max_timeline_height)),
