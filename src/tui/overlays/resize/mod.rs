@@ -42,7 +42,6 @@ pub struct ResizeDialog {
     reason: Option<String>,
     /// The button that Enter presses. There is none after the user has changed the number, because
     /// Enter then ends the typing, and must neither confirm nor discard it.
-    /// The action of the selected button.
     selected: Option<KeyAction>,
     scroll: u16,
     /// The plan after the last frame or key, to notice changes that the user has not made.

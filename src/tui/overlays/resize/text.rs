@@ -14,7 +14,7 @@ use crate::model::cluster::{
     Advice, Cost, DropletId, Member, Metric, Remedy, format_duration, short_list,
 };
 use crate::model::policy::{
-    CapacityEstimate, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode,
+    CapacityEstimate, CapacitySource, Fit, LoadEstimate, Refusal, ScalingAction, ScalingMode,
 };
 use crate::tui::overlays::confirm::{describe_request, opposite_advice, warnings};
 use crate::tui::status::autoscaling::{Autoscaling, other_scaler};
@@ -206,7 +206,11 @@ impl<'a> Text<'a> {
         let droplets = self.proposal.serving_after();
         let text = capacity.compare(capacity.traffic.rate, droplets);
         let source = self.remark(capacity.describe_source(droplets));
-        Some(self.row("Requests", vec![fit_span(&text, fit, self.context.theme()).bold(), source]))
+        // The source already says that such a capacity is estimated.
+        let is_estimate = fit == Fit::Untested && capacity.source(droplets) == CapacitySource::Cpu;
+        let figures =
+            if is_estimate { text.into() } else { fit_span(&text, fit, self.context.theme()) };
+        Some(self.row("Requests", vec![figures.bold(), source]))
     }
 
     fn expected_load(&self) -> Option<Line<'static>> {
