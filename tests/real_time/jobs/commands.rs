@@ -500,7 +500,10 @@ fn power_on_ends_when_the_worker_is_on() {
     let id = api.id("web001");
     api.world.with(|world| world.power_off(id));
     let (code, document) = run(home.path(), &api, "power-on web001 --yes");
-    assert_eq!((code, &document["msg"]), (0, &json!("web001 is on")));
+    assert_eq!(
+        (code, &document["msg"]),
+        (0, &json!("web001 is on (without `clone.check`, its health is unknown)"))
+    );
 }
 
 #[test]
