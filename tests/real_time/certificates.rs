@@ -111,9 +111,8 @@ fn the_interface_warns_until_it_is_replaced_and_reads_each_certificate_once() {
         (Site::new(1, ""), Arc::new(Mutex::new(certificate("custom", "verified", 3))));
     let proxy = serve(&mut site.api, &response);
     let mut pty = Pty::run(&mut site.command("--cluster web"), (120, 36));
-    pty.expect("1 problem");
-    pty.expect("the certificate shop expires in 3 days");
+    pty.expect("✗ the certificate shop expires in 3 days");
     *response.lock().unwrap() = certificate("custom", "verified", 20);
-    pty.expect("1 warning");
+    pty.expect("! the certificate shop expires in 20 days");
     assert_eq!(proxy.lines().iter().filter(|line| line.contains("/certificates/")).count(), 2);
 }
