@@ -54,7 +54,7 @@ fn each_law_of_waiting_can_fail() {
         let is_calm = day.fate == Fate::Works && day.deletion.is_none() && day.read_lag.is_zero();
         day.wish == Wish::Attach && day.has_rush && is_calm
     };
-    let day = (0..).map(Day::draw).find(is_plain).unwrap();
+    let day = (0..1000).map(Day::draw).find(is_plain).unwrap();
     let (facts, _) = play(&day);
     let subject = facts.subject.unwrap();
     let clone = *facts.lives.keys().last().unwrap();
