@@ -26,6 +26,12 @@ impl Run {
         lock(&self.state).clones.len() > FEW_CLONES
     }
 
+    /// Returns true if a batch has to leave the rest of the minute's requests to the metrics. A release
+    /// does that in `wait_for_turn` instead.
+    pub(super) fn must_poll_less(&self) -> bool {
+        self.options.pace != Pace::Spread && self.is_in_batch() && is_busy(self.cloud.usage())
+    }
+
     /// Returns how old an observation may be for another clone to reuse it. Only the large steps of
     /// a release allow that, because they decide for all of their clones together.
     pub fn shared_age(&self) -> Duration {
@@ -37,6 +43,10 @@ impl Run {
     }
 }
 
+fn is_busy(usage: Usage) -> bool {
+    usage.minute_left < usage.minute_limit / 2
+}
+
 /// Waits for the turn of this clone in a large step of a release.
 pub async fn wait_for_turn(work: &DropletWork<'_>, observation: &Observation) {
     if work.run.options.pace != Pace::Spread || work.index <= FEW_CLONES {
@@ -45,7 +55,6 @@ pub async fn wait_for_turn(work: &DropletWork<'_>, observation: &Observation) {
     let timing = &work.run.spec.timing;
     let _turn = work.run.turn.lock().await;
 
-    let is_busy = |usage: Usage| usage.minute_left < usage.minute_limit / 2;
     let deadline = Instant::now() + timing.poll;
     while is_busy(work.run.cloud.usage()) && Instant::now() < deadline {
         sleep(timing.step_poll).await;

@@ -223,7 +223,9 @@ impl DropletWork<'_> {
     pub fn min_interval(&self) -> Duration {
         let active =
             lock(&self.run.state).clones.iter().filter(|clone| clone.current().is_some()).count();
-        INTERVAL_PER_CLONE
+        let per_clone =
+            if self.run.must_poll_less() { INTERVAL_PER_CLONE * 2 } else { INTERVAL_PER_CLONE };
+        per_clone
             .saturating_mul(u32::try_from(active).unwrap_or(u32::MAX))
             .max(self.run.shared_age() * 2 / 3)
     }
