@@ -33,14 +33,12 @@ impl Bench {
 
     /// The creations and deletions of droplets, in order.
     fn comings_and_goings(&self) -> Vec<&'static str> {
-        let word = |request: String| match request.as_str() {
-            "POST /v2/droplets" => Some("add"),
-            other => other.starts_with("DELETE /v2/droplets/").then_some("remove"),
-        };
-        // A deletion is repeated until the shutdown has ended.
+        let is_creation = |request: &str| request == "POST /v2/droplets";
         let mut requests = self.mutations();
-        requests.dedup();
-        requests.into_iter().filter_map(word).collect()
+        requests.retain(|it| is_creation(it) || it.starts_with("DELETE /v2/droplets/"));
+        // A deletion is repeated until the shutdown has ended.
+        requests.dedup_by(|later, earlier| later == earlier && !is_creation(later));
+        requests.iter().map(|it| if is_creation(it) { "add" } else { "remove" }).collect()
     }
 }
 
