@@ -266,7 +266,7 @@ fn slowness_without_a_target_shows_but_is_no_problem() {
         end_without_scaling(&Day::new(4, 50.0, 10).with(Trouble::since(Kind::ThirdParty(4000), 2)));
 
     let why = end.screen("w");
-    why.expect("! slow responses");
+    why.expect("! Slow, ");
     why.expect("▼ not while visitors suffer, until ");
     why.expect_absent("of about");
     assert_eq!(contradiction(&end), None);
