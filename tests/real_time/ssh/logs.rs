@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{Write, read_to_string};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
@@ -214,6 +214,8 @@ fn a_rotated_file_is_named_if_it_has_lines_of_the_period() {
         fleet.write(&format!("base/{log}.log.{rotated}"), &line(90));
     }
     fleet.write("base/new.log.2.gz", &line(120));
+    let older = File::options().write(true).open(fleet.path("base/new.log.2.gz")).unwrap();
+    older.set_modified(SystemTime::now() - Duration::from_secs(100)).unwrap();
     let quiet = File::options().write(true).open(fleet.path("base/quiet.log.1")).unwrap();
     quiet.set_modified(UNIX_EPOCH).unwrap();
 
