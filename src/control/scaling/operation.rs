@@ -124,7 +124,11 @@ pub(crate) struct ConfirmedRelease {
 
 impl From<ConfirmedRelease> for Operation {
     fn from(ConfirmedRelease { deployment, approved_snapshots }: ConfirmedRelease) -> Self {
-        Self { change: Change::Deploy(deployment), origin: Origin::Release { approved_snapshots } }
+        let change = Change::Deploy(deployment);
+        if approved_snapshots.is_empty() {
+            return Self::requested(change);
+        }
+        Self { change, origin: Origin::Release { approved_snapshots } }
     }
 }
 
