@@ -84,11 +84,17 @@ impl Retold {
                 | EventKind::Recommendation { .. }
         );
         let news = if event.level() == Level::Done { &self.good_news } else { &self.bad_news };
-        let at = event.at.as_second();
-        let mut near = news.range((at - self.tolerance_s, None)..(at + self.tolerance_s + 1, None));
-
-        // An event without a droplet can be about several.
         let id = event.kind.droplet().map(|id| id.0);
-        is_finding && near.any(|(_, other)| id.is_none() || id == *other)
+        is_finding && self.is_near(news, event.at.as_second(), id)
+    }
+
+    pub fn has_news(&self, at: i64, id: Option<u64>) -> bool {
+        self.is_near(&self.bad_news, at, id) || self.is_near(&self.good_news, at, id)
+    }
+
+    fn is_near(&self, news: &BTreeSet<(i64, Option<u64>)>, at: i64, id: Option<u64>) -> bool {
+        let mut near = news.range((at - self.tolerance_s, None)..(at + self.tolerance_s + 1, None));
+        // An event without a droplet can be about several.
+        near.any(|(_, other)| id.is_none() || id == *other)
     }
 }

@@ -187,7 +187,7 @@ pub fn fold(rows: Vec<EventRow>, incidents: &[Incident]) -> Vec<EventRow> {
         let started = incidents.partition_point(|it| it.period[0].as_second() <= second);
         // A finding can come after the end of its incident, and even within the next one.
         let mut recent = incidents[..started].iter().rev().take(2);
-        if !is_of_final_logs(&row.event) && recent.any(|it| it.tells_of(&row.event)) {
+        if !is_of_final_logs(&row.event) && recent.any(|it| it.retells(&row.event)) {
             continue;
         }
 
