@@ -33,6 +33,7 @@ pub async fn serve(listener: TcpListener, api: SocketAddr, fields: Value) -> io:
 
 /// Returns a client for servers on this machine.
 pub fn local_client() -> reqwest::Result<reqwest::Client> {
+    #[expect(deprecated, reason = "dropscale uses the same provider")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder().no_proxy().tls_certs_only([]).build()
 }

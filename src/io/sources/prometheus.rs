@@ -13,7 +13,9 @@ use serde_json::Value;
 use super::{SampleSource, SourceError, SourceValue, TIMEOUT, parse_value, quote};
 use crate::io::cloud::Window;
 use crate::io::cloud::authorities::explain_client_error;
-use crate::io::cloud::digitalocean::{cause as innermost_cause, is_loopback, name_proxy};
+use crate::io::cloud::digitalocean::{
+    cause as innermost_cause, install_cryptography, is_loopback, name_proxy,
+};
 use crate::model::cluster::{Sample, ServerAccess};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
 use crate::util::input::read_small_file;
@@ -50,7 +52,7 @@ impl Prometheus {
             return Ok(client);
         }
 
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        install_cryptography();
         let mut builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
         if Url::parse(&self.url).is_ok_and(|url| url.host_str().is_some_and(is_loopback)) {
             builder = builder.no_proxy();

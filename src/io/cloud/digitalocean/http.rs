@@ -160,10 +160,15 @@ fn client_builder(url: &ApiUrl, timeout: Duration) -> ClientBuilder {
         .http2_keep_alive_timeout(ping_interval)
 }
 
+/// Lets TLS use ring, unless the program has installed another provider of cryptography.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but builds much faster")]
+pub fn install_cryptography() {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+}
+
 /// Prepares a client for requests with a secret: to the API, and to the receivers of notifications.
 pub fn careful_client(is_loopback: bool, is_encrypted: bool) -> ClientBuilder {
-    // Fails if a provider is installed already, which is then used.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    install_cryptography();
     let mut builder = reqwest::Client::builder()
         .user_agent(concat!("dropscale/", env!("CARGO_PKG_VERSION")))
         .redirect(reqwest::redirect::Policy::none())

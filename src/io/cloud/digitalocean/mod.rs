@@ -34,7 +34,7 @@ pub(crate) use api_url::is_loopback;
 pub use api_url::{ApiUrl, ApiUrlError};
 pub use client::Client;
 pub(crate) use connection::AcceptedWrite;
-pub(crate) use http::{Headers, careful_client, cause};
+pub(crate) use http::{Headers, careful_client, cause, install_cryptography};
 pub(crate) use image_origin::ImageOrigin;
 pub use options::{ClientOptions, TokenSource};
 pub(crate) use pages::take_items;

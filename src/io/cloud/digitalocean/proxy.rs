@@ -77,7 +77,8 @@ fn find_route(url: &Url) -> Route {
 
     let mut route = Route::Direct;
     for (variable, value) in PROXY_VARIABLES.into_iter().filter_map(read_variable) {
-        if let Some(proxy) = Matcher::builder().https(value.as_str()).build().intercept(&target) {
+        let matcher = Matcher::builder().https(value.as_str()).build_lossy();
+        if let Some(proxy) = matcher.intercept(&target) {
             return Route::Proxy { variable, address: printable_address(proxy.uri(), &value) };
         }
         if !value.is_empty() && matches!(route, Route::Direct) {
@@ -90,7 +91,8 @@ fn find_route(url: &Url) -> Route {
 /// Returns true if `NO_PROXY` covers the target.
 fn is_exempt(target: &Uri) -> bool {
     let Some((_, hosts)) = read_variable(["NO_PROXY", "no_proxy"]) else { return false };
-    Matcher::builder().https("http://any.invalid").no(hosts).build().intercept(target).is_none()
+    let matcher = Matcher::builder().https("http://any.invalid").no(hosts).build_lossy();
+    matcher.intercept(target).is_none()
 }
 
 fn read_variable(spellings: [&'static str; 2]) -> Option<(&'static str, String)> {
