@@ -15,7 +15,7 @@ const JOINING_TIME: Duration = Duration::from_secs(60);
 const REMOVAL_TIME: Duration = Duration::from_secs(90);
 const RETURN_TIME: Duration = Duration::from_secs(180);
 
-/// How long after an addition has taken the lock its clones can be missing from the droplet list.
+/// How long after an addition has taken the lock its clones can be missing from a current list.
 const TIME_TO_SHOW: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone)]
@@ -116,7 +116,7 @@ impl Observation {
             TagValue::ScalingRecord(record) => Some(record.motive()),
             _ => None,
         });
-        // Whoever has asked for such a clone counts on it, and nobody else is going to finish it.
+        // A person who asked for a clone still needs it. Without a service, only their next command finishes it.
         let is_left_behind = self.has_unfinished_operation(clone) && !self.is_attended();
         match motive {
             Some(Motive::HealthTrial) => Addition::HealthTrial,
@@ -133,7 +133,9 @@ impl Observation {
         }
         let Some(lock) = self.lock() else { return false };
         let scaler = self.main_scaler(self.presences.iter(), spec);
-        elapsed(lock.at, self.at) < TIME_TO_SHOW
+        // Late reads delay the clones twice: the addition waits to see its lock, and we wait to see them.
+        let lag = if self.releasing.is_none() { spec.timing.longest_lag() } else { Duration::ZERO };
+        elapsed(lock.at, self.at) < TIME_TO_SHOW + lag * 2
             && scaler.is_some_and(|scaler| Some(&scaler.host) == lock.host.as_ref())
     }
 }
