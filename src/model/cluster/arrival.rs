@@ -119,6 +119,11 @@ impl Observation {
         self.members.iter().filter(|member| self.handover(member) == Handover::Unconfirmed)
     }
 
+    /// The clones that were handed over during their creation, and that a recovery has yet to attach.
+    pub(crate) fn left_to_attach(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|it| !it.attached && self.handover(it) == Handover::Due)
+    }
+
     /// The clones that wait for DigitalOcean, before their creation or after it.
     pub(crate) fn on_their_way(&self) -> impl Iterator<Item = &Member> {
         self.being_created().chain(self.unconfirmed())

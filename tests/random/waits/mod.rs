@@ -39,7 +39,10 @@ fn try_seed(seed: u64) -> Option<String> {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_laws_of_waiting_hold_on_random_days() {
-    try_seeds((0..60).collect(), try_seed, "many_seeds_of_waits");
+    let with_second_addition = [5025, 5056, 5190];
+    let with_unlisted_clones = [5113, 5149];
+    let seeds = (0..60).chain(with_second_addition).chain(with_unlisted_clones);
+    try_seeds(seeds.collect(), try_seed, "many_seeds_of_waits");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Lets autoscaling's addition step aside for a person. Nearly all of its time goes into two waits,
 //! for DigitalOcean's creation and for the health check. Once every clone is in one of them, the
 //! operation hands its clones over as if they were slow, and ends. A release does the same, but only
-//! for a rollback.
+//! for a rollback. An addition also steps aside for a clone of an earlier one that is ready to join.
 //!
 //! `Change::urgency` says which changes go first. A command asks for that in `worker::driver::aside`,
 //! with a `WaitingPerson` tag, and the interface in `worker::cluster_task::waiting`. Afterwards, a
@@ -24,7 +24,7 @@ use crate::control::scaling::result::{OperationError, Outdated};
 use crate::control::scaling::{Kind, Origin};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    DropletId, Observation, SeriesHold, Urgency, WaitingPerson, elapsed, parse_replaces,
+    DropletId, Observation, SeriesHold, Stage, Urgency, WaitingPerson, elapsed, parse_replaces,
 };
 use crate::model::policy::Refusal;
 
@@ -50,11 +50,20 @@ impl UrgentChange {
     }
 }
 
+/// For whom an operation steps aside.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Waiter {
+    Person,
+    /// A clone of an earlier addition, which is ready to join.
+    EarlierClone,
+}
+
 #[derive(Default)]
 pub struct Aside {
     /// The droplets that are in a wait that a later operation can continue, by their position.
     waiting: Mutex<BTreeMap<usize, DropletId>>,
-    has_begun: watch::Sender<bool>,
+    /// Set once the operation steps aside.
+    made_for: watch::Sender<Option<Waiter>>,
     /// The urgency that makes the operation step aside. Unset if it never does.
     needed_urgency: OnceLock<Urgency>,
     /// Set once the operation has tried to give up the lock, which all of its droplets wait for.
@@ -68,7 +77,11 @@ pub struct Aside {
 
 impl Aside {
     pub fn has_begun(&self) -> bool {
-        *self.has_begun.borrow()
+        self.made_for.borrow().is_some()
+    }
+
+    pub fn is_for_person(&self) -> bool {
+        *self.made_for.borrow() == Some(Waiter::Person)
     }
 
     pub fn has_given_up_lock(&self) -> bool {
@@ -83,13 +96,13 @@ impl DropletWork<'_> {
         droplet: DropletId,
         wait: impl Future<Output = Result<T, OperationError>>,
     ) -> Result<T, OperationError> {
-        let Aside { waiting, has_begun, .. } = &self.run.aside;
-        let mut has_begun = has_begun.subscribe();
+        let Aside { waiting, made_for, .. } = &self.run.aside;
+        let mut made_for = made_for.subscribe();
 
         lock(waiting).insert(self.index, droplet);
         let result = tokio::select! {
             biased;
-            _ = has_begun.wait_for(|has_begun| *has_begun) => {
+            _ = made_for.wait_for(Option::is_some) => {
                 Err(OperationError::Outdated(Outdated::SteppedAside))
             }
             result = wait => result,
@@ -185,15 +198,15 @@ impl Run {
         }
     }
 
-    /// Runs the work of an operation, and lets it step aside when a person asks for that.
+    /// Runs the work of an operation, and lets it step aside when others need the lock.
     pub async fn giving_way<T>(&self, work: impl Future<Output = T>) -> T {
         if !matches!(self.operation.kind().id(), Kind::Up | Kind::Recover | Kind::Replace) {
             return work.await;
         }
 
         let step_aside = async {
-            self.wait_for_urgent_change().await;
-            self.aside.has_begun.send_replace(true);
+            let waiter = self.wait_until_lock_is_needed().await;
+            self.aside.made_for.send_replace(Some(waiter));
             pending().await
         };
         tokio::select! {
@@ -203,8 +216,8 @@ impl Run {
         }
     }
 
-    /// Returns at a moment when a person needs the lock, and every clone can be handed over.
-    async fn wait_for_urgent_change(&self) {
+    /// Returns at a moment when a person or an earlier clone needs the lock, and every clone can be handed over.
+    async fn wait_until_lock_is_needed(&self) -> Waiter {
         let step_poll = self.spec.timing.step_poll;
         loop {
             // Until the operation has the lock, it is not known for whom it steps aside.
@@ -216,14 +229,18 @@ impl Run {
                 sleep(PROGRESS_CHECK_INTERVAL).await;
                 continue;
             };
-            if !waits_here && !self.waits_elsewhere(needed).await {
+            let waiter = if waits_here || self.waits_elsewhere(needed).await {
+                Waiter::Person
+            } else if self.holds_up_earlier_clone().await {
+                Waiter::EarlierClone
+            } else {
                 continue;
-            }
+            };
 
             // Others who cannot see a new clone yet would create another one.
             let are_listed = matches!(self.are_listed(&clones).await, Ok(true));
             if are_listed && self.clones_in_waits() == Some(clones) {
-                return;
+                return waiter;
             }
             sleep(step_poll).await;
         }
@@ -245,6 +262,22 @@ impl Run {
         }
         let Ok(base) = self.cloud.client().droplet(base).await else { return false };
         self.find_waiting_person(&base.tags).is_some_and(|person| person.urgency >= needed)
+    }
+
+    /// Returns true if DigitalOcean has created a clone that an earlier addition has handed over. Only
+    /// a recovery can attach that clone, so it would be idle until this addition has ended.
+    async fn holds_up_earlier_clone(&self) -> bool {
+        let Some(last) = self.last_observation().await else { return false };
+        let is_addition = self.operation.kind().id() == Kind::Up;
+        if !is_addition || last.left_to_attach().next().is_none() {
+            return false;
+        }
+        if self.cloud.usage().is_running_short() {
+            return false;
+        }
+
+        let Ok(current) = self.start().read_cluster().await else { return false };
+        current.left_to_attach().any(|clone| clone.stage() == Stage::Joining)
     }
 
     /// A person's tag lasts less long than a response can be late. So it also counts if it applied at
