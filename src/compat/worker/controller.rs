@@ -12,7 +12,7 @@ use crate::control::journal::JournalWriter;
 use crate::control::next::Goal;
 use crate::control::observe::{CachedMetrics, Samples};
 use crate::control::scaling::{
-    self, Change, ConfirmedRelease, Nonces, OperationState, Reporter, RollingTask,
+    self, Change, ConfirmedRelease, Nonces, OperationState, Reporter, RollingTask, Steering,
 };
 use crate::control::worker::{
     ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, Replacement, cancelled_by,
@@ -110,7 +110,8 @@ impl<C: Cloud> Controller<C> {
         report: Reporter,
         stop: impl Future<Output = ()>,
     ) -> OperationState {
-        cancelled_by(stop, |stop| self.0.runner().run(operation.into(), report, stop)).await.state
+        let run = |stop| self.0.runner().run(operation.into(), Steering::default(), report, stop);
+        cancelled_by(stop, run).await.state
     }
 
     /// Does what autoscaling does after an evaluation: tells other machines about it, deletes

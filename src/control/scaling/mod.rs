@@ -28,6 +28,7 @@ mod result;
 mod reversible;
 mod run;
 mod scaler;
+mod steering;
 mod steps;
 
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
@@ -62,6 +63,7 @@ pub(crate) use run::lease::Lease;
 pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use scaler::ClusterScaler;
 pub use scaler::Nonces;
+pub(crate) use steering::Steering;
 pub(crate) use steps::{DropletStep, StepState, reconstruct};
 
 pub use crate::model::policy::{NotRemovable, Refusal};

@@ -119,7 +119,7 @@ impl Run {
 
         let Origin::Resize(resize) = &self.operation.origin else { return Ok(plan) };
         let plan = self.plan_resize(resize, observation)?;
-        if !self.waiting.take(resize) {
+        if !self.steering.resize.take(resize) {
             return Err(OperationError::Outdated(Outdated::Withdrawn));
         }
         Ok(plan)

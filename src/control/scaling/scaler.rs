@@ -6,18 +6,15 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
-use tokio_util::sync::CancellationToken;
 
 use super::droplet::leave::KEPT;
 use super::result::{
     DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationEnd, OperationError, describe_results,
     find_denial, summarize,
 };
-use super::run::aside::{Aside, UrgentChange};
+use super::run::aside::Aside;
 use super::run::{OutputRecorder, Reader, Reporter, Run, lock};
-use super::{
-    CloneProgress, Operation, OperationState, Origin, ReversibleRemovals, WaitingResize, backoff,
-};
+use super::{CloneProgress, Operation, OperationState, Origin, Steering, backoff};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{ClusterSpec, FailureClass, Nonce};
@@ -32,10 +29,7 @@ pub(crate) struct ClusterScaler {
     policy: Arc<Policy>,
     nonces: Nonces,
     stop: watch::Sender<bool>,
-    waiting: WaitingResize,
-    reversible: ReversibleRemovals,
-    urgent: UrgentChange,
-    unlocked: CancellationToken,
+    steering: Steering,
     record_output: Option<OutputRecorder>,
 }
 
@@ -52,10 +46,7 @@ impl ClusterScaler {
             policy,
             nonces,
             stop: watch::Sender::new(false),
-            waiting: WaitingResize::default(),
-            reversible: ReversibleRemovals::default(),
-            urgent: UrgentChange::default(),
-            unlocked: CancellationToken::new(),
+            steering: Steering::default(),
             record_output: None,
         }
     }
@@ -64,20 +55,8 @@ impl ClusterScaler {
         Self { record_output, ..self }
     }
 
-    pub(crate) fn taking_from(self, waiting: WaitingResize) -> Self {
-        Self { waiting, ..self }
-    }
-
-    pub(crate) fn sharing_removals(self, reversible: ReversibleRemovals) -> Self {
-        Self { reversible, ..self }
-    }
-
-    pub(crate) fn giving_way_to(self, urgent: UrgentChange) -> Self {
-        Self { urgent, ..self }
-    }
-
-    pub(crate) fn reporting_unlock(self, unlocked: CancellationToken) -> Self {
-        Self { unlocked, ..self }
+    pub(crate) fn with_steering(self, steering: Steering) -> Self {
+        Self { steering, ..self }
     }
 
     pub fn run(
@@ -152,11 +131,8 @@ impl ClusterScaler {
             cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
-            waiting: self.waiting.clone(),
-            reversible: self.reversible.clone(),
-            urgent: self.urgent.clone(),
+            steering: self.steering.clone(),
             aside: Aside::default(),
-            unlocked: self.unlocked.clone(),
             options: operation.options(),
             is_retry: AtomicBool::new(matches!(operation.origin, Origin::Retry { .. })),
             operation,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use super::drains::Drains;
 use super::learned_limit::LimitWriter;
@@ -17,8 +16,7 @@ use super::{Decided, Evaluation, upkeep};
 use crate::control::journal::{Journal, JournalWriter};
 use crate::control::observe::{CachedMetrics, ClusterObserver, MetricSelection, Samples};
 use crate::control::scaling::{
-    Nonces, ReversibleRemovals, UrgentChange, WaitingResize, delete_each_tag, expired_tags,
-    has_recent_unused_tags, unused_tags,
+    Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags,
 };
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::{Hooks, SharedSettings};
@@ -452,10 +450,6 @@ impl ClusterController {
     /// Returns a runner for an operation, so that this controller can keep refreshing.
     pub(crate) fn runner(&self) -> OperationRunner {
         OperationRunner {
-            waiting: WaitingResize::default(),
-            reversible: ReversibleRemovals::default(),
-            urgent: UrgentChange::default(),
-            unlocked: CancellationToken::new(),
             cloud: Arc::clone(&self.cloud),
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),

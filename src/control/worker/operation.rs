@@ -8,8 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
 use crate::control::scaling::{
-    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Reporter, ReversibleRemovals,
-    UrgentChange, WaitingResize,
+    ClusterScaler, Nonces, Operation, OperationEnd, OperationKind, Reporter, Steering,
 };
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::{ClusterSpec, Droplet};
@@ -39,11 +38,6 @@ pub struct OperationRunner {
     pub(super) nonces: Nonces,
     pub(super) observer: ClusterObserver,
     pub(super) journal: Journal,
-    pub(super) waiting: WaitingResize,
-    pub(super) reversible: ReversibleRemovals,
-    pub(super) urgent: UrgentChange,
-    /// Cancelled if the operation releases the lock before its end.
-    pub(super) unlocked: CancellationToken,
 }
 
 impl OperationRunner {
@@ -56,10 +50,6 @@ impl OperationRunner {
             nonces: Arc::clone(&self.nonces),
             observer: self.observer.fork(),
             journal: self.journal.clone(),
-            waiting: self.waiting.clone(),
-            reversible: self.reversible.clone(),
-            urgent: self.urgent.clone(),
-            unlocked: CancellationToken::new(),
         }
     }
 
@@ -87,6 +77,7 @@ impl OperationRunner {
     pub(crate) fn run(
         self,
         operation: Operation,
+        steering: Steering,
         report: Reporter,
         stop: CancellationToken,
     ) -> BoxFuture<'static, OperationEnd> {
@@ -95,10 +86,7 @@ impl OperationRunner {
             let cloud = self.cloud.with_log(&recent);
             let observer = self.observer.with_cloud(Arc::clone(&cloud));
             let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
-                .taking_from(self.waiting)
-                .sharing_removals(self.reversible)
-                .giving_way_to(self.urgent)
-                .reporting_unlock(self.unlocked)
+                .with_steering(steering)
                 .recording_output(self.journal.output_recorder());
             let report = self.journal.record_operation(&operation, recent, report);
 

@@ -154,7 +154,7 @@ impl<'a> Removal<'a> {
 
         let result = self.drain_and_delete(place.as_ref()).await;
         if result.is_err()
-            && work.run.reversible.is_requested(clone.id)
+            && work.run.steering.reversible.is_requested(clone.id)
             && let Some(place) = &place
         {
             return Box::pin(self.put_back(place)).await;
@@ -175,7 +175,7 @@ impl<'a> Removal<'a> {
 
     /// Refuses if a person has cancelled the removal.
     pub fn require_still_wanted(&self) -> Result<(), OperationError> {
-        if self.work.run.reversible.is_requested(self.clone.id) {
+        if self.work.run.steering.reversible.is_requested(self.clone.id) {
             return Err(self.taken_back());
         }
         Ok(())
@@ -298,7 +298,7 @@ impl<'a> Removal<'a> {
         }
         form.require_idle(work, clone, &droplet).await?;
 
-        if !work.run.reversible.commit(clone.id) {
+        if !work.run.steering.reversible.commit(clone.id) {
             return Err(self.taken_back());
         }
         if droplet.status != DropletStatus::Off {

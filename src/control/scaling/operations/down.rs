@@ -292,7 +292,7 @@ impl Run {
         let clones = planned.existing();
         if self.options.is_confirmed && self.spec.has_load_balancer() {
             for clone in clones {
-                self.reversible.allow(clone.droplet);
+                self.steering.reversible.allow(clone.droplet);
             }
         }
         let work =
@@ -345,7 +345,7 @@ impl Run {
             }
 
             let result = work.end(Removal::new(&work, &clone, options).run(Some(turn)).await);
-            self.reversible.end(clone.id);
+            self.steering.reversible.end(clone.id);
             match &result {
                 Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                     // Only the first reason counts.

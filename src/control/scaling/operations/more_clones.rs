@@ -44,7 +44,7 @@ impl Run {
     /// impossible keeps waiting, and its own operation reports the reason later.
     async fn next_batch(&self) -> Batch<'_> {
         loop {
-            let resize = self.waiting.next_addition().await;
+            let resize = self.steering.resize.next_addition().await;
             let Some(created) = self.created_clones() else {
                 sleep(PROGRESS_CHECK_INTERVAL).await;
                 continue;
@@ -88,7 +88,7 @@ impl Run {
         let record_tag = self.new_record_tag(&observation, plan.count_after, Motive::Manual);
         let first_index = lock(&self.state).clones.len();
         let additions = self.additions(&plan, &observation, first_index, &record_tag)?;
-        if self.aside.has_begun() || !self.waiting.take(resize) {
+        if self.aside.has_begun() || !self.steering.resize.take(resize) {
             return Ok(None);
         }
 

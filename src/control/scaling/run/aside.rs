@@ -222,7 +222,8 @@ impl Run {
         loop {
             // Until the operation has the lock, it is not known for whom it steps aside.
             let needed = self.aside.needed_urgency.get().copied().unwrap_or(Urgency::Rollback);
-            let waits_here = self.urgent.waits_within(needed, step_poll * READ_POLLS).await;
+            let waits_here =
+                self.steering.urgent.waits_within(needed, step_poll * READ_POLLS).await;
             let (Some(&needed), Some(clones)) =
                 (self.aside.needed_urgency.get(), self.clones_in_waits())
             else {

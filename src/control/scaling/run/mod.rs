@@ -22,19 +22,15 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
-use self::aside::{Aside, UrgentChange};
+use self::aside::Aside;
 use self::lease::{Lease, RETRY_AFTER, host_name};
 pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 pub use self::retry::RetryPause;
 pub use self::wait::Meanwhile;
 pub use self::work::DropletWork;
 use super::result::{DropletResult, OperationError};
-use super::{
-    CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, ReversibleRemovals,
-    WaitingResize,
-};
+use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions, Steering};
 use crate::control::observe::{ClusterObserver, UnwrittenTags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::io::hook::{Hooks, SharedSettings};
@@ -101,12 +97,8 @@ pub struct Run {
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub operation: Operation,
-    pub waiting: WaitingResize,
-    pub reversible: ReversibleRemovals,
-    pub urgent: UrgentChange,
+    pub steering: Steering,
     pub aside: Aside,
-    /// Cancelled when the operation releases the lock before its end. The caller may wait for that.
-    pub unlocked: CancellationToken,
     pub options: RunOptions,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,
@@ -334,7 +326,7 @@ impl Run {
         if let Some(lease) = self.lease.get() {
             lease.release().await;
         }
-        self.unlocked.cancel();
+        self.steering.unlocked.cancel();
 
         while timeout(SeriesHold::LIFETIME / 2, &mut ended).await.is_err() {
             self.renew_hold().await;

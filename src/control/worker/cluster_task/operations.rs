@@ -13,7 +13,7 @@ use super::{ClusterTask, resume_crash};
 use crate::control::next::{BlockReason, Goal, Next};
 use crate::control::scaling::{
     Change, Kind, Operation, OperationEnd, OperationKind, OperationState, Outcome, Outdated,
-    Reporter, ReversibleRemovals,
+    Reporter, ReversibleRemovals, Steering,
 };
 use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{ClusterState, Evaluation, EventKind, WaitingChange, cancelled_by};
@@ -88,7 +88,7 @@ impl ClusterTask<'_> {
         };
 
         self.beside.spawn(async move {
-            let run = |stop| runner.run(operation, Arc::new(|_| {}), stop);
+            let run = |stop| runner.run(operation, Steering::default(), Arc::new(|_| {}), stop);
             Ok(cancelled_by(overdue, run).await.state)
         });
     }
@@ -156,11 +156,13 @@ impl ClusterTask<'_> {
         operation: Operation,
         report: Reporter,
     ) -> impl Future<Output = OperationEnd> + use<> {
-        let mut runner = self.runner.fork();
-        runner.waiting = self.inbox.resize.clone();
-        runner.reversible = self.controls.reversible.clone();
-        runner.urgent = self.urgent.clone();
-        runner.unlocked = self.controls.unlocked.clone();
+        let runner = self.runner.fork();
+        let steering = Steering {
+            resize: self.inbox.resize.clone(),
+            reversible: self.controls.reversible.clone(),
+            urgent: self.urgent.clone(),
+            unlocked: self.controls.unlocked.clone(),
+        };
         let shared = Arc::clone(&self.shared);
         let may_interrupt = self.may_interrupt.token().clone();
         async move {
@@ -168,7 +170,8 @@ impl ClusterTask<'_> {
                 shared.stopped.cancelled().await;
                 may_interrupt.cancelled().await;
             };
-            let end = cancelled_by(interrupted, |stop| runner.run(operation, report, stop)).await;
+            let run = |stop| runner.run(operation, steering, report, stop);
+            let end = cancelled_by(interrupted, run).await;
             drop(shared);
             end
         }

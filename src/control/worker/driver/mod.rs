@@ -31,7 +31,9 @@ use super::operation::Cancellation;
 use crate::control::next::{
     Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next,
 };
-use crate::control::scaling::{OperationEnd, OperationKind, OperationState, Outcome, Reporter};
+use crate::control::scaling::{
+    OperationEnd, OperationKind, OperationState, Outcome, Reporter, Steering,
+};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Observation, StuckDrain};
 use crate::model::findings::FindingKind;
@@ -433,10 +435,10 @@ impl<'a> Driver<'a> {
         &mut self,
         due: &NextOperation,
     ) -> Result<OperationEnd, DriverError> {
-        let mut runner = self.controller.runner();
-        runner.unlocked = self.unlocked.clone();
-        let running =
-            runner.run(due.operation.clone(), Arc::clone(&self.report), self.stop.clone());
+        let steering = Steering { unlocked: self.unlocked.clone(), ..Steering::default() };
+        let runner = self.controller.runner();
+        let report = Arc::clone(&self.report);
+        let running = runner.run(due.operation.clone(), steering, report, self.stop.clone());
         let overdue = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT));
 
         tokio::select! {

@@ -1,0 +1,16 @@
+//! What an operation shares with its caller while it runs.
+
+use tokio_util::sync::CancellationToken;
+
+use super::run::aside::UrgentChange;
+use super::{ReversibleRemovals, WaitingResize};
+
+/// The default lets an operation run without any influence.
+#[derive(Clone, Default)]
+pub(crate) struct Steering {
+    pub resize: WaitingResize,
+    pub reversible: ReversibleRemovals,
+    pub urgent: UrgentChange,
+    /// Cancelled when the operation releases the lock before its end. The caller may wait for that.
+    pub unlocked: CancellationToken,
+}
