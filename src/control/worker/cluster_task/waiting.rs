@@ -14,7 +14,7 @@ use crate::control::next::may_follow;
 use crate::control::scaling::{
     Change, Kind, Operation, OperationEnd, OperationKind, Outdated, Resize, Selection,
 };
-use crate::control::worker::driver::hold::HoldWriter;
+use crate::control::worker::driver::hold::{HoldKind, HoldWriter};
 use crate::control::worker::operation::Cancellation;
 use crate::control::worker::{ClusterState, EventKind, WaitingChange};
 use crate::model::cluster::{DropletId, Urgency};
@@ -282,8 +282,8 @@ impl ClusterTask<'_> {
     /// the state's publisher alive, so that a stop waits until the tag is deleted.
     fn write_hold(&self, base: DropletId, urgency: Urgency) -> DropGuard {
         let shared = Arc::clone(&self.shared);
-        let hold =
-            HoldWriter::of_waiting_person(&self.runner, base, urgency, shared.stopped.clone());
+        let kind = HoldKind::WaitingPerson(urgency);
+        let hold = HoldWriter::new(kind, &self.runner, base, shared.stopped.clone());
         let ended: CancellationToken = shared.stopped.child_token();
         let guard = ended.clone().drop_guard();
         tokio::spawn(async move {

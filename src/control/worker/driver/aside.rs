@@ -3,7 +3,7 @@
 
 use std::mem;
 
-use super::hold::HoldWriter;
+use super::hold::{HoldKind, HoldWriter};
 use super::{Driver, DriverError, unless_stopped};
 use crate::control::next::{Goal, Situation};
 use crate::control::scaling::Change;
@@ -36,12 +36,8 @@ impl Driver<'_> {
         }
 
         let Some(base) = self.observation.as_ref().and_then(|it| it.base) else { return Ok(()) };
-        let hold = HoldWriter::of_waiting_person(
-            &self.controller.runner(),
-            base,
-            change.urgency(),
-            self.stop.clone(),
-        );
+        let kind = HoldKind::WaitingPerson(change.urgency());
+        let hold = HoldWriter::new(kind, &self.controller.runner(), base, self.stop.clone());
         // End the hold with the lock, because its tag would also keep new clones from joining.
         self.unlocked = hold.ended.clone();
         hold.during(self.take_next_turn(goal, change)).await

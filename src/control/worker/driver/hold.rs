@@ -5,11 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::{Driver, DriverError, STOP_TIMEOUT};
+use super::{Driver, DriverError, unless_overdue};
 use crate::control::scaling::host_name;
 use crate::control::worker::operation::OperationRunner;
 use crate::io::cloud::{CloudError, DynCloud};
@@ -21,7 +20,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(15);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
-enum HoldKind {
+pub enum HoldKind {
     Series,
     WaitingPerson(Urgency),
 }
@@ -68,35 +67,23 @@ impl Driver<'_> {
                 break observation;
             }
         };
-        let spec = Arc::clone(&self.controller.spec);
         observation.require_known_tags().map_err(Refusal::from)?;
-        let base = observation.require_base(&spec).map_err(Refusal::from)?.droplet.id;
-
-        Ok(HoldWriter {
-            kind: HoldKind::Series,
-            cloud: Arc::clone(&self.controller.cloud),
-            spec,
-            base,
-            clone: None,
-            nonce: (self.controller.nonces)(),
-            stop: self.stop.clone(),
-            ended: self.stop.child_token(),
-            tags: Vec::new(),
-            is_failing: false,
-        })
+        let base = observation.require_base(&self.controller.spec).map_err(Refusal::from)?;
+        let runner = self.controller.runner();
+        Ok(HoldWriter::new(HoldKind::Series, &runner, base.droplet.id, self.stop.clone()))
     }
 }
 
 impl HoldWriter {
-    /// Returns the hold of a person who waits for the lock. It is not written yet.
-    pub(in crate::control::worker) fn of_waiting_person(
+    /// Returns a hold that is not written yet.
+    pub fn new(
+        kind: HoldKind,
         runner: &OperationRunner,
         base: DropletId,
-        urgency: Urgency,
         stop: CancellationToken,
     ) -> Self {
         Self {
-            kind: HoldKind::WaitingPerson(urgency),
+            kind,
             cloud: Arc::clone(&runner.cloud),
             spec: Arc::clone(&runner.spec),
             base,
@@ -126,7 +113,7 @@ impl HoldWriter {
             result
         };
         let keep = unless_overdue(&stop, self.keep_until(&ended));
-        let (result, ()) = tokio::join!(Box::pin(work), Box::pin(keep));
+        let (result, _) = tokio::join!(Box::pin(work), Box::pin(keep));
         result
     }
 
@@ -202,14 +189,5 @@ impl HoldWriter {
             }
             self.tags.remove(0);
         }
-    }
-}
-
-/// Runs `work` to its end, but for at most [`STOP_TIMEOUT`] after a stop.
-async fn unless_overdue(stop: &CancellationToken, work: impl Future<Output = ()>) {
-    tokio::select! {
-        biased;
-        () = work => {}
-        () = stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => {}
     }
 }

@@ -394,7 +394,12 @@ impl<'a> Driver<'a> {
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
 
-        let end = self.run_unless_abandoned(due).await?;
+        let steering = Steering { unlocked: self.unlocked.clone(), ..Steering::default() };
+        let runner = self.controller.runner();
+        let report = Arc::clone(&self.report);
+        let running = runner.run(due.operation.clone(), steering, report, self.stop.clone());
+        let end = unless_overdue(&self.stop, running).await.ok_or(DriverError::Abandoned)?;
+
         // `go_first` tries again, with the tag that asks for the next turn.
         let needs_turn = end.was_locked_out() && due.operation.change.is_urgent();
         let ends_goal = needs_turn || goal.is_ended_by(&due.operation, &end.state);
@@ -428,24 +433,6 @@ impl<'a> Driver<'a> {
             Outcome::Failed(text) => self.check_patience(text)?,
         }
         Ok(ends_goal)
-    }
-
-    /// Runs an operation to its end, but for at most [`STOP_TIMEOUT`] after a stop.
-    async fn run_unless_abandoned(
-        &mut self,
-        due: &NextOperation,
-    ) -> Result<OperationEnd, DriverError> {
-        let steering = Steering { unlocked: self.unlocked.clone(), ..Steering::default() };
-        let runner = self.controller.runner();
-        let report = Arc::clone(&self.report);
-        let running = runner.run(due.operation.clone(), steering, report, self.stop.clone());
-        let overdue = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT));
-
-        tokio::select! {
-            biased;
-            end = running => Ok(end),
-            () = overdue => Err(DriverError::Abandoned),
-        }
     }
 
     fn report_step(&mut self, goal: &Goal, outcome: &Outcome, is_last_step: bool) {
@@ -657,6 +644,15 @@ async fn unless_stopped<T>(
         biased;
         () = stop.cancelled() => Err(DriverError::Stopped),
         result = work => Ok(result),
+    }
+}
+
+/// Runs `work` to its end, but for at most [`STOP_TIMEOUT`] after a stop.
+async fn unless_overdue<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        result = work => Some(result),
+        () = stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => None,
     }
 }
 
