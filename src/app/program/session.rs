@@ -141,7 +141,7 @@ impl Session {
 
     /// The cache of the commands, for a control loop.
     pub(crate) fn shared_cache(&self) -> Option<SharedCache> {
-        self.cache_folder.clone().map(SharedCache::new)
+        Some(Arc::new(self.cache_folder.clone()?))
     }
 
     /// Waits until the journal is written, and warns if it cannot be.

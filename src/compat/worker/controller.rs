@@ -15,7 +15,8 @@ use crate::control::scaling::{
     self, Change, ConfirmedRelease, Nonces, OperationState, Reporter, RollingTask, Steering,
 };
 use crate::control::worker::{
-    ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, Replacement, cancelled_by,
+    Autoscaling, ClusterController, Driver, RebootSeries, ReleaseEnd, ReleaseError, Replacement,
+    cancelled_by,
 };
 use crate::io::cloud::{Cloud, CloudError, RebootMethod};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
@@ -128,7 +129,7 @@ impl<C: Cloud> Controller<C> {
         let why = LoadText { diagnosis, decision, cause: None }.explain(Some(observation));
         let goal = Goal::Autoscale(Arc::clone(decision), why);
 
-        self.0.start_round(observation).await;
+        self.0.start_round(observation, Autoscaling::On).await;
         let act = async |stop| {
             let driver = Driver::new(&mut self.0, &|_| {}, report, stop);
             driver.with_observation(Some(Arc::clone(observation))).pursue(&goal).await.1.pop()

@@ -481,16 +481,11 @@ impl ClusterController {
     }
 
     /// Tells other machines that this one scales the cluster, and deletes expired tags.
-    pub(crate) async fn start_round(&mut self, observation: &Observation) {
-        self.start(observation, Autoscaling::On).await;
-    }
-
-    /// Like [`Self::start_round`], for a program that exits after this round.
-    pub(crate) async fn start_only_round(&mut self, observation: &Observation) {
-        self.start(observation, Autoscaling::Once).await;
-    }
-
-    async fn start(&mut self, observation: &Observation, autoscaling: Autoscaling) {
+    pub(crate) async fn start_round(
+        &mut self,
+        observation: &Observation,
+        autoscaling: Autoscaling,
+    ) {
         if self.policy.mode == ScalingMode::Advise {
             return;
         }

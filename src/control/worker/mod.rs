@@ -50,6 +50,7 @@ pub(crate) use event::Topic;
 pub use event::{Event, EventKind, Witness};
 pub(crate) use expected::ExpectedCluster;
 pub use outage::{Outage, Retry};
+pub(crate) use presence::Autoscaling;
 pub use release::{ReleaseEnd, ReleaseError};
 pub(crate) use review::{Review, Reviews, start_reviews};
 pub(crate) use shared_cache::{CacheStore, SharedCache};

@@ -18,25 +18,19 @@ pub(crate) trait CacheStore: Send + Sync {
     fn save(&self, spec: &ClusterSpec, metrics: CachedMetrics);
 }
 
-#[derive(Clone)]
-pub(crate) struct SharedCache(Arc<dyn CacheStore>);
+pub(crate) type SharedCache = Arc<dyn CacheStore>;
 
-impl SharedCache {
-    pub(crate) fn new(store: impl CacheStore + 'static) -> Self {
-        Self(Arc::new(store))
-    }
-
-    /// Gives a controller the cached traffic for its forecast, and saves what it reads from now on.
+impl ClusterController {
+    /// Loads the cached traffic for the forecast, and saves what the controller reads from now on.
     /// The other cached metrics are not loaded, because they cover less time than the charts.
-    pub(super) fn attach(&self, controller: ClusterController) -> ClusterController {
-        let spec = Arc::clone(&controller.spec);
+    pub(super) fn with_shared_cache(self, store: SharedCache) -> Self {
+        let spec = Arc::clone(&self.spec);
         let mut cached = CachedMetrics::default();
-        let has_forecast = controller.policy.forecast != ForecastMode::Off;
+        let has_forecast = self.policy.forecast != ForecastMode::Off;
         if has_forecast {
-            cached = CachedMetrics { shown: Vec::new(), status: None, ..self.0.load(&spec) };
+            cached = CachedMetrics { shown: Vec::new(), status: None, ..store.load(&spec) };
         }
 
-        let store = Arc::clone(&self.0);
         let saved_fetch = Mutex::new(None);
         let save = move |mut metrics: CachedMetrics| {
             let mut saved_fetch = saved_fetch.lock().unwrap_or_else(PoisonError::into_inner);
@@ -53,6 +47,6 @@ impl SharedCache {
             let spec = Arc::clone(&spec);
             spawn_blocking(move || store.save(&spec, metrics));
         };
-        controller.with_cache(cached, Arc::new(save))
+        self.with_cache(cached, Arc::new(save))
     }
 }

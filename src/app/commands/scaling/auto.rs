@@ -12,7 +12,7 @@ use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::{self, DropletHistory, StatusValues};
 use crate::app::program::session::Session;
-use crate::control::worker::{ClusterController, Evaluation};
+use crate::control::worker::{Autoscaling, ClusterController, Evaluation};
 use crate::model::policy::Refusal;
 
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
@@ -51,7 +51,7 @@ impl AutoRun {
         }
 
         let mut operator = Operator::new(controller, session, console)?;
-        operator.controller.start_only_round(&evaluation.observation).await;
+        operator.controller.start_round(&evaluation.observation, Autoscaling::Once).await;
         let stopped = "exited before the run was complete. The next one continues";
         let mut operations =
             operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?;

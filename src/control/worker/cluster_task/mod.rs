@@ -166,7 +166,7 @@ impl<'a> ClusterTask<'a> {
         .with_upgrade(may_upgrade)
         .with_checks_beside_refresh();
         if let Some(cache) = &shared.cache {
-            controller = cache.attach(controller);
+            controller = controller.with_shared_cache(Arc::clone(cache));
         }
 
         let (progress_sender, progress) = mpsc::unbounded_channel();
