@@ -495,7 +495,7 @@ impl<'a> ClusterTask<'a> {
 
         self.start_due(Lane::Change);
         self.start_due(Lane::Resize);
-        let is_waiting = self.inbox.queue.goes_before_autoscaling();
+        let is_waiting = self.inbox.queue.delays_autoscaling();
         let is_person_next =
             (is_waiting && self.is_observation_outdated()) || self.has_head_start();
         if self.operation.is_some() || is_person_next {

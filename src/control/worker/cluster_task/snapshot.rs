@@ -66,12 +66,10 @@ impl ClusterTask<'_> {
         let image = match result {
             Ok(image) => image,
             Err(text) => {
-                let (kind, outcome) = (OperationKind::DEPLOY, Outcome::Failed(text));
-                return self.fail_snapshot(EventKind::OperationEnded {
-                    kind,
-                    droplet: None,
-                    outcome,
-                });
+                let kind = OperationKind::DEPLOY;
+                let outcome = Outcome::Failed(text);
+                self.fail_snapshot(EventKind::OperationEnded { kind, droplet: None, outcome });
+                return;
             }
         };
 

@@ -109,7 +109,7 @@ impl ClusterTask<'_> {
             if is_stopped { Some(Cancellation::Exit) } else { None }
         };
 
-        let mut actions = self.inbox.queue.end_operation(end.was_locked_out(), obstacle);
+        let mut actions = self.inbox.queue.end_operation(end.was_locked_out(), &obstacle);
         // Others have added the droplets, and the person still wants to keep those.
         if let [Action::EndResize(resize), ..] = &actions[..]
             && matches!(end.outdated(), Some(Outdated::Reached { .. }))

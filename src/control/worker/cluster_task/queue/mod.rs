@@ -74,6 +74,9 @@ pub enum Action {
     EndResize(Resize),
 }
 
+/// Says why a change cannot follow the operation that has just ended.
+type Obstacle<'a> = &'a dyn Fn(&WaitingChange) -> Option<Cancellation>;
+
 #[derive(Debug, Clone, Default)]
 pub struct Queue {
     entries: BTreeMap<Lane, Entry>,
@@ -126,7 +129,7 @@ impl Queue {
             _ => (Wait::Lock, Action::Run(entry.change.clone())),
         };
 
-        // A replacement has a driver, which waits for the lock by itself.
+        // A replacement needs no entry, because its driver waits for the lock.
         if entry.change.operation().is_some() {
             let lane = if entry.change.resize().is_some() { Lane::Resize } else { Lane::Started };
             self.entries.insert(lane, Entry { waits_for, ..entry });
@@ -173,21 +176,13 @@ impl Queue {
         self.entries.remove(&lane).map(|entry| entry.change)
     }
 
-    /// Handles the end of any operation. `obstacle` says why a change cannot follow it.
-    pub fn end_operation(
-        &mut self,
-        was_locked_out: bool,
-        obstacle: impl Fn(&WaitingChange) -> Option<Cancellation>,
-    ) -> Vec<Action> {
-        let resize = self.review_resize(was_locked_out, &obstacle);
-        resize.into_iter().chain(self.review_started(was_locked_out, &obstacle)).collect()
+    /// Handles the end of any operation.
+    pub fn end_operation(&mut self, was_locked_out: bool, obstacle: Obstacle<'_>) -> Vec<Action> {
+        let resize = self.review_resize(was_locked_out, obstacle);
+        resize.into_iter().chain(self.review_started(was_locked_out, obstacle)).collect()
     }
 
-    fn review_resize(
-        &mut self,
-        was_locked_out: bool,
-        obstacle: impl Fn(&WaitingChange) -> Option<Cancellation>,
-    ) -> Option<Action> {
+    fn review_resize(&mut self, was_locked_out: bool, obstacle: Obstacle<'_>) -> Option<Action> {
         let entry = self.entries.get_mut(&Lane::Resize)?;
         entry.waits_for = match entry.waits_for {
             Wait::Recovery | Wait::Lock if was_locked_out => Wait::Turn,
@@ -204,11 +199,7 @@ impl Queue {
         None
     }
 
-    fn review_started(
-        &mut self,
-        was_locked_out: bool,
-        obstacle: impl Fn(&WaitingChange) -> Option<Cancellation>,
-    ) -> Option<Action> {
+    fn review_started(&mut self, was_locked_out: bool, obstacle: Obstacle<'_>) -> Option<Action> {
         let started = self.entries.remove(&Lane::Started);
         if let Some(entry) = started.clone().filter(|it| it.waits_for == Wait::Recovery) {
             return Some(match obstacle(&entry.change) {
@@ -242,7 +233,7 @@ impl Queue {
             _ => &[Lane::Resize, Lane::Change, Lane::Started, Lane::Snapshot],
         };
         let actions = lanes.iter().filter_map(|lane| self.cancel(*lane, why)).collect();
-        // Nobody will report the end of an operation that is still running.
+        // An operation that is still running can no longer report its end to this task.
         self.entries.remove(&Lane::Started);
         actions
     }
@@ -261,7 +252,7 @@ impl Queue {
         matches!(entry.waits_for, Wait::Turn | Wait::TurnAfterRecovery).then_some(entry)
     }
 
-    /// Returns the waiting operation that is published. A replacement is published by itself.
+    /// Returns the waiting operation that is published. A replacement is published separately.
     pub fn shown(&self) -> Option<&Operation> {
         let lanes = [Lane::Started, Lane::Change, Lane::Snapshot, Lane::Resize];
         lanes.into_iter().find_map(|lane| self.get(lane)?.operation())
@@ -280,7 +271,7 @@ impl Queue {
     }
 
     /// Returns true if autoscaling has to wait until fresh data shows whether a change can start.
-    pub fn goes_before_autoscaling(&self) -> bool {
+    pub fn delays_autoscaling(&self) -> bool {
         self.needs_lock() || self.entries.contains_key(&Lane::Resize)
     }
 }

@@ -143,7 +143,7 @@ impl World {
         self.queue.review(|_| self.awaits_clones);
         for lane in [Lane::Change, Lane::Resize] {
             if self.running == Running::Nothing && self.queue.due(lane).is_some() {
-                assert!(self.queue.goes_before_autoscaling(), "law 3, with outdated data");
+                assert!(self.queue.delays_autoscaling(), "law 3, with outdated data");
                 let recovery = needs_recovery.then(|| Operation::requested(Change::Recover));
                 let action = self.queue.start_due(lane, recovery);
                 self.carry_out(action);
@@ -174,7 +174,7 @@ impl World {
 
         self.running = Running::Nothing;
         let obstacle = (event == Event::Fail).then_some(Cancellation::Obstacle);
-        let actions = self.queue.end_operation(event == Event::LoseLock, |_| obstacle);
+        let actions = self.queue.end_operation(event == Event::LoseLock, &|_| obstacle);
         self.carry_out(actions);
     }
 
